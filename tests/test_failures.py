@@ -344,6 +344,45 @@ def test_a_node_of_which_something_could_not_be_read_during_a_write_has_not_done
     assert [node.eligible for node in cluster.control.state.nodes] == [True, False, True]
 
 
+@pytest.mark.claims("C84")
+def test_a_disconnect_disables_a_node_as_a_failed_write_does() -> None:
+    cluster = Cluster()
+    cluster.sim.run(0, cluster.put(0, b"c", BIG))
+    cluster.sim.settle()
+    cluster.failures.disconnected(1)
+    assert cluster.failures.root(1).volume.failed, "it is flushed no more"
+    assert (cluster.failures.queue, cluster.failures.causes) == ({1: ROOT}, {1: Cause.DISCONNECT})
+    cluster.mount_again(1)
+    assert not cluster.control.state.nodes[1].eligible, "though it has missed nothing"
+
+
+@pytest.mark.claims("C90")
+def test_a_node_that_is_only_behind_is_brought_into_step_unasked() -> None:
+    cluster = Cluster(slaves=1, watched=True)
+    for name in (b"c", b"d"):
+        cluster.sim.run(0, cluster.put(0, name, BIG))
+        assert equal_nodes(cluster, (0, 1, 2, 3))
+
+
+@pytest.mark.claims("C93")
+def test_a_node_that_is_away_is_left_alone_until_it_is_back() -> None:
+    cluster = Cluster(watched=True)
+    cluster.failures.disconnected(1)
+    cluster.sim.run(0, cluster.put(0, b"c", BIG))
+    cluster.sim.settle()
+    assert not cluster.failures.is_mounted(1)
+    cluster.failures.returned(1)
+    assert equal_nodes(cluster, (0, 1, 2))
+
+
+@pytest.mark.claims("C97")
+def test_a_write_is_on_the_media_when_it_is_acknowledged() -> None:
+    cluster = Cluster()
+    cluster.sim.run(0, cluster.put(0, b"c", BIG))
+    after = Cluster(memories=[device.below for device in cluster.devices])
+    assert after.sim.run(0, after.get(0, b"c")) == BIG
+
+
 def test_the_cause_that_is_told_is_the_last_one_but_for_reads_that_fail_too() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))

@@ -9,6 +9,7 @@ from tests.store_kit import problems, tree_of
 
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.front_end import FrontEnd
+from hammer2_cluster.life_cycle import ref
 from hammer2_cluster.lock_order import to_be_flushed
 from hammer2_cluster.locking import lock, unlock
 from hammer2_cluster.lookups import lookup, lookup_done, lookup_init, next, parent  # noqa: A004 - the original's name
@@ -19,6 +20,7 @@ from hammer2_cluster.objects import Chain, Cluster
 from hammer2_cluster.outcomes import KernelPanic, deref
 from hammer2_cluster.runner import Runner
 from hammer2_cluster.simulated import Event, Pick, Stuck, first
+from hammer2_cluster.standing import believed
 from hammer2_cluster.store import flush
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
@@ -253,6 +255,56 @@ def test_a_node_that_cannot_read_something_does_not_help_to_decide_before_the_ot
     world = World()
     world.devices[1].faults.append(Fault(Kind.READ_ERROR))
     assert world.sim.run(0, read_all(world.filesystem, b"b"), node_last(2)) == FILES[b"b"]
+
+
+@pytest.mark.claims("C03")
+def test_a_master_with_an_older_tid_makes_no_quorum_for_a_lock() -> None:
+    world = World()
+    root = world.roots[0]
+    deref(root.array[0].chain).bref.mirror_tid -= 1
+    assert world.sim.run(0, lock(world.on, root, Resolve.ALWAYS), node_last(2)) == 0
+    assert believed(world.on, root) == [1, 2]
+
+
+async def first_entry(on: Runner, root: Cluster) -> Cluster:
+    cparent = await lookup_init(on, root, 0)
+    cluster, _ = await lookup(on, cparent, 0, DIRHASH_VISIBLE, KEY_MAX, Lookup.ALWAYS)
+    await lookup_done(on, cparent)
+    assert cluster is not None
+    return cluster
+
+
+def with_an_older_entry(n: int) -> World:
+    """The first entry of the directory has an older tid on that node than on the others."""
+    world = World()
+    on = world.straight
+    entry = on.run(first_entry(on, world.root))
+    deref(entry.array[n].chain).bref.mirror_tid -= 1
+    on.run(ref(on, entry))  # so that it stays in memory
+    on.run(unlock(on, entry))
+    return world
+
+
+@pytest.mark.claims("C04")
+def test_a_master_with_an_older_tid_makes_no_quorum_for_a_lookup() -> None:
+    world = with_an_older_entry(0)
+    found = world.sim.run(0, first_entry(world.on, world.roots[0]), node_last(2))
+    assert believed(world.on, found) == [1, 2]
+
+
+@pytest.mark.claims("C04")
+def test_a_scan_comes_to_its_end_though_a_node_is_silent() -> None:
+    world = World()
+    world.sim.stalled.add(0)
+    assert len(world.sim.run(0, scan(world.on, world.roots[0]))) == len(FILES)
+
+
+@pytest.mark.claims("C81")
+def test_a_chain_that_nobody_expected_is_no_member_of_what_was_found() -> None:
+    world = with_an_older_entry(2)
+    found = world.sim.run(0, first_entry(world.on, world.roots[0]), node_last(2))
+    world.sim.settle()
+    assert [i for i, _ in found.members()] == [0, 1]
 
 
 @pytest.mark.claims("C63", "C80", "C81")

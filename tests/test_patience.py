@@ -8,6 +8,7 @@ from tests.sim_kit import FILES, World, by_seed, others_first, read_all
 from tests.test_front_end import climb
 
 from hammer2_cluster.as_of import narrowed
+from hammer2_cluster.data import load_async
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.life_cycle import ref
 from hammer2_cluster.loading import load_first
@@ -20,7 +21,7 @@ from hammer2_cluster.patience import FAIL, WAIT, Cancelled, Patience, fail_after
 from hammer2_cluster.store.directory import NotFoundError, UnavailableError
 from hammer2_cluster.store.filesystem import Filesystem
 from hammer2_cluster.store.local import LABEL
-from hammer2_spec.vocabulary import PfsType, Resolve
+from hammer2_spec.vocabulary import ChainFlag, PfsType, Resolve
 
 BIG = b"0123456789" * 9000
 Operation = Callable[[World], Coroutine[Any, Any, object]]
@@ -88,6 +89,21 @@ def test_what_an_operation_raises_for_another_reason_is_raised_at_once() -> None
         world.sim.run(0, perform(world, lambda it: read_all(it.filesystem, b"none"), WAIT))
     world.sim.settle()
     assert not world.what_is_held()
+
+
+@pytest.mark.claims("C33")
+def test_a_lock_that_fails_says_so_holds_nothing_and_can_be_tried_again() -> None:
+    world = World()
+    root = world.roots[0]
+    world.sim.disconnect(1)
+    world.sim.disconnect(2)
+    assert world.sim.run(0, lock(world.on, root, Resolve.ALWAYS)) != 0
+    world.sim.settle()
+    assert root.refs == 1
+    assert not world.what_is_held([0])
+    world.come_back(2)
+    world.sim.settle()
+    assert world.sim.run(0, lock(world.on, root, Resolve.ALWAYS)) == 0
 
 
 @pytest.mark.claims("C33", "C85")
@@ -258,6 +274,27 @@ def test_data_that_is_there_is_delivered_at_once_without_reading() -> None:
     assert [iocb.lbase for iocb in loaded.delivered] == [1]
     assert loaded.delivered[0].ptr == "mine"
     assert loaded.read_since() == [0, 0, 0]
+
+
+@pytest.mark.claims("C72")
+def test_data_that_is_not_there_is_read() -> None:
+    loaded = Loaded((0, 1, 2))
+    load_async(loaded.world.straight, loaded.world.roots[0], loaded.delivered.append, None)
+    assert loaded.read_since() == [1, 0, 0]
+    [chain] = [deref(iocb.chain) for iocb in loaded.delivered]
+    assert len(deref(chain.data)) == chain.bytes
+
+
+@pytest.mark.claims("C72")
+def test_what_was_never_written_is_zero_without_reading_and_is_not_dirty() -> None:
+    loaded = Loaded((0, 1, 2))
+    root = loaded.world.roots[0]
+    for _, chain in root.members():
+        chain.flags |= ChainFlag.INITIAL
+    load_async(loaded.world.straight, root, loaded.delivered.append, None)
+    assert loaded.read_since() == [0, 0, 0]
+    assert [iocb.dio for iocb in loaded.delivered] == [bytes(deref(root.focus).bytes)]
+    assert not any(chain.flags & ChainFlag.MODIFIED for _, chain in root.members())
 
 
 @pytest.mark.claims("C23", "C70")

@@ -101,6 +101,20 @@ def test_clients_in_threads_leave_equal_nodes(running: Running) -> None:
     running.judge((0, 1, 2))
 
 
+@pytest.mark.claims("C07")
+def test_all_nodes_are_at_a_step_at_once_each_in_a_thread_of_its_own(running: Running) -> None:
+    on, all_there = running.ons[0], threading.Barrier(3)
+
+    async def meet(_: int) -> int:
+        all_there.wait(5)
+        return threading.get_ident()
+
+    async def ask() -> set[int]:
+        return {thread async for _, thread in on.ask(on.chains.kmalloc(), meet, slots=range(3), even_empty=True)}
+
+    assert len(running.threads.run(0, ask()) - {threading.get_ident()}) == 3
+
+
 def test_a_node_that_is_slow_is_waited_for_by_nobody(running: Running) -> None:
     running.devices[1].faults.append(Fault(Kind.SLOW, ticks=20, times=5))
     running.load_all(10)
