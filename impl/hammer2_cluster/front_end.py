@@ -156,8 +156,8 @@ class FrontEnd:
 
         def enough(_answered: Collection[int]) -> bool:
             chains = [item.chain for i, item in masters if not item.owes and i not in without]
-            tids = Counter(tid_of(self, chain) for chain in chains if chain is not None and not chain.error)
-            most = max(tids.values(), default=0)
+            tids = [tid_of(self, chain) for chain in chains if chain is not None and not chain.error]
+            most = max(map(tids.count, tids), default=0)
             return most >= needed or most + sum(item.owes > 0 for _, item in masters) < needed
 
         return enough
@@ -471,7 +471,8 @@ class FrontEnd:
             outstanding = self._question.outstanding
             self._question.outstanding = {slot: node for slot, node in outstanding.items() if node != n}
         for cluster in list(self._known.values()):
-            for i, item in enumerate(cluster.array):
+            for i in range(len(cluster.array)) if cluster.pmp is None else (n,):
+                item = cluster.array[i]
                 if (item.chain is not None or item.owes) and _node_of(cluster, i) == n:
                     if cluster.focus is item.chain:
                         cluster.focus = None

@@ -98,13 +98,22 @@ class Errand:
         return self.question is None and not self.uncertain and self.raised is None
 
 
+_NOTHING_YET: Final = Suspended(bool, "")
+
+
 @dataclass(slots=True, eq=False)
 class _Begun:
     """A step that has begun, and what it waits for."""
 
     errand: Errand
     coroutine: Coroutine[Suspended, None, object]
-    waits: Suspended
+    waits: Suspended = _NOTHING_YET
+
+
+class _Ending(threading.local):
+    """The step that the present thread ends."""
+
+    errand: Errand | None = None
 
 
 @dataclass(slots=True, eq=False)
@@ -129,8 +138,7 @@ class Node:
     _queue: deque[Errand] = field(default_factory=deque)
     _waiting: list[_Begun] = field(default_factory=list)
     _running: Errand | None = None
-    _ending: threading.local = field(default_factory=threading.local)
-    """The step that the present thread ends."""
+    _ending: _Ending = field(default_factory=_Ending)
 
     # ---- for those who send it work
 
@@ -216,10 +224,15 @@ class Node:
 
     def next_errand(self) -> Errand | None:
         """What it would carry on with."""
-        return next((begun.errand for begun in self._waiting if begun.waits.ready()), None) or self._first_in_queue()
+        for begun in self._waiting:
+            if begun.waits.ready():
+                return begun.errand
+        return self._first_in_queue()
 
     def _first_in_queue(self) -> Errand | None:
         """The first step of a client that does not wait here already."""
+        if not self._waiting:
+            return next(iter(self._queue), None)
         held_up = {begun.errand.client for begun in self._waiting}
         return next((errand for errand in self._queue if errand.client not in held_up), None)
 
@@ -232,7 +245,7 @@ class Node:
         if errand is None:
             return None
         self._queue.remove(errand)
-        return _Begun(errand, _perform(errand), Suspended(bool, ""))
+        return _Begun(errand, _perform(errand))
 
     def waits(self) -> Iterator[tuple[Hashable, Suspended]]:
         """Which clients' steps wait here, and for what; the one that has waited longest first."""
@@ -249,7 +262,7 @@ class Node:
 
     def caller(self) -> Hashable:
         """The client whose step runs at this moment; None outside of any step."""
-        errand: Errand | None = getattr(self._ending, "errand", None) or self._running
+        errand = self._ending.errand or self._running
         return None if errand is None else errand.client
 
     async def until(self, ready: Callable[[], bool], why: str) -> None:

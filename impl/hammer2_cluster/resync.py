@@ -10,7 +10,7 @@ A target that is full gives up a snapshot, the oldest that it need not keep, bef
 
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
-from functools import partial
+from functools import lru_cache, partial
 from typing import Final, TypeVar
 
 from hammer2_cluster import checkpoint, difference, room
@@ -30,7 +30,7 @@ from hammer2_cluster.store.modification import modify
 from hammer2_cluster.store.pfs import Root
 from hammer2_cluster.store.volume import Volume
 from hammer2_spec.protocol.resynchronization import needs_sync
-from hammer2_spec.protocol.state import Phase, State, syncing
+from hammer2_spec.protocol.state import Client, Phase, State, syncing
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, BrefType, ChainFlag
 
 Result = TypeVar("Result")
@@ -54,15 +54,20 @@ class Progress:
 
 def sessions_by_epoch(control: Control) -> list[int]:
     """The clients that serve or recover, the latest session first."""
-    clients = control.state.clients
+    return [*_by_epoch(control.state.clients)]
+
+
+@lru_cache(maxsize=1)  # every synchronization thread asks after every step
+def _by_epoch(clients: tuple[Client, ...]) -> tuple[int, ...]:
     active = [c for c, client in enumerate(clients) if client.phase not in (Phase.IDLE, Phase.ELECT)]
-    return sorted(active, key=lambda c: -clients[c].epoch)
+    return tuple(sorted(active, key=lambda c: -clients[c].epoch))
 
 
 def is_out_of_step(control: Control, n: int) -> bool:
     """Whether a node has to be resynchronized: it takes no writes, or has missed some of the latest session."""
-    node, latest = control.state.nodes[n], sessions_by_epoch(control)[:1]
-    return not node.eligible or any(needs_sync(control.state.clients[c], node) for c in latest)
+    state = control.state
+    node, sessions = state.nodes[n], _by_epoch(state.clients)
+    return needs_sync(state.clients[sessions[0]], node) if sessions else not node.eligible
 
 
 class Interrupted(UnavailableError):

@@ -7,8 +7,9 @@ choices, and every run can be had by choosing differently.
 from collections import deque
 from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from inspect import CORO_RUNNING, getcoroutinestate
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.chain_layer import ChainLayer
 from hammer2_cluster.front_end import FrontEnd
@@ -26,6 +27,9 @@ class Event(NamedTuple):
     node: int = 0
     client: Hashable = None
 
+
+_event: Final = cache(Event)
+"""There are few, and they are listed before every step."""
 
 Pick = Callable[[Sequence[Event]], Event]
 """Who chooses among the events that can happen next."""
@@ -139,12 +143,12 @@ class Simulation:
 
     def events(self) -> list[Event]:
         """What can happen next. Time passes only if nothing else can happen."""
-        ready = [n for n, node in enumerate(self.nodes) if n not in self.stalled and node.can_carry_on()]
-        events = [Event("step", n) for n in ready]
+        events = [_event("step", n) for n, node in enumerate(self.nodes) if n not in self.stalled and node.can_carry_on()]
         for me, client in self._clients.items():
             if me in self.paused:
                 continue
-            events += [Event("answer", n, me) for n, mail in enumerate(client.mail) if mail]
+            if any(client.mail):
+                events += [_event("answer", n, me) for n, mail in enumerate(client.mail) if mail]
             if self._can_go_on(client):
                 events.append(Event("client", client=me))
         if not events and self._next_tick() is not None:
@@ -172,7 +176,8 @@ class Simulation:
         return waits is not None and self._is_over(waits)
 
     def _can_go_on(self, client: _Client) -> bool:
-        return client.operation is not None and client.waits is not None and self._is_ready(client.waits)
+        why = client.waits
+        return why is not None and (why.ready() or self._is_over(why))
 
     def _next_tick(self) -> int | None:
         """When the first of those wakes up who sleep."""
@@ -215,16 +220,13 @@ class Simulation:
 
     def _go_on(self, client: _Client) -> None:
         """Let a client do what it does until it waits, or ends."""
-        while client.operation is not None and (client.waits is None or self._is_ready(client.waits)):
+        while client.operation is not None and (client.waits is None or self._can_go_on(client)):
             try:
                 client.waits = client.operation.send(None)
             except StopIteration as stop:
                 client.operation, client.waits, client.result = None, None, stop.value
             except Exception as error:  # noqa: BLE001 - result() raises it
                 client.operation, client.waits, client.raised = None, None, error
-
-    def _is_ready(self, why: Suspended) -> bool:
-        return why.ready() or self._is_over(why)
 
     def _is_over(self, why: Suspended) -> bool:
         return why.wakes is not None and why.wakes <= self.now

@@ -27,14 +27,8 @@ class BlockTable:
 
     def __len__(self) -> int:
         """How many entries are not empty."""
-        low, high = 0, self.capacity
-        while low < high:
-            middle = (low + high) // 2
-            if self._data[self._at(middle)]:
-                low = middle + 1
-            else:
-                high = middle
-        return low
+        first_empty = self._data[self._start : self._at(self.capacity) : BLOCKREF_BYTES].find(0)  # of their types
+        return self.capacity if first_empty < 0 else first_empty
 
     def __getitem__(self, index: int) -> Entry:
         return unpack(self._data, self._at(index))

@@ -18,10 +18,14 @@ class ChainLock:
         self._queue: deque[object] = deque()
 
     def _is_free_for(self, caller: Hashable, shared: bool) -> bool:
-        mine = self._holders.get(caller)
-        others_share = all(all(holds) for holder, holds in self._holders.items() if holder != caller)
-        alone = not self._holders.keys() - {caller}
-        return alone or (shared and others_share and (mine is None or all(mine)))
+        return self._holders.keys() <= {caller} or (shared and not self.is_exclusive)
+
+    def try_acquire(self, waiting: Waiting, shared: bool) -> bool:
+        """Take it if nobody holds it or waits for it."""
+        if self._holders or self._queue:
+            return False
+        self._holders[waiting.caller()] = [shared]
+        return True
 
     async def acquire(self, waiting: Waiting, shared: bool, name: str) -> None:
         """Return once the caller holds the lock, once more. A caller who holds it already does not queue."""

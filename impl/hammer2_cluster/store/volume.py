@@ -170,7 +170,9 @@ class Volume:
         """As ChainLayer.lock."""
         if not how & Resolve.NOREF:
             self.ref(chain)
-        await chain.lock.acquire(self.waiting, bool(how & Resolve.SHARED), f"the lock of {chain.name}")
+        shared = bool(how & Resolve.SHARED)
+        if not chain.lock.try_acquire(self.waiting, shared):  # a chain's name costs more than its lock
+            await chain.lock.acquire(self.waiting, shared, f"the lock of {chain.name}")
         chain.locks += 1
         wanted = how & Resolve.MASK
         if wanted == Resolve.NEVER:

@@ -19,7 +19,6 @@ from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import partial
 from hashlib import blake2b
-from threading import local
 from typing import Any, Final
 
 from icontract import _checkers
@@ -29,7 +28,7 @@ from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.failures import Failures
 from hammer2_cluster.front_end import FrontEnd, _Question
 from hammer2_cluster.journal import Journal
-from hammer2_cluster.node import Node, Suspended
+from hammer2_cluster.node import Node, Suspended, _Ending
 from hammer2_cluster.nodes import Nodes
 from hammer2_cluster.objects import Cluster
 from hammer2_cluster.resync import Progress, Resync
@@ -272,7 +271,7 @@ HANDLERS: Final[dict[type, Handler]] = {
     partial: _once(lambda canon, it: ("partial", canon(it.func), canon(it.args), canon(it.keywords))),
     _GeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
     _AsyncGeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
-    local: lambda _, __: "between two events no step is being ended",
+    _Ending: lambda _, __: "between two events no step is being ended",
     Progress: lambda _, __: "counted for people",
     _Question: _once(_question),
     Suspended: lambda canon, it: ("suspended", canon(it.ready), it.wakes),  # and why, for people
