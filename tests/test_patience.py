@@ -286,12 +286,16 @@ def test_data_that_is_not_there_is_read() -> None:
 
 
 @pytest.mark.claims("C72")
-def test_what_was_never_written_is_zero_without_reading_and_is_not_dirty() -> None:
+@pytest.mark.parametrize("is_straight", [True, False])
+def test_what_was_never_written_is_zero_without_reading_and_is_not_dirty(is_straight: bool) -> None:
     loaded = Loaded((0, 1, 2))
     root = loaded.world.roots[0]
     for _, chain in root.members():
         chain.flags |= ChainFlag.INITIAL
-    load_async(loaded.world.straight, root, loaded.delivered.append, None)
+    if is_straight:
+        load_async(loaded.world.straight, root, loaded.delivered.append, None)
+    else:
+        loaded.load()
     assert loaded.read_since() == [0, 0, 0]
     assert [iocb.dio for iocb in loaded.delivered] == [bytes(deref(root.focus).bytes)]
     assert not any(chain.flags & ChainFlag.MODIFIED for _, chain in root.members())

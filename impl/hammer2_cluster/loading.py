@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection
 
-from hammer2_cluster.data import members_to_load
+from hammer2_cluster.data import is_resolved, members_to_load
 from hammer2_cluster.objects import Cluster, Iocb
 from hammer2_cluster.outcomes import deref
 from hammer2_cluster.runner import Runner
@@ -16,7 +16,7 @@ async def load_first(on: Runner, cluster: Cluster, callback: Callable[[Iocb], No
     read; those that come later finish by themselves, and are ignored. The cluster is locked, and the caller's alone.
     """
     slots = members_to_load(on, cluster)
-    ready = [i for i in slots if deref(cluster.array[i].chain).data is not None]
+    ready = [i for i in slots if is_resolved(on, deref(cluster.array[i].chain))]
     if ready:
         callback(_block(cluster, callback, ptr, ready[0]))
         return
@@ -44,7 +44,8 @@ async def load_first(on: Runner, cluster: Cluster, callback: Callable[[Iocb], No
 
 
 def _block(cluster: Cluster, callback: Callable[[Iocb], None], ptr: object, i: int) -> Iocb:
-    """The control block of a member whose data is there."""
-    iocb = Iocb(callback, cluster, cluster.array[i].chain, ptr, i)
+    """The control block of a member whose data is there; a block that was never written is zero (L1331-1342)."""
+    chain = deref(cluster.array[i].chain)
+    iocb = Iocb(callback, cluster, chain, ptr, i, dio=bytes(chain.bytes) if chain.data is None else None)
     cluster.iocb = iocb
     return iocb

@@ -169,6 +169,8 @@ class Filesystem:
         the ValueError if it has another size, ends it half-way: then nothing should be flushed.
         """
         check_name(name)
+        if size < 0:
+            raise ValueError(f"a file has 0 bytes or more, not {size}")
         cparent = await self._lock_root()
         try:
             await self._must_have_room(cparent, size)
