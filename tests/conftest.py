@@ -219,9 +219,10 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
     failed = terminalreporter.getreports("failed") + terminalreporter.getreports("error")
     for test in dict.fromkeys(report.nodeid for report in failed):
         terminalreporter.write_line(reproducing(config, test))
-    counts = [dict(report.user_properties).get("actions", {}) for report in terminalreporter.getreports("passed")]
-    if taken := sum(map(Counter, counts), Counter[str]()):
-        in_words = ", ".join(f"{action} {count:,}" for action, count in taken.most_common())
-        terminalreporter.write_line(f"Actions of the protocol on random days: {in_words}")
+    for name, title in ("amount", "Random days"), ("actions", "Actions of the protocol on random days"):
+        counts = [dict(report.user_properties).get(name, {}) for report in terminalreporter.getreports("passed")]
+        if total := sum(map(Counter, counts), Counter[str]()):
+            in_words = ", ".join(f"{what} {count:,}" for what, count in total.most_common())
+            terminalreporter.write_line(f"{title}: {in_words}")
     if EXAMPLES.replayed:
         terminalreporter.write_line(REPLAYED)

@@ -10,7 +10,14 @@ from typing import Any, NamedTuple
 import pytest
 from hypothesis import seed, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
+from hypothesis.stateful import (
+    RuleBasedStateMachine,
+    initialize,
+    invariant,
+    precondition,
+    rule,
+    run_state_machine_as_test,
+)
 from tests.cluster_kit import FAST, Cluster, equal_nodes, nothing, tids_below
 from tests.sim_kit import FILES, BusyDevice, by_seed, devices_with, others_now_and_then
 from tests.store_kit import problems
@@ -277,6 +284,11 @@ class Days(RuleBasedStateMachine):
             cluster.failures.returned(n)
         cluster.media_agree_with_the_control_state()
 
+    @invariant()
+    def count_the_step(self) -> None:
+        """Hypothesis ends some days early: how much was really done is told at the end."""
+        DONE["steps"] += 1
+
     def teardown(self) -> None:
         """When failures stop, every node ends synchronized, and whatever was acknowledged is there (C97)."""
         if not hasattr(self, "cluster"):
@@ -302,6 +314,7 @@ class Days(RuleBasedStateMachine):
         assert len({tuple(tids_below(cluster.failures.root(n))) for n in range(3)}) == 1
         assert not problems(cluster.devices)
         TAKEN.update(cluster.control.taken)
+        DONE["days"] += 1
 
 
 def written_in_place(before: set[bytes | None], data: bytes) -> set[bytes | None]:
@@ -311,6 +324,7 @@ def written_in_place(before: set[bytes | None], data: bytes) -> set[bytes | None
 
 TAKEN: Counter[str] = Counter()
 """How often the code took each action of the protocol, in all days."""
+DONE: Counter[str] = Counter()
 RARE = {"BeginAgain", "FreeSpace", "NoSpace", "NoSpaceForCopy", "Read", "SyncRefused"}
 """Actions that few days do not come to."""
 FAULTS = {"FlushFail", "SyncInterrupt", "WriteFail"}
@@ -343,10 +357,13 @@ def test_days_end_well_and_take_the_actions_of_the_protocol(
     part: int, run_seed: str, record_property: Callable[[str, object], None]
 ) -> None:
     runs, before = AMOUNT.runs // AMOUNT.parts, TAKEN.copy()
+    DONE.clear()
     several = AMOUNT.parts > 1
     days = seed(f"{run_seed}, part {part}")(type("Days", (Days,), {})) if several else Days
     run_state_machine_as_test(days, settings=settings(max_examples=runs, stateful_step_count=AMOUNT.steps))
+    record_property("amount", dict(DONE))
     record_property("actions", dict(TAKEN - before))
+    assert DONE["days"] >= runs
     assert {*STEPS} - RARE - (FAULTS if runs < ENOUGH else set()) <= {*TAKEN}
 
 
