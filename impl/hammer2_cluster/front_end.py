@@ -290,9 +290,14 @@ class FrontEnd:
         deadline = self._deadline  # read once: other threads ask, too
         return deadline is not None and self._nodes.clock() >= deadline
 
-    def ticks_left(self) -> int | None:
-        """What is left of the operation's patience, if that has an end."""
-        return None if self._deadline is None else max(0, self._deadline - self._nodes.clock())
+    def spare(self, ticks: int, others: int = 1) -> int:
+        """How many of these ticks the operation can wait for each of so many others that it could do without.
+
+        It keeps as much of its patience for itself as it gives to any of them.
+        """
+        if self._deadline is None:
+            return ticks
+        return min(ticks, max(0, self._deadline - self._nodes.clock()) // (others + 1))
 
     def _send(
         self,

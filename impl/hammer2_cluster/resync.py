@@ -158,10 +158,11 @@ class Resync:
         """Until the node is in step. Returns below which point everything was looked at. Raises Interrupted."""
         mended = None
         while is_out_of_step(self.control, self.target):
-            mended = self.failures.unreadable.get(self.target)
+            doubtful = self.failures.unreadable.get(self.target)
             before = self.control.state  # what happens while a pass is refused may be what it would wait for
             try:
                 await self._pass()
+                mended = doubtful
             except _Overtaken:
                 pass
             except _Unreadable as error:
@@ -241,7 +242,8 @@ class Resync:
 
     def _knows_of_a_source(self) -> bool:
         """Or needs none any more."""
-        return not self.failures.is_mounted(self.target) or any(self._sources())
+        needs_one = self.failures.is_mounted(self.target) and is_out_of_step(self.control, self.target)
+        return not needs_one or any(self._sources())
 
     def _has_turn(self) -> bool:
         return self._turn in self.control.writers
@@ -266,6 +268,8 @@ class Resync:
             )
         if not self.failures.is_mounted(self.target):
             raise Interrupted(f"node {self.target} is gone")
+        if not is_out_of_step(self.control, self.target):
+            raise _Overtaken  # a session has stamped it
         if (found := next(self._sources(), None)) is None:
             raise Interrupted("there is no node to copy from")
         c, source = found

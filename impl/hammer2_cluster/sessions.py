@@ -43,7 +43,7 @@ OPENING: Final = 3
 DOUBLINGS: Final = 8
 """How often the grace of a client is doubled that is cut off again and again."""
 DOUBLINGS_OF_A_COPY: Final = 3
-"""The same for a resynchronization, for which nobody spends more than half of his patience."""
+"""The same for a resynchronization: writes wait for it that would have their quorum without its node."""
 
 
 def _is_not_first(writers: list[Turn], one: Turn) -> bool:
@@ -128,7 +128,7 @@ class Session:
         if not self._enough_are_there():
             self._failures.another_chance()
         with on.at_most(self._grace):
-            await on.wait(self._enough_are_there, "a quorum")
+            await on.wait(partial(self._holds_or_is_hopeless, self._enough_are_there), "a quorum")
         ways = ("Elect", c), ("Preempt", c)
         if control.take_first(*ways) is None and not (self._end_lost_sessions() and control.take_first(*ways)):
             raise UnavailableError("too few masters are connected")
@@ -185,7 +185,7 @@ class Session:
         # Where too few have the last version, it is copied to others meanwhile, or nodes come back that have it.
         with on.at_most(self._patience):
             while True:
-                with on.at_most(self._grace):
+                with on.at_most(on.spare(self._grace)):
                     async for _ in on.ask(root, restamp):
                         pass
                 if self._enough_may_come_back():  # who had some of an unfinished write is being mounted anew
@@ -209,6 +209,10 @@ class Session:
     def _enough_may_come_back(self) -> bool:
         setup = self._control.setup
         return setup.masters - sum(n < setup.masters for n in tuple(self._failures.away)) >= majority(setup)
+
+    def _holds_or_is_hopeless(self, condition: Callable[[], bool]) -> bool:
+        """Where most masters are known to be away, it is for the client's patience to say whether it waits (L85-88)."""
+        return condition() or not self._enough_may_come_back()
 
     def _somebody_can_be_stamped(self) -> bool:
         there = [i for i, item in enumerate(self._root.array) if item.chain is not None and not item.owes]
@@ -352,9 +356,8 @@ class Session:
     def _time_for(self, first: Turn, times: int, is_opening: bool) -> int:
         """The ticks that others leave to who is the first, and was cut off so many times before."""
         if isinstance(first, Copying):
-            left = self._on.ticks_left()
-            most = self._grace << min(times, DOUBLINGS_OF_A_COPY)
-            return most if left is None else min(most, left // 2)
+            copies = sum(isinstance(turn, Copying) for turn in tuple(self._control.writers))
+            return self._on.spare(self._grace << min(times, DOUBLINGS_OF_A_COPY), copies)
         return OPENING * self._grace if is_opening else self._grace << min(times, DOUBLINGS)
 
     def _is_opening(self, turn: Turn) -> bool:
@@ -480,9 +483,10 @@ class Session:
 
     async def _wait_for_the_last_write(self, begins: Sequence[str]) -> None:
         """Let all nodes that are in step take it. One that does not within its grace is done without."""
-        with self._on.at_most(self._grace):
-            await self._on.wait(partial(self._may_begin, begins), "the last write to reach all nodes")
-        if not self._may_begin(begins):
+        may_begin = partial(self._may_begin, begins)
+        with self._on.at_most(self._on.spare(self._grace)):
+            await self._on.wait(partial(self._holds_or_is_hopeless, may_begin), "the last write to reach all nodes")
+        if not self._holds_or_is_hopeless(may_begin):
             for i in self._root.late():
                 if self._node(i).eligible and self._node(i).volatile_tid != self.client.tid:
                     self._failures.disconnected(i, Cause.STALL)

@@ -143,7 +143,9 @@ class Simulation:
 
     def events(self) -> list[Event]:
         """What can happen next. Time passes only if nothing else can happen."""
-        events = [_event("step", n) for n, node in enumerate(self.nodes) if n not in self.stalled and node.can_carry_on()]
+        events = [
+            _event("step", n) for n, node in enumerate(self.nodes) if n not in self.stalled and node.can_carry_on()
+        ]
         for me, client in self._clients.items():
             if me in self.paused:
                 continue

@@ -1,7 +1,7 @@
 """The nodes of a cluster as the chain layer that the cluster operations call."""
 
+import sys
 from collections.abc import Callable, Coroutine, Sequence
-from itertools import count
 from typing import Any, Final, TypeVar
 
 from fastcrc import crc64
@@ -75,8 +75,8 @@ class StoredChains:
         """What was printed on the console."""
         self.reads: Final[dict[int, int]] = {}
         """Reads that load_async counted, by BrefType."""
-        self._cluster_ids = count()
-        self._inode_ids = count()
+        self._cluster_ids = iter(range(sys.maxsize))  # unlike itertools.count, it can be copied
+        self._inode_ids = iter(range(sys.maxsize))
 
     # ---- Kernel
 
