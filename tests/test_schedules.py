@@ -22,6 +22,7 @@ from hammer2_proofs.schedules.counterexample import run, shortened
 from hammer2_proofs.schedules.fingerprint import Canon, fingerprint
 from hammer2_proofs.schedules.frames import live_after
 from hammer2_proofs.schedules.judge import Violation
+from hammer2_proofs.schedules.mounting import mount
 from hammer2_proofs.schedules.planted import HALVES, PLANTS, without_halves
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD, WALKS
 from hammer2_proofs.schedules.search import Counterexample, search, search_all
@@ -64,7 +65,7 @@ def test_without_them_the_same_search_ends_well() -> None:
 
 
 def test_steps_that_break_nothing_are_left_out_of_a_counterexample() -> None:
-    plant = PLANTS["vote-before-resynchronization"]
+    plant = PLANTS["copies-nothing"]
     with plant.planted():
         found = search(plant.scenario).counterexample
         assert found is not None
@@ -72,7 +73,7 @@ def test_steps_that_break_nothing_are_left_out_of_a_counterexample() -> None:
 
 
 def test_a_counterexample_is_as_short_as_can_be() -> None:
-    plant = PLANTS["flush-on-a-write-disabled-node"]
+    plant = PLANTS["failed-flush-counts"]
     with plant.planted():
         found = search(plant.scenario).counterexample
         assert found is not None
@@ -281,7 +282,7 @@ def test_with_all_repairs_the_hunt_for_them_finds_nothing_and_it_must_find_what_
 def test_a_fault_that_would_find_nothing_to_strike_is_not_tried(monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = Scenario("", (("write",),), faults=1, kinds=("write-error", "sync-error", "full"), masters=2)
     found = search(scenario)
-    monkeypatch.setattr(searching, "vacuous", lambda *_, **__: set())
+    monkeypatch.setattr(searching, "is_vacuous", lambda *_: False)
     every = search(scenario)
     assert (found.states, found.ends, found.faults, found.taken) == (
         every.states,
@@ -290,6 +291,22 @@ def test_a_fault_that_would_find_nothing_to_strike_is_not_tried(monkeypatch: pyt
         every.taken,
     )
     assert found.schedules < every.schedules
+
+
+def test_what_only_a_later_call_of_a_step_shows_is_found_where_every_call_fails() -> None:
+    plant = PLANTS["half-a-flush-counts"]
+    with plant.planted():
+        assert search(replace(plant.scenario, every_call=False)).counterexample is None
+        found = search(plant.scenario).counterexample
+        assert found is not None
+        assert run(plant.scenario, [Move.read(str(move)) for move in found.moves]) == found
+
+
+def test_a_step_with_more_calls_than_are_made_to_fail_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("hammer2_proofs.schedules.world.MOST_CALLS", 2)
+    found = search(EVERY["every-call-fails"]).counterexample
+    assert found is not None
+    assert found.what == "a step makes more calls of its device than are made to fail"
 
 
 def test_several_scenarios_at_once_are_the_same_as_one_after_the_other() -> None:
@@ -332,6 +349,15 @@ def test_equal_runs_have_equal_fingerprints_wherever_their_objects_are() -> None
     assert fingerprint(first) != fingerprint(other)
     first.close()
     other.close()
+
+
+def test_a_world_that_is_copied_is_one_that_was_mounted(monkeypatch: pytest.MonkeyPatch) -> None:
+    copied = World(TWO_CLIENTS)
+    monkeypatch.setattr("hammer2_proofs.schedules.world.mounted", mount)
+    fresh = World(TWO_CLIENTS)
+    assert fingerprint(copied) == fingerprint(fresh)
+    copied.close()
+    fresh.close()
 
 
 def test_an_object_of_a_kind_that_nobody_has_thought_of_is_refused() -> None:
@@ -396,6 +422,11 @@ def test_bad_usage_is_told_in_a_line() -> None:
         result = CliRunner().invoke(main, words)
         assert result.exit_code == 2
         assert why in result.output
+
+
+def test_what_the_night_explores_to_its_end_can_be_listed() -> None:
+    listed = CliRunner().invoke(main, ["--complete", "--list"]).output.splitlines()
+    assert listed == [f"{it.name}: {it.bounds}" for it in COMPLETE]
 
 
 def test_scenarios_have_names_of_their_own() -> None:

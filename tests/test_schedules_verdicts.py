@@ -123,6 +123,12 @@ def test_a_repair_of_which_nothing_is_known_is_wrong(monkeypatch: pytest.MonkeyP
         assert bitten(monkeypatch, defaultdict(lambda: "found", {undecided: "undecided"}).__getitem__) == 1
 
 
+def test_what_only_a_written_run_shows_is_not_called_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(teeth, "SCENARIOS", ())
+    monkeypatch.setattr(teeth, "shortened", lambda _, found: found)
+    assert bite("blank_is_no_evidence", 0).verdict == "directed"
+
+
 def test_a_repair_that_changes_nothing_is_idle_for_a_reason_only(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(teeth, "SCENARIOS", (SMALL,))
     assert bite("unique_tids", 0).verdict == "idle"

@@ -19,7 +19,7 @@ from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.schedules import judge
 from hammer2_proofs.schedules.judge import MOST_IN_A_STEP, Outcome, Violation
-from hammer2_proofs.schedules.media import new_image
+from hammer2_proofs.schedules.media import PAGE, new_image
 from hammer2_proofs.schedules.world import Scenario, World
 
 
@@ -89,6 +89,16 @@ def have_another_write(world: World) -> None:
     world.media[0] = other.media[0]
 
 
+def write_when_disabled(world: World) -> None:
+    async def step(n: int) -> None:
+        world.failures.disconnected(n)
+        await world.media[n].write(0, await world.media[n].read(0, PAGE))
+
+    client = world.clients[0]
+    at_once(client.on.tell(client.root, step, slots=[1]))
+    world.sim.nodes[1].carry_on()
+
+
 OBJECTIONS: dict[str, Callable[[World], object]] = {
     "a step without an end": go_on_and_on,
     "write 0 was begun, and no new content is promised": begin_nothing,
@@ -102,6 +112,7 @@ OBJECTIONS: dict[str, Callable[[World], object]] = {
     "something that is no action of the protocol has changed": lambda it: setattr(
         it.judge, "state", it.judge.state._replace(known=0)
     ),
+    "node 1 is write-disabled, and writes to its medium": write_when_disabled,
     "the medium of node 0 is new, and counts": replace_unnoticed,
     "node 0 has tid 1.2 with write 1 on its media, and the control state says 1.2 with no write": (
         lambda it: it.judge.bits.clear()

@@ -53,6 +53,6 @@ def test_walks_meet_every_kind_of_fault() -> None:
     def note(world: World) -> None:
         met.add(world.moves_made[-1].what)
 
-    for seed in range(60):
+    for seed in range(120):
         walk(WALKS[seed % len(WALKS)], drawn(random.Random(seed)), note)
     assert {"late", "gone", "back", "write-error", "sync-error", "full", "cancel", "tick"} <= met

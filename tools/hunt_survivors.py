@@ -3,7 +3,7 @@
     python tools/hunt_survivors.py [FUNCTION]... [--seconds N] [--days N] [--seed S]
 
 `mutate_store.py --keep` adds them to data/survivors.json. Small bounds are explored first, then runs are drawn at
-random, then Hypothesis looks for a bad day. One that cannot show has its reason there, written by hand; one whose text
+random, then Hypothesis looks for a bad day. One that cannot show has a reason there, which is no proof; one whose text
 has changed is gone, and to be taken from the list. The exit status is 1 for such a one, if one is neither found nor
 explained, and if one is found though it was explained.
 """
@@ -25,13 +25,13 @@ from hammer2_proofs.apart import apart
 from hammer2_proofs.mutants import Mutant, load
 from hammer2_proofs.operations.probes import replace
 from hammer2_proofs.operations.teeth import outermost
-from hammer2_proofs.schedules.scenarios import EVERY, STANDARD
+from hammer2_proofs.schedules.scenarios import EVERY, SHORT, STANDARD
 from hammer2_proofs.schedules.search import search
 from hammer2_proofs.schedules.walks import drawn_for, walk
 from hammer2_proofs.survivors import KEPT, kept, made_again
 
 ROOT: Final = Path(__file__).parents[1]
-SCENARIOS: Final = (*STANDARD, EVERY["a-record-fails"])
+SCENARIOS: Final = (*STANDARD, *SHORT, EVERY["a-record-fails"])
 STEPS: Final = 60
 """Of a day."""
 MOST_SECONDS: Final = 3600

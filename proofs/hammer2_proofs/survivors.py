@@ -44,7 +44,7 @@ def _alike(one: Sequence[str], other: Sequence[str]) -> int:
 
 
 def kept(file: Path) -> dict[Place, str]:
-    """All survivors, each with the reason why it cannot show, written by hand, or nothing."""
+    """All survivors, each with the reason why it cannot show, or nothing."""
     entries = json.loads(file.read_text(encoding="utf-8")) if file.exists() else []
     return {Place(*(entry[name] for name in Place._fields)): entry["reason"] for entry in entries}
 

@@ -18,7 +18,7 @@ from hammer2_proofs.schedules.abstraction import Visited, never_done, never_take
 from hammer2_proofs.schedules.counterexample import as_object, run, shortened, told
 from hammer2_proofs.schedules.judge import SENTENCES
 from hammer2_proofs.schedules.planted import PLANTS, Plant
-from hammer2_proofs.schedules.scenarios import DEEP, EVERY, STANDARD
+from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD
 from hammer2_proofs.schedules.search import OUT_OF_TIME, Found, search, search_all
 from hammer2_proofs.schedules.world import Move, Scenario
 
@@ -164,9 +164,11 @@ def again(scenario: Scenario, steps: str, plant: str) -> int:
     return REFUTED
 
 
-@click.command(help=__doc__)
+@click.command(help=__doc__, context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("names", metavar="[SCENARIO]...", nargs=-1)
 @click.option("--deep", is_flag=True, help="The large bounds too, as far as the time carries.")
+@click.option("--complete", is_flag=True, help="Instead, those of the night that are explored to their end.")
+@click.option("--list", "list_only", is_flag=True, help="Show the scenarios and their bounds, run nothing.")
 @click.option("--seconds", default=600.0, help="CPU time for each scenario.")
 @click.option("--jobs", type=click.IntRange(min=1), default=1, help="Scenarios at once.")
 @click.option("--json", "report", type=click.Path(dir_okay=False, path_type=Path), help="Write all results there.")
@@ -175,6 +177,8 @@ def again(scenario: Scenario, steps: str, plant: str) -> int:
 def main(
     names: Sequence[str],
     deep: bool,
+    complete: bool,
+    list_only: bool,
     seconds: float,
     jobs: int,
     report: Path | None,
@@ -183,7 +187,11 @@ def main(
 ) -> None:
     """Run the list, or the named ones; exit status 1 if anything is broken, 3 if not all was covered."""
     planted = None if plant is None else PLANTS[plant]
+    names = [*names, *(scenario.name for scenario in COMPLETE if complete)]
     scenarios = _scenarios(names, planted, deep=deep)
+    if list_only:
+        print("\n".join(f"{scenario.name}: {scenario.bounds}" for scenario in scenarios))
+        return
     with planted.planted() if planted else nullcontext():
         if steps is not None:
             sys.exit(again(scenarios[0], steps, plant or ""))

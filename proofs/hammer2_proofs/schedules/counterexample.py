@@ -43,7 +43,7 @@ def shortened(scenario: Scenario, found: Counterexample) -> Counterexample:
     """
     if len(found.moves) > NO_END:
         return found
-    size = len(found.moves) // 2
+    at_first, size = found, len(found.moves) // 2
     while size:
         at = 0
         while at < len(found.moves):
@@ -53,7 +53,7 @@ def shortened(scenario: Scenario, found: Counterexample) -> Counterexample:
             else:
                 at += size
         size //= 2
-    return found
+    return found if found is at_first else shortened(scenario, found)  # what was needed before may not be now
 
 
 class Row(NamedTuple):

@@ -18,7 +18,8 @@ from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, 
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import partial
-from hashlib import blake2b
+from hashlib import sha256
+from operator import attrgetter
 from typing import Any, Final
 
 from icontract import _checkers
@@ -85,11 +86,15 @@ class Canon:
         if kind in ATOMS:
             return it
         if kind is tuple:
-            return ("(", *map(self, it))
+            return ("(", *self.each(it))
         handler = HANDLERS.get(kind)
         if handler is None:
             handler = HANDLERS[kind] = handler_for(kind)
         return handler(self, it)
+
+    def each(self, them: Iterable[Any]) -> list[Form]:
+        """The forms of several; most are atoms, which are not worth a call."""
+        return [it if type(it) in ATOMS else self(it) for it in them]
 
     def first_visit(self, it: object) -> tuple[bool, int]:
         """Whether an object is met for the first time, and its number."""
@@ -129,7 +134,7 @@ def _once(visit: Handler) -> Handler:
 
 
 def _sequence(canon: Canon, it: Iterable[Any]) -> Form:
-    return (type(it).__name__, *map(canon, it))
+    return (type(it).__name__, *canon.each(it))
 
 
 def _mapping(canon: Canon, it: dict[Any, Any]) -> Form:
@@ -178,19 +183,11 @@ def _iterator(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - one of ITERATORS
     return ("iterator", type(it).__name__, *[canon(part) for part in rest if part is not None])
 
 
-def _fields_of(kind: type) -> list[str]:
-    if is_dataclass(kind):
-        return [field.name for field in fields(kind)]
-    return []
-
-
 def _object(kind: type) -> Handler:
-    names = [name for name in _fields_of(kind) if name not in LEFT_OUT.get(kind, ())]
-
-    def visit(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - of this kind
-        return (kind.__name__, *[canon(getattr(it, name)) for name in names])
-
-    return _once(visit)
+    """For a dataclass, or a class with slots."""
+    names = [field.name for field in fields(kind)] if is_dataclass(kind) else vars(kind)["__slots__"]
+    values = attrgetter("__class__.__name__", *(name for name in names if name not in LEFT_OUT.get(kind, ())))
+    return _once(lambda canon, it: canon.each(values(it)))
 
 
 def _attributes(kind: type) -> Handler:
@@ -203,19 +200,10 @@ def _attributes(kind: type) -> Handler:
     return _once(visit)
 
 
-def _slots(kind: type) -> Handler:
-    names = [name for name in kind.__slots__ if name not in LEFT_OUT.get(kind, ())]  # type: ignore[attr-defined]  # it has them
-
-    def visit(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - of this kind
-        return (kind.__name__, *[canon(getattr(it, name)) for name in names])
-
-    return _once(visit)
-
-
 def handler_for(kind: type) -> Handler:
     """How objects of a kind are visited. Raises TypeError for a kind that nobody has thought of."""
     if issubclass(kind, tuple):
-        return lambda canon, it: (kind.__name__, *map(canon, it))
+        return lambda canon, it: (kind.__name__, *canon.each(it))
     if issubclass(kind, Enum):
         return lambda _, it: (kind.__name__, it.name)
     if issubclass(kind, type):
@@ -227,7 +215,7 @@ def handler_for(kind: type) -> Handler:
     if is_dataclass(kind):
         return _object(kind)
     if kind.__module__.startswith("hammer2_"):
-        return _slots(kind) if hasattr(kind, "__slots__") else _attributes(kind)
+        return _object(kind) if hasattr(kind, "__slots__") else _attributes(kind)
     if kind.__name__ == "coroutine_wrapper" or kind.__name__.startswith("async_generator_"):
         return _once(lambda canon, it: (kind.__name__, *map(canon, gc.get_referents(it))))
     raise TypeError(f"fingerprint: nobody has thought of objects of {kind}")
@@ -279,7 +267,7 @@ HANDLERS: Final[dict[type, Handler]] = {
     Node: _node,
     Medium: lambda _, it: it.digest,
     Children: _once(lambda canon, it: ("children", *map(canon, it.all()))),
-    ChainLock: _slots(ChainLock),
+    ChainLock: _object(ChainLock),
     StoredChain: _object(StoredChain),
     Cluster: _object(Cluster),
     **dict.fromkeys(ITERATORS, _once(_iterator)),
@@ -339,4 +327,4 @@ def fingerprint(world: World) -> bytes:
 
 def digest(form: dict[str, Form]) -> bytes:
     """16 bytes for a form."""
-    return blake2b(marshal.dumps(tuple(form.values()), 2), digest_size=16).digest()
+    return sha256(marshal.dumps(tuple(form.values()), 2)).digest()[:16]

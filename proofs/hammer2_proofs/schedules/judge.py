@@ -7,13 +7,14 @@ from traceback import walk_tb
 from typing import Any, Final
 
 from hammer2_cluster.control import Control
+from hammer2_cluster.node import Node
 from hammer2_cluster.objects import Cluster
 from hammer2_cluster.outcomes import deref
 from hammer2_cluster.promises import EPOCH_BITS
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains
 from hammer2_cluster.store.volume import Volume
-from hammer2_proofs.schedules.media import STRANGE, WRITES, Medium, after_power_loss, names_at, version_at
+from hammer2_proofs.schedules.media import STRANGE, WRITES, Medium, after_power_loss, names_at
 from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, SPACE
 from hammer2_spec.protocol.state import UNLIMITED, Phase, Setup, State, majority, replacement, syncing
 from hammer2_spec.vocabulary import ChainFlag
@@ -107,6 +108,7 @@ class Judge:
         """What the specification says the control state is."""
         self.setup: Final[Setup] = control.setup._replace(elections=UNLIMITED - 1, faults=UNLIMITED - 1)
         self._followed = 0
+        self._written_when_disabled: int | None = None
         self._seen: tuple[object, ...] = ()
 
     # ---- told by the clients
@@ -153,6 +155,11 @@ class Judge:
         if found & self.refused:
             raise Violation(f"{what} is {shown(found)}: with {shown(found & self.refused)}, which was refused")
 
+    def written(self, node: Node) -> None:
+        """Something is written to the medium of a node. Who mounts it again does that in no step of the node."""
+        if node.is_busy and not node.connected:
+            self._written_when_disabled = node.number
+
     # ---- after every step
 
     def after(self) -> None:
@@ -160,6 +167,7 @@ class Judge:
         if self._control.broken:
             raise Violation(self._control.broken)
         self._follow()
+        self.disabled_nodes_write_nothing()
         seen = (*(medium.digest for medium in self._media), self.known, self.refused)
         if seen != self._seen:
             self._seen = seen
@@ -177,6 +185,14 @@ class Judge:
         if self._control.state != self.state._replace(elections=0, faults=0):
             raise Violation("something that is no action of the protocol has changed the control state")
 
+    def disabled_nodes_write_nothing(self) -> None:
+        """From the moment at which a node is disabled, no step of it writes to its medium (C82, C86).
+
+        Raises Violation.
+        """
+        if self._written_when_disabled is not None:
+            raise Violation(f"node {self._written_when_disabled} is write-disabled, and writes to its medium")
+
     def media_agree(self) -> None:
         """A node's media hold what the control state says; nothing of what was flushed after it had failed (C86).
 
@@ -184,13 +200,15 @@ class Judge:
         """
         for n, node in enumerate(self._control.state.nodes):
             volume = self._chains.volumes[n]
-            if volume is None or not node.connected or volume.failed is not None:
+            if volume is None or not node.connected:
                 continue
-            found = version_at(self._media[n], volume.header)
+            found = after_power_loss([self._media[n]])  # by its own headers, not by the one in the node's memory
             if node.blank:  # until it is filled, and its flush has come to its end
                 continue
             if found is None:
                 raise Violation(f"the medium of node {n} is new, and counts")
+            if volume.failed and found.tid == volume.header.mirror_tid > self._control.now.tids[node.durable_tid]:
+                continue  # its flush failed behind the header, and is undone when it is mounted again
             said = self._control.now.tids[node.durable_tid], self.as_writes(node.durable_content)
             if (found.tid, found.content & ~self.like_others) != said:
                 raise Violation(
@@ -279,6 +297,7 @@ class Judge:
 
 SENTENCES: Final = (
     Judge.read,
+    Judge.disabled_nodes_write_nothing,
     Judge.media_agree,
     Judge.nothing_is_lost,
     Judge.nobody_is_stuck,

@@ -1,8 +1,8 @@
 """Devices of small worlds: they begin with one image, keep what is written over it, and know what they hold."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
-from hashlib import blake2b
+from hashlib import sha256
 from itertools import count, pairwise
 from typing import Final, NamedTuple
 
@@ -48,6 +48,8 @@ class Medium:
     size: Final = SIZE
 
     def __init__(self, image: bytes) -> None:
+        self.written: Callable[[], None] = lambda: None
+        """Told of every write."""
         self.replace(image)
 
     def replace(self, image: bytes) -> None:
@@ -67,6 +69,7 @@ class Medium:
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """As Device.write."""
         check_block(SIZE, offset, len(data))
+        self.written()
         self._digest = None
         for start, end in pairwise(range(0, len(data) + 1, PAGE)):
             self._pages[(offset + start) // PAGE] = bytes(data[start:end])
@@ -81,7 +84,7 @@ class Medium:
     def digest(self) -> bytes:
         """Of all that it holds."""
         if self._digest is None:
-            found = blake2b(_name_of(self._image), digest_size=16)
+            found = sha256(_name_of(self._image))
             for n, page in sorted(self._pages.items()):
                 found.update(n.to_bytes(4, "big") + page)
             self._digest = found.digest()
@@ -102,7 +105,7 @@ def images(masters: int) -> tuple[bytes, ...]:
 
 @cache
 def _name_of(image: bytes) -> bytes:
-    return blake2b(image, digest_size=16).digest()
+    return sha256(image).digest()
 
 
 @cache

@@ -20,6 +20,7 @@ from hammer2_proofs.schedules.world import Scenario
 
 ONE_WRITE: Final = Scenario("one-write-without-faults", (("write",),))
 TWO_WRITES: Final = Scenario("two-writes", (("write", "write"),))
+FLUSH_FAILS: Final = Scenario("flush-fails", (("write",),), faults=1, kinds=("sync-error",))
 COMES_BACK: Final = Scenario("back", (("write",),), faults=1, kinds=("gone",), watched=True, delays=0)
 
 
@@ -136,6 +137,14 @@ PLANTS: Final[dict[str, Plant]] = {
         "tid 1.0 is write 0, and on node 1 it is no write",
     ),
     "vote-before-resynchronization": Plant(
+        "a node that came back votes as soon as its resynchronization has begun",
+        Resync,
+        "_snapshot",
+        (("root.volume.pin(self)", 'root.volume.pin(self); self.control.attempt("SyncFinish", self.target)'),),
+        COMES_BACK,
+        "on its media, and the control state says",
+    ),
+    "copies-nothing": Plant(
         "a node that came back is declared to be in step, and nothing is copied",
         Resync,
         "_copy_below",
@@ -168,12 +177,33 @@ PLANTS: Final[dict[str, Plant]] = {
         "and bytes that nobody has written",
     ),
     "flush-on-a-write-disabled-node": Plant(
+        "a node is disabled in the middle of a flush, and writes the new header all the same",
+        Session,
+        "_sync",
+        (
+            (
+                "flush_failed(i)",
+                "flush_failed(i); await volume.device.write(volume.header.offsets()[0], volume.header.pack())",
+            ),
+        ),
+        FLUSH_FAILS,
+        "is write-disabled, and writes to its medium",
+    ),
+    "failed-flush-counts": Plant(
         "a node that failed goes on, and what it flushes counts",
         Failures,
         "flush_failed",
         (('if self._control.attempt("FlushFail", n):', 'if self._control.attempt("Flush", n):'),),
-        Scenario("flush-fails", (("write",),), faults=1, kinds=("sync-error",)),
-        "what is left on nodes 0, 2 is no write: without write 0, which is known",
+        FLUSH_FAILS,
+        "node 2 has tid 0.1 with no write on its media, and the control state says 1.0 with no write",
+    ),
+    "half-a-flush-counts": Plant(
+        "a flush that fails counts if it has come as far as making its header",
+        Session,
+        "_sync",
+        (("volume.failed is not None", "volume.failed is not None and volume.header.mirror_tid < tid"),),
+        EVERY["every-call-fails"],
+        "on its media, and the control state says",
     ),
     "locked-from-below": Plant(
         "who flushes locks the root first, and then what is above it",

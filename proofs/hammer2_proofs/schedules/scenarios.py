@@ -1,4 +1,4 @@
-"""What is explored: a few minutes every day, and the rest at night."""
+"""What is explored: two minutes every day, and the rest at night."""
 
 from typing import Final
 
@@ -13,15 +13,17 @@ WR: Final = ("write", "read")
 RW: Final = ("read", "write")
 L: Final = ("lock",)
 REPLACE: Final = ("replace",)
+RECORD: Final = ("record",)
+"""Where no medium is new it opens a session, and that is all."""
 WRITE_AND_RECORD: Final = ("write", "record")
+OF_DEVICES: Final = ("read-error", "write-error")
+"""Where every call may fail, the syncs are among the writes."""
 
 STANDARD: Final = (
     Scenario("one-write", (W,), faults=1),
     Scenario("two-clients-on-two-nodes", (W, W), faults=1, masters=2),
-    Scenario("write-and-read-on-two-nodes", (W, R), faults=1, masters=2),
-    Scenario("a-read-during-a-write", (W, R), faults=1, kinds=("cancel",), masters=2, pausing=True),
     Scenario("a-read-after-a-cancelled-write", (WR,), 1, ("cancel",), watched=True, pausing=True, delays=0),
-    Scenario("answers-in-flight", (W,), faults=1, masters=2, in_flight=True),
+    Scenario("every-call-fails", (W,), 1, OF_DEVICES, every_call=True, masters=2),
     Scenario("two-failures-under-a-read", (R,), faults=2),
     Scenario("two-clients-lose-two-nodes", (L, R), faults=2, kinds=("gone",)),
     Scenario("a-node-comes-back", (WR,), faults=1, masters=2, watched=True, struck_only=True),
@@ -33,19 +35,30 @@ STANDARD: Final = (
     Scenario("two-reads-fail-under-a-write", (W,), faults=2, kinds=("read-error",), watched=True, delays=0),
     Scenario("a-pass-is-cut-short", (W,), faults=2, kinds=("write-error",), watched=True, delays=0),
     Scenario("a-file-is-replaced", (REPLACE,), faults=1, masters=2),
-    Scenario("a-replaced-file-is-copied", (REPLACE,), 1, ("gone",), watched=True, struck_only=True, delays=0),
-    Scenario("a-pass-is-refused", (W, W), 1, ("gone",), masters=2, watched=True, struck_only=True, delays=1),
+    Scenario("a-pass-is-refused", (RECORD, RECORD), 1, ("gone",), masters=2, watched=True, struck_only=True),
     Scenario("more-writes-than-are-told-apart", (WW,), faults=1, masters=2, told_apart=1),
     Scenario("a-write-is-made-again", (W,), 2, ("write-error",), masters=2, watched=True, delays=0, again=True),
     Scenario("two-writes-are-made-again", (W, W), 1, ("write-error",), masters=2, watched=True, delays=0, again=True),
 )
 """For every day."""
 
+SHORT: Final = (
+    Scenario("two-writers-and-a-pass", (W, W), 1, ("gone",), masters=2, watched=True, struck_only=True, delays=1),
+    Scenario("write-and-read-on-two-nodes", (W, R), faults=1, masters=2),
+    Scenario("a-read-during-a-write", (W, R), faults=1, kinds=("cancel",), masters=2, pausing=True),
+    Scenario("answers-in-flight", (W,), faults=1, masters=2, in_flight=True),
+    Scenario("a-replaced-file-is-copied", (REPLACE,), 1, ("gone",), watched=True, struck_only=True, delays=0),
+)
+"""Some seconds each, for which the budget of every day has no room."""
+
 COMPLETE: Final = (
     Scenario("two-clients-two-operations", (WR, RR), faults=1),
     Scenario("two-operations-one-resynchronization", (WL,), faults=1, watched=True, struck_only=True),
     Scenario("reads-between-writes", (WR, W), faults=1, kinds=("cancel",), masters=2, pausing=True),
     Scenario("answers-in-flight-on-three-nodes", (R,), faults=1, in_flight=True),
+    Scenario("every-call-fails-on-three-nodes", (W,), 1, OF_DEVICES, every_call=True),
+    Scenario("every-call-fails-and-is-mended", (WR,), 1, OF_DEVICES, every_call=True, masters=2, watched=True),
+    *SHORT,
 )
 """For the night, to their end."""
 
@@ -67,7 +80,7 @@ DEEP: Final = (
     Scenario("a-file-is-made-again", (REPLACE,), 2, ("write-error",), masters=2, watched=True, again=True, delays=0),
     Scenario("a-write-is-made-again-on-three-nodes", (W,), 2, watched=True, delays=1, again=True),
     Scenario("a-new-medium-1", (WRITE_AND_RECORD,), faults=1, kinds=("new-medium",), watched=True, delays=1),
-    Scenario("a-record-fails", (("record",),), 2, ("new-medium", "read-error"), watched=True, delays=0),
+    Scenario("a-record-fails", (RECORD,), 2, ("new-medium", "read-error"), watched=True, delays=0),
     Scenario("a-new-medium-and-a-failure", (WRITE_AND_RECORD,), 2, (*ANY, "new-medium"), watched=True, delays=0),
 )
 """Beside those, for the night; each ends undecided when its time is over."""

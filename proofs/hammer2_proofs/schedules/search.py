@@ -187,11 +187,11 @@ def what_breaks(world: World, go_on: Callable[[World], None]) -> Counterexample 
     return None
 
 
-def vacuous(node: int, use: Count, before: Count) -> set[Move]:
-    """The faults that find nothing to strike in a step of a node. use: of its device, when all goes well."""
+def is_vacuous(move: Move, node: int, use: Count, before: Count) -> bool:
+    """Whether it is a fault with nothing to strike in a step of a node. use: of its device, when all goes well."""
     reads, writes, syncs = use.reads - before.reads, use.writes - before.writes, use.syncs - before.syncs
     struck = {"read-error": reads, "write-error": writes + syncs, "sync-error": syncs, "full": writes}
-    return {Move(kind, node) for kind, count in struck.items() if not count}
+    return move.node == node and move.what in struck and move.after >= struck[move.what]
 
 
 class _Search:
@@ -256,8 +256,7 @@ class _Search:
         at_first = replace(use)
         world.make(move)
         if move.what == "step":
-            void = vacuous(move.node, use, at_first)
-            others[:] = [choice for choice in others if choice.move not in void]
+            others[:] = [choice for choice in others if not is_vacuous(choice.move, move.node, use, at_first)]
         self.found.moves += 1
         self.found.taken.update(action for action, _ in world.control.actions[before:])
         if move.what in FAULTS:

@@ -2,8 +2,9 @@
 
     python -m hammer2_proofs.schedules.teeth [REPAIR]... [--seconds N] [--seed S] [--json FILE]
 
-By default all. Those of the protocol: by the run that is told of it, if one is; else small bounds are explored first,
-then runs are drawn at random. One that is not found changes no action in any state that was visited, which is checked
+By default all. Those of the protocol: small bounds are explored first, then runs are drawn at random (found); where
+neither comes to it, a run that is written down in stories.py may show it (directed).
+One that does not show changes no action in any state that was visited, which is checked
 (idle, with the reason); or nothing breaks without it alone in the protocol either (spare); or what it is for is
 progress, and no promise (progress); or it is undecided, which is wrong. Those of the operations and of their decision:
 by the runs of `python -m hammer2_proofs.operations`, where each must be found. Those that are named are drawn as well.
@@ -59,7 +60,7 @@ REASONS: Final = {
     "never_lower": "a pass neither begins nor ends during a write: no node has anything newer than its copy",
     "spare_kept_version": "a pass that finds no room ends, and room is made between two passes",
 }
-"""Why what changes nothing here cannot: the reason alone is written by hand, that it changes nothing is computed."""
+"""Why what changes nothing here cannot: the reason alone is written down, that it changes nothing is computed."""
 
 
 class Tooth(NamedTuple):
@@ -67,7 +68,7 @@ class Tooth(NamedTuple):
 
     repair: str
     verdict: str
-    """found, idle, spare, progress or undecided."""
+    """found, directed, idle, spare, progress or undecided."""
     what: str
     """How it showed, or why it did not."""
     scenario: str
@@ -93,9 +94,6 @@ class _Hunt:
 
     def found(self) -> tuple[Scenario, Counterexample] | None:
         """The first that it shows."""
-        if (story := STORIES.get(self.repair)) and (wrong := story.told(without=self.repair)):
-            self.schedules += 1
-            return replace(story.scenario, without=self.repair), wrong
         for scenario in SCENARIOS:
             weak = replace(scenario, without=self.repair)
             found = search(weak, seconds=self.seconds)
@@ -104,6 +102,13 @@ class _Hunt:
                 return weak, found.counterexample
             self.visited[weak] = found.abstract
         return self._walked()
+
+    def directed(self) -> tuple[Scenario, Counterexample] | None:
+        """What the run breaks that is written down for it, if there is one."""
+        if (story := STORIES.get(self.repair)) and (wrong := story.told(without=self.repair)):
+            self.schedules += 1
+            return replace(story.scenario, without=self.repair), wrong
+        return None
 
     def _walked(self) -> tuple[Scenario, Counterexample] | None:
         for scenario, turns in drawn_for(self.seconds, self.seed):
@@ -122,13 +127,15 @@ def bite(repair: str, seconds: float, seed: int = 0) -> Tooth:
     """Look for what a repair is good for, so long in each scenario and on walks from this seed on."""
     with without_halves(repair):
         began, hunt = time.process_time(), _Hunt(repair, seconds, seed)
-        found = hunt.found()
+        verdict, found = "found", hunt.found()
+        if found is None:
+            verdict, found = "directed", hunt.directed()
         spent = round(time.process_time() - began, 1)
         if found is not None:
             weak, wrong = found
             short = shortened(weak, wrong)
             drawn_run = tuple(picture(weak, short.moves))
-            return Tooth(repair, "found", short.what, weak.name, len(short.moves), hunt.schedules, spent, drawn_run)
+            return Tooth(repair, verdict, short.what, weak.name, len(short.moves), hunt.schedules, spent, drawn_run)
     verdict, what = _why_not(repair, hunt)
     return Tooth(repair, verdict, what, "", 0, hunt.schedules, spent)
 

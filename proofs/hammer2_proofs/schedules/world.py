@@ -1,5 +1,6 @@
 """A small world of the real code: stored nodes, clients with sessions, and every step and fault that can come next."""
 
+import re
 from collections.abc import Callable, Coroutine, Hashable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -15,21 +16,18 @@ from hammer2_cluster.journal import Journal
 from hammer2_cluster.lookups import lookup_done
 from hammer2_cluster.node import Suspended, suspended
 from hammer2_cluster.objects import Cluster
-from hammer2_cluster.outcomes import deref
 from hammer2_cluster.patience import Cancelled, Patience
 from hammer2_cluster.resync import Resync
 from hammer2_cluster.sessions import LOST, RECOVERIES, Session, Unwritten
 from hammer2_cluster.simulated import Event, Simulation
-from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.directory import FilesystemError, lock_again
 from hammer2_cluster.store.filesystem import Filesystem
 from hammer2_cluster.store.local import LABEL
-from hammer2_cluster.store.making import open_volume
-from hammer2_cluster.store.pfs import assemble, find_root
 from hammer2_cluster.straight import Straight
 from hammer2_cluster.synchronization import SynchronizationThread
 from hammer2_proofs.schedules.judge import Judge, Outcome, Recorded, Violation
 from hammer2_proofs.schedules.media import FILE, FILLING, LONG, OTHER, WRITES, Medium, content_in, images, new_image
+from hammer2_proofs.schedules.mounting import mounted
 from hammer2_spec.protocol.state import INGREDIENTS
 from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import EMBEDDED_BYTES
@@ -43,7 +41,7 @@ class Move(NamedTuple):
 
     step: node. answer: node, client. client: client. tick. Then the faults: late: time passes although the node has
     something to do. gone: the node goes away. back: it is there again. new-medium: it is given up, for an empty medium
-    is in the place of its own. read-error, write-error, sync-error, full: a step of the node, whose first read, write
+    is in the place of its own. read-error, write-error, sync-error, full: a step of the node, of which a read, write
     or sync fails, or finds the device full. no-room: a step that finds the volume full.
     cancel: the client's operation is cancelled.
     """
@@ -51,6 +49,8 @@ class Move(NamedTuple):
     what: str
     node: int = 0
     client: Hashable = None
+    after: int = 0
+    """So many of the reads, writes or syncs of the step go well before the fault strikes."""
 
     def __str__(self) -> str:
         match self.what:
@@ -63,7 +63,7 @@ class Move(NamedTuple):
             case "tick":
                 return "tick"
             case _:
-                return f"{self.what}:{self.node}"
+                return f"{self.what}:{self.node}" + (f"+{self.after}" if self.after else "")
 
     @classmethod
     def read(cls, text: str) -> "Move":
@@ -76,6 +76,8 @@ class Move(NamedTuple):
         if what in ("client", "cancel"):
             return cls(what, client=_client(whom))
         node, _, client = whom.partition("/")
+        if what in _DEVICE_FAULTS and (later := re.fullmatch(r"(\d+)\+(\d+)", whom)):
+            return cls(what, int(later[1]), after=int(later[2]))
         if what not in ("answer", *FAULTS, "back") or not node.isdigit():
             raise ValueError(f"{text!r} is no step")
         return cls(what, int(node), _client(client) if what == "answer" else None)
@@ -96,6 +98,8 @@ _DEVICE_FAULTS: Final = {
 }
 STRIKES: Final = (*_DEVICE_FAULTS, "no-room")
 """Faults that strike in a step of a node."""
+MOST_CALLS: Final = 24
+"""Of its device, and of one kind, that a step may make where each of them is made to fail."""
 
 
 @dataclass(frozen=True)
@@ -110,6 +114,8 @@ class Scenario:
     """How many there may be."""
     kinds: tuple[str, ...] = ANY
     """Which."""
+    every_call: bool = False
+    """Any read, write or sync of a step may fail, and not only the first of its kind."""
     watched: bool = False
     """Every node has its synchronization thread, and comes back when it was away."""
     struck_only: bool = False
@@ -142,6 +148,7 @@ class Scenario:
             ("" if self.watched else "no ") + "synchronization threads" + " of struck nodes" * self.struck_only,
             "answers in flight" if self.in_flight else "answers at once",
         ]
+        more += ["at every call of a device"] if self.every_call else []
         more += ["pauses between operations"] if self.pausing else []
         more += ["writes that are made again"] if self.again else []
         more += [] if self.told_apart is None else [f"writes told apart: {self.told_apart}"]
@@ -191,14 +198,11 @@ class World:
         nodes = self.sim.nodes
         self.media = [Medium(image) for image in images(masters)]
         self.devices = [FaultyDevice(cast("Device", it), node) for it, node in zip(self.media, nodes, strict=True)]
-        self.chains = StoredChains(
-            [at_once(open_volume(device, n, "", nodes[n])) for n, device in enumerate(self.devices)]
-        )
+        self.chains, self.root, inode = mounted(self.devices, nodes)
         without = scenario.without
         of_operations = without in Semantics._fields and without not in INGREDIENTS
         self.semantics = REPAIRED._replace(**{without: False}) if of_operations else REPAIRED
         straight = Straight(self.chains, REPAIRED)
-        self.root, _ = straight.run(assemble(straight, self.chains, LABEL))
         tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in self.root.array[:masters]]
         count = len(scenario.programs)
         losses = scenario.faults if "new-medium" in scenario.kinds else 0
@@ -209,7 +213,6 @@ class World:
             self.control.weaken(without)
         elif without and self.semantics is REPAIRED:
             raise ValueError(f"there is no repair {without!r}")
-        inode = deref(straight.run(find_root(straight, self.chains, deref(self.chains.volumes[0]), LABEL))).inode
         self.failures = Failures(
             self.control, self.sim.shared, self.chains, self.root, inode, self._spoil, self.devices
         )
@@ -223,6 +226,8 @@ class World:
         """Clients that have not begun their next operation."""
         self.moves_made: list[Move] = []
         self.judge = Judge(self.control, self.chains, self.media, [len(program) for program in scenario.programs])
+        for medium, node in zip(self.media, nodes, strict=True):
+            medium.written = partial(self.judge.written, node)
         for volume in self.chains.volumes:
             if volume is not None:
                 lock_order.watch(volume)
@@ -319,7 +324,7 @@ class World:
             if not self.scenario.in_flight and (event.what == "answer" or self.sim.wakes_up(event)):
                 return [Move(event.what, event.node, event.client)]  # news of a node, or time is over
             if self.scenario.reduced and self.sim.is_silent(event):
-                return [Move("step", event.node), *self._strikes(("no-room",), [event])]
+                return [Move("step", event.node), *self._strikes(("no-room", "read-error"), [event])]
         moves = [Move(event.what, event.node, event.client) for event in events]
         if self.scenario.reduced and (begins := self._begins_at_once()) in moves:
             return [begins]
@@ -362,7 +367,13 @@ class World:
     def _strikes(self, of: Sequence[str], events: Sequence[Event]) -> list[Move]:
         """Faults that could strike in these steps."""
         kinds = [kind for kind in of if self.left_faults and kind in self.scenario.kinds]
-        return [Move(kind, event.node) for kind in kinds for event in events if event.what == "step"]
+        return [
+            Move(kind, event.node, after=after)
+            for kind in kinds
+            for event in events
+            if event.what == "step"
+            for after in range(MOST_CALLS + 1 if self.scenario.every_call and kind in _DEVICE_FAULTS else 1)
+        ]
 
     def make(self, move: Move, *, judged: bool = True) -> None:
         """Let it happen. Raises Violation, or Void.
@@ -409,11 +420,13 @@ class World:
                 self._without_room(move)
             case "read-error" | "write-error" | "sync-error" | "full":
                 self.left_faults -= 1
-                fault = _DEVICE_FAULTS[move.what]()
+                fault = _DEVICE_FAULTS[move.what](after=move.after)
                 self.devices[move.node].faults.append(fault)
                 self.sim.take(Event("step", move.node))
                 if fault.times:
                     raise Void(move)
+                if move.after == MOST_CALLS:
+                    raise Violation("a step makes more calls of its device than are made to fail")
                 self.devices[move.node].faults.clear()
             case "step" if self.sim.is_silent(Event("step", move.node)):
                 before = self._seen_beyond_nodes()

@@ -1,0 +1,68 @@
+"""What the nodes of a new world have in memory: mounted once, and copied for each of many thousand runs."""
+
+import pickle
+from collections.abc import Sequence
+from functools import cache
+from io import BytesIO
+from typing import NamedTuple
+
+from hammer2_cluster.device.device import Device
+from hammer2_cluster.objects import Cluster
+from hammer2_cluster.outcomes import deref
+from hammer2_cluster.store.chains import StoredChains, at_once
+from hammer2_cluster.store.inode_data import InodeData
+from hammer2_cluster.store.local import LABEL
+from hammer2_cluster.store.making import open_volume
+from hammer2_cluster.store.pfs import assemble, find_root
+from hammer2_cluster.straight import Straight
+from hammer2_cluster.waiting import NeverWaits, Waiting
+from hammer2_proofs.schedules.media import Medium, images
+from hammer2_spec.semantics import REPAIRED
+
+
+class Mounted(NamedTuple):
+    """The volumes of all nodes, and the root of the PFS on them."""
+
+    chains: StoredChains
+    root: Cluster
+    inode: InodeData
+
+
+def mount(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:
+    """Open these devices, each for its node."""
+    chains = StoredChains([at_once(open_volume(device, n, "", nodes[n])) for n, device in enumerate(devices)])
+    on = Straight(chains, REPAIRED)
+    root, _ = on.run(assemble(on, chains, LABEL))
+    return Mounted(chains, root, deref(on.run(find_root(on, chains, deref(chains.volumes[0]), LABEL))).inode)
+
+
+def mounted(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:
+    """What ``mount`` would return, for devices that hold the images of a new world."""
+    reader = _Reader(BytesIO(_pickled(len(devices))))
+    reader.outside = [*devices, *nodes]
+    found: Mounted = reader.load()
+    return found
+
+
+@cache
+def _pickled(count: int) -> bytes:
+    devices, nodes = [Medium(image) for image in images(count)], [NeverWaits() for _ in range(count)]
+    writer = _Writer(file := BytesIO(), pickle.HIGHEST_PROTOCOL)
+    writer.outside = [*devices, *nodes]
+    writer.dump(mount(devices, nodes))
+    return file.getvalue()
+
+
+class _Writer(pickle.Pickler):
+    outside: Sequence[object]
+    """What every world has of its own: only its place in this list is kept."""
+
+    def persistent_id(self, obj: object) -> int | None:
+        return next((place for place, it in enumerate(self.outside) if it is obj), None)
+
+
+class _Reader(pickle.Unpickler):
+    outside: Sequence[object]
+
+    def persistent_load(self, pid: int) -> object:
+        return self.outside[pid]
