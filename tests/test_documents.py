@@ -1,5 +1,6 @@
 """What is written for people: links lead somewhere, and commands exist."""
 
+import doctest
 import re
 from pathlib import Path
 
@@ -29,6 +30,12 @@ def broken_links(document: Path, text: str) -> list[str]:
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
 def test_links_lead_somewhere(document: Path) -> None:
     assert broken_links(document, document.read_text()) == []
+
+
+def test_a_cluster_is_used_from_python_as_the_page_says() -> None:
+    results = doctest.testfile(str(ROOT / "docs/how-to/use-a-cluster-from-python.md"), module_relative=False)
+    assert results.attempted
+    assert not results.failed
 
 
 def test_a_link_that_leads_nowhere_is_noticed(tmp_path: Path) -> None:

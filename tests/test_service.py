@@ -519,3 +519,11 @@ def test_when_a_service_is_closed_nobody_waits_any_more() -> None:
     while threading.active_count() > before:
         assert time.monotonic() < deadline, threading.enumerate()
         time.sleep(0.01)
+
+
+def test_a_negative_size_is_refused_and_the_file_stays() -> None:
+    with serving(new_devices(), grace=200) as service:
+        put(service, b"a", b"old")
+        with pytest.raises(ValueError, match="0 bytes or more, not -1"):
+            service.write(0, lambda: service.clients[0].filesystem.put(b"a", [], -1))
+        assert get(service, b"a") == b"old"

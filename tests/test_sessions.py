@@ -811,16 +811,17 @@ def test_what_goes_on_changing_after_its_session_has_ended_is_fenced_off() -> No
     assert cluster.failures.queue == {}
 
 
-def test_without_a_quorum_no_session_is_asked_for_and_nobody_is_given_up() -> None:
+@pytest.mark.parametrize(("cause", "waited"), [(Cause.STALL, GRACE), (Cause.DISCONNECT, 0)])
+def test_without_a_quorum_no_session_is_asked_for_and_nobody_is_given_up(cause: Cause, waited: int) -> None:
     cluster = Cluster()
     for n in (0, 1):
-        cluster.failures.disconnected(n)
+        cluster.failures.disconnected(n, cause)
     cluster.sim.settle()
     cluster.sim.stalled.add(2)
     with pytest.raises(UnavailableError, match="too few masters are connected"):
         cluster.sim.run(0, cluster.sessions[0].open())
-    assert cluster.sim.now == GRACE, "so long it has waited for them"
-    assert cluster.failures.causes == {0: Cause.DISCONNECT, 1: Cause.DISCONNECT}
+    assert cluster.sim.now == waited, "it waits for those that may be mounted anew"
+    assert cluster.failures.causes == {0: cause, 1: cause}
 
 
 @pytest.mark.claims("C97")
