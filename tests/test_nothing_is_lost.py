@@ -40,7 +40,7 @@ from hammer2_spec.protocol.model import (
     TWO_CLIENTS,
 )
 from hammer2_spec.semantics import REPAIRED
-from verify import DEEP_STEPS, NIGHTLY_STEPS, STEPS, TO_THEIR_END
+from verify import DEEP_STEPS, NIGHTLY_STEPS, STEPS
 
 ROOT = Path(__file__).resolve().parent.parent
 
@@ -121,6 +121,7 @@ FAMILY_NAMES = {"equivalence", "induction", "counting", "sizes", "completeness",
 def test_every_step_of_verify_is_there_and_the_readme_tells_of_it() -> None:
     assert {step.name: " ".join(step.command) for step in STEPS} == COMMANDS
     assert {step.name for step in DEEP_STEPS} >= {
+        "claims-teeth",
         "every-configuration-deep",
         "needs",
         "operations-deep",
@@ -142,7 +143,8 @@ def test_every_step_of_verify_is_there_and_the_readme_tells_of_it() -> None:
         "schedules-deep",
         "schedules-teeth",
     }
-    assert [scenario.name for scenario in COMPLETE] == [*TO_THEIR_END]
+    assert "--complete" in {step.name: step.command for step in NIGHTLY_STEPS}["schedules-complete"]
+    assert {it.name for it in COMPLETE} >= {"two-clients-two-operations", "two-operations-one-resynchronization"}
     rows = re.findall(r"(?m)^\| ([a-z-]+(?:, [a-z-]+)*) \|", (ROOT / "README.md").read_text())
     assert {name for row in rows for name in row.split(", ")} >= {step.name for step in STEPS}
 

@@ -12,7 +12,7 @@ import click
 
 from hammer2_oracle import evidence
 from hammer2_oracle.evidence import Record
-from hammer2_oracle.ledger import Check, Means, checks, findings_of, mutants
+from hammer2_oracle.ledger import NOT_MODELLED, Check, Means, checks, findings_of, mutants
 from hammer2_oracle.words import counted
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import FINDINGS
@@ -59,6 +59,8 @@ def _claims() -> Iterator[str]:
             repair = FINDINGS[finding].repair
             yield f"- broken by the original: {finding}, {FINDINGS[finding].title}; mended by `{repair}`"
         yield from (_line(check, records) for check in every[number])
+        if number in NOT_MODELLED:
+            yield f"- not modelled: {NOT_MODELLED[number]}"
         yield ""
 
 

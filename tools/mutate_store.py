@@ -51,6 +51,7 @@ NEAREST = {
         "service",
         "sessions",
         "patience",
+        "stragglers",
         "store_failures",
         "checkpoint",
     ),
@@ -152,11 +153,11 @@ def tests_for(module: str, most: int) -> list[str]:
     """The tests of so many groups, the nearest ones first."""
     *_, package, name = module.split(".")
     if part := part_of(module):
-        return list(NEAREST[part])
+        return [f"tests/test_{name}.py" for name in NEAREST[part]]
     nearest = "parts" if name in PARTS else "files" if name in FILES else "chains"
     store = [group for group in NEAREST if group not in PARTS_OF_THEIR_OWN]
     groups = sorted(store, key=lambda group: group != ("device" if package == "device" else nearest))
-    return [name for group in groups[:most] for name in NEAREST[group]]
+    return [f"tests/test_{name}.py" for group in groups[:most] for name in NEAREST[group]]
 
 
 def part_of(module: str) -> str:
@@ -190,23 +191,25 @@ class Quickest:
             self._measured.write_text(json.dumps(self._seconds), encoding="utf-8")
 
 
-def run_tests(mutant: Mutant, most: int, plugin: Quickest) -> int:
+def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
     """In a process that will end: whether a test fails."""
     for name in [name for name in sys.modules if name.startswith(OURS)]:
         del sys.modules[name]
     sys.meta_path.insert(0, Mutated(mutant))
     vars(importlib.import_module("hammer2_oracle.ledger"))["digest"] = str  # what becomes of a mutant is no evidence
-    files = [str(ROOT / "tests" / f"test_{name}.py") for name in tests_for(mutant.module, most)]
     timeout = PART_TEST_SECONDS if part_of(mutant.module) else TEST_SECONDS
     plain = ["-p", "no:xdist", "-p", "no:cacheprovider", "--assert=plain"]
     options = ["-x", "-q", *plain, f"--timeout={timeout}", *(f"--deselect={test}" for test in LONG)]
-    return int(pytest.main([*options, *files], plugins=[plugin]) != 0)
+    return int(pytest.main([*options, *(f"{ROOT}/{test}" for test in tests)], plugins=[plugin]) != 0)
 
 
 def judge(
-    mutant: Mutant, most: int = len(NEAREST), seconds: dict[str, float] | None = None, measured: Path | None = None
+    mutant: Mutant, tests: Sequence[str], seconds: dict[str, float] | None = None, measured: Path | None = None
 ) -> str:
-    """The test that notices it, or nothing, found out in a process of its own. seconds, measured: as for Quickest."""
+    """The test that notices it, or nothing, found out in a process of its own.
+
+    tests: files, or pytest's names of single ones. seconds, measured: as for Quickest.
+    """
     with tempfile.TemporaryFile("r") as running:
         child = os.fork()
         if child == 0:
@@ -216,7 +219,7 @@ def judge(
             devnull = os.open(os.devnull, os.O_WRONLY)
             os.dup2(devnull, 1)
             os.dup2(devnull, 2)
-            os._exit(run_tests(mutant, most, Quickest(seconds or {}, measured, running.fileno())))
+            os._exit(run_tests(mutant, tests, Quickest(seconds or {}, measured, running.fileno())))
         try:
             _, status = os.waitpid(child, 0)
         except KeyboardInterrupt:
@@ -243,7 +246,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     mutants = all_mutants(options.modules)
     with tempfile.TemporaryDirectory() as directory:
         measured = Path(directory) / "seconds.json"
-        if failing := judge(unchanged(options.modules[0]), most, measured=measured):
+        if failing := judge(unchanged(options.modules[0]), tests_for(options.modules[0], most), measured=measured):
             print(f"mutate_store: {failing} fails without any mutant: nothing can be told", file=sys.stderr)
             return 2
         seconds = json.loads(measured.read_text(encoding="utf-8"))
@@ -251,7 +254,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     killed = judged = 0
     try:
         for mutant in chosen:
-            test = judge(mutant, most, seconds)
+            test = judge(mutant, tests_for(mutant.module, most), seconds)
             judged, killed = judged + 1, killed + bool(test)
             if options.keep and not test:
                 keep([mutant], KEPT)

@@ -106,20 +106,15 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step("every-configuration-deep", ("python", "-m", "hammer2_proofs.bulk", "--deep"), 400),
     Step("store", (*PYTEST, "--hypothesis-profile=fuzz", *STORE_TESTS), 1000),
     Step("vectors-teeth", (*VECTORS, "--every", "10", "--least", "75"), 120),
+    Step("claims-teeth", ("python", "tools/mutate_claims.py"), 200),
     Step("failures-teeth", ("python", "tools/mutate_store.py", "--of", "failures", "--sample", "120"), 1200),
 )
 
 NIGHTLY = (*PYTEST, "--hypothesis-profile=nightly")
 OPERATIONS = ("python", "tools/mutate_operations.py")
 SCHEDULES = ("python", "-m", "hammer2_proofs.schedules", "--jobs", "2")
-TO_THEIR_END = (
-    "two-clients-two-operations",
-    "two-operations-one-resynchronization",
-    "reads-between-writes",
-    "answers-in-flight-on-three-nodes",
-)
 NIGHTLY_STEPS: tuple[Step, ...] = (
-    Step("schedules-complete", (*SCHEDULES, "--seconds", "3000", *TO_THEIR_END), 3600),
+    Step("schedules-complete", (*SCHEDULES, "--seconds", "3000", "--complete"), 3600),
     Step("schedules-deep", (*SCHEDULES, "--deep"), 5700),
     Step("schedules-teeth", ("python", "-m", "hammer2_proofs.schedules.teeth"), 2400),
     Step("survivors", ("python", "tools/hunt_survivors.py", "--seconds", "2", "--days", "50"), 2400),

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from hammer2_oracle.ledger import Check, Evidence, Means, Outcome, checks, findings_of
+from hammer2_oracle.ledger import NOT_MODELLED, Check, Evidence, Means, Outcome, checks, findings_of
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status
 from hammer2_oracle.words import counted
@@ -65,10 +65,13 @@ class Standing(NamedTuple):
         behind.pop(Outcome.PASSED, None)
         killed = {(by, mutant) for its in self.mutants.values() for by, some in its.items() for mutant in some}
         noticed = f"{counted(len(killed), 'mutant')} noticed" if killed else ""
+        if stale := sum(by.endswith(Outcome.STALE.value) for by, _ in killed):
+            noticed += f" ({stale} in earlier sources)"
+        left_out = f"not modelled: {NOT_MODELLED[self.claim]}" if self.claim in NOT_MODELLED else ""
         broken = f"broken by the original ({', '.join(self.findings)})" if self.findings else ""
         repaired = f"repaired {ways}" if broken and ways else ways
         later = [f"{outcome.value} ({', '.join(means)})" for outcome, means in behind.items()]
-        return "; ".join(filter(None, [broken, repaired, *later, noticed]))
+        return "; ".join(filter(None, [broken, repaired, *later, noticed, left_out]))
 
 
 def _worst(outcomes: Iterable[Outcome]) -> Outcome:

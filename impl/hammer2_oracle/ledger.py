@@ -1,6 +1,6 @@
 """The ledger: for each claim of the original what checks it, and what came of these checks when they last ran.
 
-Nothing in it is written by hand. A property names its claims; a sentence of the protocol, of the operations or of the
+No status is written down. A property names its claims; a sentence of the protocol, of the operations or of the
 judge of the schedules names them in its docstring; an operation cites the lines of the original in which claims stand;
 a finding says which claims its repair restores; a test is marked with its claims. ``make verify`` and ``make test``
 keep what came of them, with a hash of the sources that they speak of, and which mutants were noticed by what.
@@ -32,6 +32,8 @@ OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "m
 """The modules of the 33 operations."""
 MARK: Final = "pytest.mark.claims"
 TESTED: Final = Path("build/tests.json")
+NOT_MODELLED: Final = {"C03": "cache-coherency state, because the original neither defines nor uses any"}
+"""Parts of claims that no check speaks of, and why."""
 
 
 class Means(Enum):

@@ -1,0 +1,46 @@
+"""Each claim on broken nodes has a mutant that takes it away, and a test of its own that is to notice that."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import mutate_claims
+from hammer2_oracle.ledger import checks
+from hammer2_spec.claims import CLAIMS
+from mutate_claims import removals
+
+
+def test_every_claim_on_the_front_end_failures_and_resynchronization_is_taken_away() -> None:
+    wanted = {f"C{n:02}" for n in (*range(2, 9), 23, 31, 32, 33, *range(70, 98))} & CLAIMS.keys()
+    assert {it.claim for it in removals()} == wanted
+
+
+def test_each_mutant_can_be_made_and_its_test_is_a_check_of_its_claim() -> None:
+    every = checks()
+    for removal in removals():
+        compile(removal.mutant().text, removal.module, "exec")
+        assert removal.check in {check.name for check in every[removal.claim]}
+
+
+@pytest.mark.parametrize(
+    ("changes", "status", "said"),
+    [
+        ({}, 0, "noticed by test_data_that_is_there"),
+        ({"new": "    if len(ready):"}, 1, "survives: C71"),
+        ({"new": "    no Python"}, 1, "survives: C71"),
+        ({"old": "what stood there once"}, 2, "0 times"),
+    ],
+)
+def test_a_mutant_is_noticed_only_if_its_test_runs_and_fails(
+    changes: dict[str, str], status: int, said: str, tmp_path: Path
+) -> None:
+    [entry] = [it._asdict() | changes for it in removals() if it.claim == "C71"]
+    file = tmp_path / "mutants.toml"
+    file.write_text("\n".join(["[[mutant]]", *(f"{name} = {json.dumps(value)}" for name, value in entry.items())]))
+    command = [sys.executable, mutate_claims.__file__, "--file", str(file)]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == status
+    assert said in done.stdout + done.stderr

@@ -1,0 +1,78 @@
+"""Takes away what each claim on the front end, failures and resynchronization promises: a test of it has to fail.
+
+The mutants are in data/claim_mutants.toml. The exit status is 1 if one survives, 2 if one cannot be made any more or
+the tests fail without any.
+"""
+
+import sys
+import tomllib
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import click
+
+from hammer2_proofs.mutants import Mutant
+from mutate_store import judge, unchanged
+
+FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
+
+
+class Removal(NamedTuple):
+    """An entry of the file."""
+
+    claim: str
+    without: str
+    module: str
+    old: str
+    new: str
+    test: str
+
+    @property
+    def check(self) -> str:
+        """The name of its test, as the ledger has it."""
+        return self.test.partition("::")[2].partition("[")[0]
+
+    def mutant(self) -> Mutant:
+        """Raises click.UsageError unless the old text stands there exactly once."""
+        original, description = unchanged(self.module), f"{self.claim} without {self.without}"
+        if (count := original.text.count(self.old)) != 1:
+            raise click.UsageError(f"{description}: {self.module} has {self.old!r} {count} times, and not once")
+        return replace(
+            original, name=self.claim, description=description, text=original.text.replace(self.old, self.new)
+        )
+
+
+def removals(file: Path = FILE) -> list[Removal]:
+    """All of a file, in its order."""
+    return [Removal(**entry) for entry in tomllib.loads(file.read_text(encoding="utf-8"))["mutant"]]
+
+
+@click.command(help=__doc__)
+@click.argument("claims", metavar="[CLAIM]...", nargs=-1)
+@click.option("--file", type=click.Path(exists=True, path_type=Path), default=FILE, help="Where the mutants are.")
+def main(claims: Sequence[str], file: Path) -> None:
+    """Try those of all claims, or of the named ones."""
+    chosen = {it: it.mutant() for it in removals(file) if not claims or it.claim in claims}
+    tried = {it.claim for it in chosen}
+    if unknown := sorted({*claims} - tried):
+        raise click.UsageError(f"no mutant takes {', '.join(unknown)} away")
+    for module in sorted({it.module for it in chosen}):
+        if failing := judge(unchanged(module), sorted({it.test for it in chosen if it.module == module})):
+            raise click.UsageError(f"{failing} fails without any mutant: nothing can be told")
+    survived = []
+    for removal, mutant in chosen.items():
+        if judge(mutant, [removal.test]) == removal.check:
+            print(f"noticed by {removal.check}: {mutant.description}", flush=True)
+        else:
+            print(f"survives: {mutant.description}", flush=True)
+            survived.append(removal.claim)
+    print(f"{len(tried)} claims taken away: {len(chosen) - len(survived)} of {len(chosen)} mutants noticed")
+    if survived:
+        print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(dict.fromkeys(survived))}")
+    sys.exit(bool(survived))
+
+
+if __name__ == "__main__":
+    main()
