@@ -28,12 +28,15 @@ from hammer2_cluster.node import QUEUE_LIMIT
 from hammer2_cluster.patience import Cancelled
 from hammer2_cluster.resync import is_out_of_step
 from hammer2_cluster.sessions import LOST, Unwritten
+from hammer2_cluster.simulated import Event
 from hammer2_cluster.store.directory import ExistsError, NotFoundError, UnavailableError
 
 NAMES = st.sampled_from([b"a", b"b", b"c", b"0", b"7"])
 WAYS = st.sampled_from(["put", "write", "remove"])
 MANY = FILES | {b"%d" % n: b"%d" % n for n in range(9)}
 """More than an inode has places for: its directory has an indirect block."""
+MOST_EVENTS = 1_000_000
+"""Of a day: with more it fails, and is shrunk, instead of hanging."""
 SLOW = b"slow"
 """The file of a client that pauses: nobody else writes it."""
 
@@ -48,7 +51,7 @@ class Days(RuleBasedStateMachine):
         memories, every = devices_with(3, files), 1 + seed % 3
         busy = [BusyDevice(memory) for memory in memories] if seed % 5 < 2 else []
         self.cluster = Cluster(clients=2, watched=True, memories=busy or memories, checkpoint_every=every, limit=limit)
-        self.pick = by_seed(seed)
+        self.choose = by_seed(seed)
         self.patience = FAST._replace(again=seed % 3 == 0)
         for device in busy:
             device.meanwhile = others_now_and_then(self.cluster.sim, random.Random(seed))
@@ -56,6 +59,10 @@ class Days(RuleBasedStateMachine):
         self.count = 0
         self.slow: tuple[int, set[bytes | None]] | None = None
         """A client that pauses in the middle of a write, and what there may be when it has ended."""
+
+    def pick(self, events: Sequence[Event]) -> Event:
+        assert len(self.cluster.sim.happened) < MOST_EVENTS, f"a day without an end: {self.cluster.sim.who_waits()}"
+        return self.choose(events)
 
     def client(self, c: int, operation: Callable[[], Coroutine[Any, Any, object]]) -> object:
         cluster = self.cluster

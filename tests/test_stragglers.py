@@ -6,10 +6,13 @@ from tests.cluster_kit import GRACE, Cluster, nothing
 from hammer2_cluster.control import Copying
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.failures import ROOT
+from hammer2_cluster.locking import lock, unlock
 from hammer2_cluster.patience import FAIL, WAIT, Patience, fail_after
 from hammer2_cluster.resync import is_out_of_step
 from hammer2_cluster.sessions import DOUBLINGS_OF_A_COPY, LOST
+from hammer2_cluster.simulated import Stuck
 from hammer2_cluster.store.directory import UnavailableError
+from hammer2_spec.vocabulary import Resolve
 
 SHORT = 20
 """Less than half a grace."""
@@ -92,3 +95,16 @@ def test_what_cannot_be_read_stays_queued_if_a_session_stamps_the_node_before_an
     cluster.sim.start("task 2", cluster.resync(2).run())
     assert not is_out_of_step(in_step(cluster).control, 2)
     assert cluster.failures.queue == {2: ROOT}
+
+
+def test_who_waits_for_a_lock_that_is_kept_is_called_stuck_though_time_passes() -> None:
+    cluster = in_step(Cluster(clients=2))
+    sim, ons, roots = cluster.sim, cluster.ons, cluster.roots
+    sim.run(0, lock(ons[0], roots[0], Resolve.ALWAYS))
+    sim.start(1, lock(ons[1], roots[1], Resolve.ALWAYS))
+    with pytest.raises(Stuck, match="client 1 waits at node 0 for the lock"):
+        sim.settle()
+    sim.run(0, unlock(ons[0], roots[0]))
+    sim.settle()
+    assert sim.result(1) == 0
+    assert not cluster.failures.queue

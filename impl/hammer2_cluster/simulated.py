@@ -17,6 +17,9 @@ from hammer2_cluster.node import QUEUE_LIMIT, Errand, Node, Suspended
 from hammer2_cluster.nodes import Back, Gone, Mail, Nodes
 from hammer2_spec.semantics import REPAIRED, Semantics
 
+MOST_IDLE_TICKS: Final = 100
+"""Wake-ups in a row with no step of any node. Who waits for a lock wakes up for ever, to see whether its node hangs."""
+
 
 class Event(NamedTuple):
     """Something that can happen next."""
@@ -126,9 +129,11 @@ class Simulation:
         return self.result(me)
 
     def exhaust(self, pick: Pick = first) -> None:
-        """Go on until nothing can happen any more, whoever waits then."""
-        while events := self.events():
-            self.take(pick(events))
+        """Go on until nothing can happen any more, or only time passes, whoever waits then."""
+        idle = 0
+        while idle < MOST_IDLE_TICKS and (events := self.events()):
+            self.take(event := pick(events))
+            idle = 0 if event.what == "step" else idle + (event.what == "tick")
 
     def settle(self, pick: Pick = first) -> None:
         """The same. Raises Stuck if somebody waits then, and what has ended a server."""
