@@ -1,4 +1,4 @@
-"""What a write waits for, and for how long: nobody whom its quorum can do without uses up its patience."""
+"""What a write waits for: once it has its turn, no node that it can do without uses up its patience."""
 
 import pytest
 from tests.cluster_kit import GRACE, Cluster, nothing
@@ -107,4 +107,17 @@ def test_who_waits_for_a_lock_that_is_kept_is_called_stuck_though_time_passes() 
     sim.run(0, unlock(ons[0], roots[0]))
     sim.settle()
     assert sim.result(1) == 0
+    assert not cluster.failures.queue
+
+
+@pytest.mark.parametrize("masters", [2, 3])
+def test_a_slow_node_with_a_bad_block_is_not_taken_out_again_and_again_while_a_session_recovers(masters: int) -> None:
+    cluster = in_step(Cluster(masters, watched=True))
+    cluster.sessions[0].end()
+    cluster.failures.cannot_be_read(1, ROOT)
+    cluster.sim.exhaust()
+    cluster.devices[1].faults.append(Fault(Kind.SLOW, ticks=1))
+    assert ticks_of_a_write(cluster, FAIL) < GRACE
+    cluster.sim.settle()
+    assert cluster.control.taken["Disconnect"] <= 2
     assert not cluster.failures.queue

@@ -129,9 +129,9 @@ class Simulation:
         return self.result(me)
 
     def exhaust(self, pick: Pick = first) -> None:
-        """Go on until nothing can happen any more, or only time passes, whoever waits then."""
+        """Go on until nothing can happen, or nothing but more than MOST_IDLE_TICKS has, whoever waits then."""
         idle = 0
-        while idle < MOST_IDLE_TICKS and (events := self.events()):
+        while idle <= MOST_IDLE_TICKS and (events := self.events()):
             self.take(event := pick(events))
             idle = 0 if event.what == "step" else idle + (event.what == "tick")
 

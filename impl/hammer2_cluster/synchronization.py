@@ -13,7 +13,7 @@ from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.failures import Cause, overlap
 from hammer2_cluster.node import TooLate, within
 from hammer2_cluster.patience import Cancelled
-from hammer2_cluster.resync import Progress, Resync, is_out_of_step
+from hammer2_cluster.resync import Progress, Resync, is_out_of_step, sessions_by_epoch
 from hammer2_cluster.store.directory import UnavailableError
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.protocol.state import Phase, majority
@@ -108,6 +108,8 @@ class SynchronizationThread:
         One of two masters never can; it is mended between two writes, if another node can read what it cannot.
         """
         setup, state = self._control.setup, self._control.state
+        if any(state.clients[c].phase is Phase.RECOVER for c in sessions_by_epoch(self._control)[:1]):
+            return False  # it would be stamped again before any pass, and its flush may be the one that is needed
         others = [n for n in range(len(state.nodes)) if n != self._target]
         in_step = [n for n in others if self._failures.is_mounted(n) and state.nodes[n].eligible]
         if setup.masters > 2:
