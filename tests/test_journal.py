@@ -93,6 +93,7 @@ def test_nodes_have_equal_digests_if_they_did_the_same_in_the_same_order(what: s
 
 def test_where_a_node_keeps_the_root_of_a_pfs_is_its_own_affair() -> None:
     assert digest_after("modify", key=8, flags=BrefFlag.PFSROOT) == digest_after("modify", flags=BrefFlag.PFSROOT)
+    assert digest_after("modify", key=8, flags=BrefFlag.ZERO) != digest_after("modify", flags=BrefFlag.ZERO)
 
 
 @pytest.mark.parametrize("what", CHANGES)

@@ -45,6 +45,7 @@ NEAREST = {
         "failures",
         "journal",
         "promises",
+        "races",
         "replacements",
         "resync",
         "room",
