@@ -34,8 +34,16 @@ def digest() -> str:
     found = hashlib.sha256()
     for path in sorted(Path(str(protocol.__file__)).parent.glob("*.py")):
         if path.name not in NOT_EXPLORED:
-            found.update(ast.dump(_bare(ast.parse(path.read_text(encoding="utf-8")))).encode())
+            found.update(repr(_plain(_bare(ast.parse(path.read_text(encoding="utf-8"))))).encode())
     return found.hexdigest()
+
+
+def _plain(it: object) -> object:
+    """A tree without its empty fields, of which each version of Python has, and ``ast.dump`` shows, other ones."""
+    if isinstance(it, ast.AST):
+        fields = [(name, _plain(value)) for name, value in ast.iter_fields(it) if value not in (None, [])]
+        return type(it).__name__, fields
+    return [*map(_plain, it)] if isinstance(it, list) else it
 
 
 def _bare(tree: ast.Module) -> ast.Module:
