@@ -89,7 +89,11 @@ def test_what_is_wrong_is_said_and_the_exploration_fails(monkeypatch: pytest.Mon
     ("name", "changed", "why"),
     [
         ("MOST_FAULTS", -1, "0 elections and 0 faults are too many for the explorer"),
-        ("visited", lambda _: Visited(1, 0, 9, 9, 7, "out of memory"), "the explorer stopped: out of memory"),
+        (
+            "visited",
+            lambda _: Visited(1, 0, 9, 9, 7, "out of memory"),
+            "the explorer stopped: out of memory, before it had met 7 of 9 states",
+        ),
     ],
 )
 def test_a_scenario_that_is_not_compared_with_the_protocol_says_why(

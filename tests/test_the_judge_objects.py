@@ -113,6 +113,7 @@ OBJECTIONS: dict[str, Callable[[World], object]] = {
         it.judge, "state", it.judge.state._replace(known=0)
     ),
     "node 1 is write-disabled, and writes to its medium": write_when_disabled,
+    "node 1 is write-disabled, and the control state says that it is not": lambda it: it.sim.disconnect(1),
     "the medium of node 0 is new, and counts": replace_unnoticed,
     "node 0 has tid 1.2 with write 1 on its media, and the control state says 1.2 with no write": (
         lambda it: it.judge.bits.clear()

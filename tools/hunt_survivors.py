@@ -60,7 +60,7 @@ def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
     for by, what, count in attempts(seconds, days, first):
         schedules += count
         if what:
-            return Hunt(by, what, schedules, round(time.process_time() - began, 1))
+            return Hunt(by, what.splitlines()[0], schedules, round(time.process_time() - began, 1))
     return Hunt("", "", schedules, round(time.process_time() - began, 1))
 
 

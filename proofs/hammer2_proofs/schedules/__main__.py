@@ -23,7 +23,7 @@ from hammer2_proofs.schedules.search import OUT_OF_TIME, Found, search, search_a
 from hammer2_proofs.schedules.world import Move, Scenario
 
 HOLDS, REFUTED, UNDECIDED = 0, 1, 3
-MOST_ELECTIONS, MOST_FAULTS = 3, 6
+MOST_ELECTIONS, MOST_FAULTS = 4, 6
 """Up to so many of each the explorer says what the protocol can reach, and the code is compared with that."""
 
 
@@ -116,7 +116,9 @@ def compared(found: Found) -> Visited | str:
     if elections > MOST_ELECTIONS or faults > MOST_FAULTS:
         return f"{elections} elections and {faults} faults are too many for the explorer"
     beside = visited(found)
-    return f"the explorer stopped: {beside.undecided}" if beside.outside and beside.undecided else beside
+    if beside.outside and beside.undecided:
+        return f"the explorer stopped: {beside.undecided}, before it had met {beside.outside} of {beside.code} states"
+    return beside
 
 
 def as_json(found: Found, beside: Visited | str, plant: str) -> dict[str, object]:
@@ -226,8 +228,9 @@ def _all(
         elif isinstance(beside := compared(found), str):
             print(f"  protocol not compared: {beside}; each action was, when it was taken")
         else:
+            reached = f"{'first ' if beside.undecided else ''}{beside.explored:,}"
             print(
-                f"  protocol {beside.code:,} of the {beside.explored:,} states that it reaches with {beside.elections} "
+                f"  protocol {beside.code:,} of the {reached} states that it reaches with {beside.elections} "
                 f"elections and {beside.faults} faults are visited, {beside.outside} others"
             )
             if beside.outside:

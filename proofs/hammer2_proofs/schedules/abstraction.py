@@ -15,7 +15,8 @@ from hammer2_spec.protocol.model import CLIENTS, MASTERS, NODES, SPACE, protocol
 from hammer2_spec.protocol.ranks import ranked
 from hammer2_spec.protocol.state import Setup, State
 
-MEMORY: Final = 2 << 30
+MEMORY: Final = 8 << 30
+"""Bytes for the explorer; only scenarios of the night come near it."""
 
 
 @dataclass(frozen=True)
@@ -41,18 +42,19 @@ def visited(found: Found) -> Visited:
     setup = world.judge.setup._replace(elections=elections, faults=faults)
     if not found.taken["BeginAgain"]:
         setup = setup._replace(endless=False)
+        if not setup.losses:  # whose bits in the content stand behind those of the writes
+            setup = setup._replace(writes=max(1, *(state.begun for state in found.abstract)))
     if not {action.name for action in SPACE} & found.taken.keys():
         setup = setup._replace(space=False)
     model = replace(protocol(setup, warm=False), initial=(world.judge.state,))
     explored = explore(model, symmetry=True, memory=MEMORY)
     alike = explored.kernels.alike
     code = {explored.layout.pack(_ranked(setup, state), alike) for state in found.abstract}
-    width = explored.layout.words
-    kind = np.dtype([(f"word{n}", np.uint64) for n in range(width)])
-    outside = np.array(sorted(code), dtype=np.uint64).reshape(-1, width).view(kind).ravel()
+    width, outside = explored.layout.words, set(code)
+    first_words = np.array([words[0] for words in code], dtype=np.uint64)
     for pool in explored.pools:
-        known = pool.store[: pool.known * width].reshape(-1, width).view(kind).ravel()
-        outside = np.setdiff1d(outside, known)
+        known = pool.store[: pool.known * width].reshape(-1, width)
+        outside -= set(map(tuple, known[np.isin(known[:, 0], first_words)].tolist()))  # few of millions
     return Visited(elections, faults, len(code), explored.states, len(outside), explored.stopped)
 
 

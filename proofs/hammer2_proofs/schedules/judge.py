@@ -87,11 +87,17 @@ class Judge:
     """Ghost content, and the protocol once more beside the code."""
 
     def __init__(
-        self, control: Recorded, chains: StoredChains, media: Sequence[Medium], programs: Sequence[int]
+        self,
+        control: Recorded,
+        chains: StoredChains,
+        nodes: Sequence[Node],
+        media: Sequence[Medium],
+        programs: Sequence[int],
     ) -> None:
         """programs: how many operations each client has."""
         self._control: Final = control
         self._chains: Final = chains
+        self._nodes: Final = nodes
         self._media: Final = media
         self._first: Final = [sum(programs[:c]) for c in range(len(programs))]
         self.known = 0
@@ -188,10 +194,13 @@ class Judge:
     def disabled_nodes_write_nothing(self) -> None:
         """From the moment at which a node is disabled, no step of it writes to its medium (C82, C86).
 
-        Raises Violation.
+        Nor does the control state count on its writes. Raises Violation.
         """
         if self._written_when_disabled is not None:
             raise Violation(f"node {self._written_when_disabled} is write-disabled, and writes to its medium")
+        for node, said in zip(self._nodes, self._control.state.nodes, strict=True):
+            if said.connected and said.eligible and not node.connected:
+                raise Violation(f"node {node.number} is write-disabled, and the control state says that it is not")
 
     def media_agree(self) -> None:
         """A node's media hold what the control state says; nothing of what was flushed after it had failed (C86).

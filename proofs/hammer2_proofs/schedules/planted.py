@@ -195,7 +195,7 @@ PLANTS: Final[dict[str, Plant]] = {
         "flush_failed",
         (('if self._control.attempt("FlushFail", n):', 'if self._control.attempt("Flush", n):'),),
         FLUSH_FAILS,
-        "node 2 has tid 0.1 with no write on its media, and the control state says 1.0 with no write",
+        "node 2 is write-disabled, and the control state says that it is not",
     ),
     "half-a-flush-counts": Plant(
         "a flush that fails counts if it has come as far as making its header",

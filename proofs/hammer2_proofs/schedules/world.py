@@ -225,7 +225,7 @@ class World:
         self.pausing: set[Hashable] = set()
         """Clients that have not begun their next operation."""
         self.moves_made: list[Move] = []
-        self.judge = Judge(self.control, self.chains, self.media, [len(program) for program in scenario.programs])
+        self.judge = Judge(self.control, self.chains, nodes, self.media, [*map(len, scenario.programs)])
         for medium, node in zip(self.media, nodes, strict=True):
             medium.written = partial(self.judge.written, node)
         for volume in self.chains.volumes:
