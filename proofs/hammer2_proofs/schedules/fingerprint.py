@@ -17,8 +17,9 @@ from collections.abc import Callable, Iterable
 from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, nullcontext
 from dataclasses import fields, is_dataclass
 from enum import Enum
-from functools import partial
+from functools import cache, partial
 from hashlib import sha256
+from itertools import chain
 from operator import attrgetter
 from typing import Any, Final
 
@@ -82,28 +83,11 @@ class Canon:
 
     def __call__(self, it: Any) -> Form:  # noqa: ANN401 - whatever there is
         """The form of an object."""
-        kind = type(it)
-        if kind in ATOMS:
-            return it
-        if kind is tuple:
-            return ("(", *self.each(it))
-        handler = HANDLERS.get(kind)
-        if handler is None:
-            handler = HANDLERS[kind] = handler_for(kind)
-        return handler(self, it)
+        return it if type(it) in ATOMS else handler_for(type(it))(self, it)
 
     def each(self, them: Iterable[Any]) -> list[Form]:
         """The forms of several; most are atoms, which are not worth a call."""
-        return [it if type(it) in ATOMS else self(it) for it in them]
-
-    def first_visit(self, it: object) -> tuple[bool, int]:
-        """Whether an object is met for the first time, and its number."""
-        number = self._numbers.get(id(it))
-        if number is not None:
-            return False, number
-        number = self._numbers[id(it)] = len(self._numbers)
-        self._kept.append(it)  # so that its address stays its own
-        return True, number
+        return [it if type(it) in ATOMS else handler_for(type(it))(self, it) for it in them]
 
     def frame(self, it: Any, code: types.CodeType, frame: types.FrameType | None) -> Form:  # noqa: ANN401 - any coroutine
         """Where a coroutine or generator stands, and all that it holds: locals, cells and the value stack."""
@@ -115,7 +99,7 @@ class Canon:
         if rest and rest[-1] is None:  # an exception was handled here once, and is over
             rest.pop()
         names = [(name, self(value)) for name, value in own]
-        return (code.co_qualname, code.co_firstlineno, frame.f_lasti, *names, *map(self, rest))
+        return (code.co_qualname, code.co_firstlineno, frame.f_lasti, *names, *self.each(rest))
 
 
 _CONTRACTS: Final = _checkers.__file__
@@ -127,8 +111,11 @@ def _once(visit: Handler) -> Handler:
     """For what may be met again: then its number is enough."""
 
     def handler(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - whatever there is
-        is_new, number = canon.first_visit(it)
-        return (number, visit(canon, it)) if is_new else ("=", number)
+        met = len(canon._kept)
+        if (number := canon._numbers.setdefault(id(it), met)) < met:
+            return ("=", number)
+        canon._kept.append(it)  # so that its address stays its own
+        return (number, visit(canon, it))
 
     return handler
 
@@ -139,8 +126,10 @@ def _sequence(canon: Canon, it: Iterable[Any]) -> Form:
 
 def _mapping(canon: Canon, it: dict[Any, Any]) -> Form:
     """In its own order; by key where the keys are nodes, slots, epochs: nobody looks at the order of these."""
-    items = sorted(it.items()) if all(type(key) is int for key in it) else it.items()
-    return ("{", *[(canon(key), canon(value)) for key, value in items])
+    if not it:
+        return ("{",)
+    items = sorted(it.items()) if {*map(type, it)} == {int} else it.items()
+    return ("{", *canon.each(chain.from_iterable(items)))
 
 
 def _set(canon: Canon, it: Iterable[Any]) -> Form:
@@ -154,19 +143,16 @@ def _order(member: Any) -> Any:  # noqa: ANN401 - members of sets
 
 def _function(canon: Canon, it: types.FunctionType) -> Form:
     code = it.__code__
-    cells = [_cell(canon, cell) for cell in it.__closure__ or ()]
+    cells = canon.each(it.__closure__ or ())
     return ("def", code.co_qualname, code.co_firstlineno, canon(it.__defaults__), *cells)
 
 
 def _cell(canon: Canon, it: types.CellType) -> Form:
-    is_new, number = canon.first_visit(it)
-    if not is_new:
-        return ("=", number)
     try:
         content = it.cell_contents
     except ValueError:
-        return (number,)
-    return (number, canon(content))
+        return ()
+    return (canon(content),)
 
 
 def _method(canon: Canon, it: types.MethodType) -> Form:
@@ -194,18 +180,21 @@ def _attributes(kind: type) -> Handler:
     without = LEFT_OUT.get(kind, set())
 
     def visit(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - of this kind
-        values = [(name, canon(value)) for name, value in vars(it).items() if name not in without]
-        return (kind.__name__, *values)
+        values = {name: value for name, value in vars(it).items() if name not in without}
+        return (kind.__name__, *values, *canon.each(values.values()))
 
     return _once(visit)
 
 
+@cache
 def handler_for(kind: type) -> Handler:
     """How objects of a kind are visited. Raises TypeError for a kind that nobody has thought of."""
+    if kind in HANDLERS:
+        return HANDLERS[kind]
     if issubclass(kind, tuple):
         return lambda canon, it: (kind.__name__, *canon.each(it))
     if issubclass(kind, Enum):
-        return lambda _, it: (kind.__name__, it.name)
+        return lambda _, it: (kind.__name__, it._name_)
     if issubclass(kind, type):
         return lambda _, it: ("class", it.__qualname__)
     if issubclass(kind, BaseException):
@@ -252,7 +241,7 @@ HANDLERS: Final[dict[type, Handler]] = {
     types.MethodType: _method,
     types.BuiltinMethodType: _builtin,
     types.MethodDescriptorType: lambda _, it: it.__qualname__,
-    types.CellType: _cell,
+    types.CellType: _once(_cell),
     types.CoroutineType: _once(lambda canon, it: canon.frame(it, it.cr_code, it.cr_frame)),
     types.GeneratorType: _once(lambda canon, it: canon.frame(it, it.gi_code, it.gi_frame)),
     types.AsyncGeneratorType: _once(lambda canon, it: canon.frame(it, it.ag_code, it.ag_frame)),
@@ -282,7 +271,7 @@ def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
     # What a node that is gone had in memory is nobody's any more: when it comes back it is mounted anew.
     there = [node.connected for node in sim.nodes]
     volumes = [canon(volume) for volume, is_there in zip(world.chains.volumes, there, strict=True) if is_there]
-    roots = [canon(chain) for n, chain in failures._roots.items() if there[n]]
+    roots = [canon(root) for n, root in failures._roots.items() if there[n]]
     nodes = [
         (node.connected, node.times_lost, canon(node._queue), canon(node._waiting), canon(medium))
         for node, medium in zip(sim.nodes, world.media, strict=True)
