@@ -19,7 +19,8 @@ from hammer2_proofs.schedules.counterexample import as_object, run, shortened, t
 from hammer2_proofs.schedules.judge import SENTENCES
 from hammer2_proofs.schedules.planted import PLANTS, Plant
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD
-from hammer2_proofs.schedules.search import OUT_OF_TIME, Found, search, search_all
+from hammer2_proofs.schedules.search import INTERRUPTED, OUT_OF_TIME, Counterexample, Found, search, search_all
+from hammer2_proofs.schedules.shortest import Shortest, shortest
 from hammer2_proofs.schedules.world import Move, Scenario
 
 HOLDS, REFUTED, UNDECIDED = 0, 1, 3
@@ -107,6 +108,19 @@ def _heard(end: Sequence[str]) -> str:
     return " - ".join(end) or "nothing"
 
 
+def minimal(found: Found, wrong: Counterexample, most_runs: int) -> Counterexample:
+    """What a search has found, with as few steps as can be, and a line on how sure that is. Ctrl-C does not lose it."""
+    best = Shortest(wrong, 0)
+    try:
+        best = Shortest(shortened(found.scenario, wrong), 0)
+        best = shortest(found.scenario, best.found, most_runs)
+    except KeyboardInterrupt:
+        found.stopped = INTERRUPTED
+    further = "" if best.is_proved else f"; this one has {len(best.found.moves)}, and --shorter looks further"
+    print(f"  shortest no run within the bounds breaks anything in fewer than {best.at_least} steps{further}")
+    return best.found
+
+
 def compared(found: Found) -> Visited | str:
     """A search beside the explorer; or why not, if that cannot go as far."""
     if not found.abstract:
@@ -176,6 +190,13 @@ def again(scenario: Scenario, steps: str, plant: str) -> int:
 @click.option("--json", "report", type=click.Path(dir_okay=False, path_type=Path), help="Write all results there.")
 @click.option("--plant", type=click.Choice(sorted(PLANTS)), help="With this mistake in the code.")
 @click.option("--steps", help="Make this run again, instead of all.")
+@click.option(
+    "--shorter",
+    type=click.IntRange(min=0),
+    default=2000,
+    show_default=True,
+    help="So many runs are tried for one that is shorter than a counterexample.",
+)
 def main(
     names: Sequence[str],
     deep: bool,
@@ -186,6 +207,7 @@ def main(
     report: Path | None,
     plant: str | None,
     steps: str | None,
+    shorter: int,
 ) -> None:
     """Run the list, or the named ones; exit status 1 if anything is broken, 3 if not all was covered."""
     planted = None if plant is None else PLANTS[plant]
@@ -199,7 +221,7 @@ def main(
             sys.exit(again(scenarios[0], steps, plant or ""))
         everything = not names and plant is None
         wrong = list(trial(deep=deep)) if everything else []
-        runs = _all(scenarios, seconds, report, plant or "", wrong, everything=everything, jobs=jobs)
+        runs = _all(scenarios, seconds, report, plant or "", wrong, everything=everything, jobs=jobs, shorter=shorter)
         sys.exit(_concluded(runs, wrong, len(scenarios), deep=deep))
 
 
@@ -212,6 +234,7 @@ def _all(
     *,
     everything: bool,
     jobs: int,
+    shorter: int,
 ) -> list[Found]:
     """Run them, and note what is wrong."""
     runs: list[Found] = []
@@ -222,7 +245,7 @@ def _all(
         shown(found)
         beside: Visited | str = "something is broken"
         if found.counterexample is not None:
-            found.counterexample = shortened(scenario, found.counterexample)
+            found.counterexample = minimal(found, found.counterexample, shorter)
             print("\n".join(told(scenario, found.counterexample, plant)))
             wrong.append(f"{scenario.name}: {found.counterexample.what}")
         elif isinstance(beside := compared(found), str):

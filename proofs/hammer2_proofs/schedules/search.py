@@ -68,7 +68,9 @@ class Found:
         return not self.stopped
 
 
-class _Choice(NamedTuple):
+class Choice(NamedTuple):
+    """One way on."""
+
     move: Move
     delays: int | None
     """That are left then."""
@@ -82,7 +84,7 @@ class _State:
     """By which it was met first."""
     delays: int | None
     """With how many left it was entered at most."""
-    untried: list[_Choice]
+    untried: list[Choice]
 
 
 @contextmanager
@@ -249,7 +251,7 @@ class _Search:
         found.counterexample = what_breaks(world, go_on)
         found.deepest = max(found.deepest, len(world.moves_made))
 
-    def _make(self, world: World, move: Move, others: list[_Choice]) -> None:
+    def _make(self, world: World, move: Move, others: list[Choice]) -> None:
         """Judged. others: what could be done instead, without those faults afterwards that would strike nothing."""
         before = len(world.control.actions)
         use = world.devices[move.node].count
@@ -280,7 +282,7 @@ class _Search:
         if not moves:
             world.end()
             self.found.ends[tuple(world.judge.outcomes)] += 1
-        state = _State(tuple(world.moves_made), delays, list(_choices(moves, delays)))
+        state = _State(tuple(world.moves_made), delays, list(choices(moves, delays)))
         self._open.append(state)
         if self._prune is not None:
             self.found.states += mark not in self._seen
@@ -293,9 +295,9 @@ class _Search:
         must_end(world)
 
 
-def _choices(moves: Sequence[Move], delays: int | None) -> Iterator[_Choice]:
+def choices(moves: Sequence[Move], delays: int | None) -> Iterator[Choice]:
     """What can be done with so many delays left: a fault costs none."""
     for n, move in enumerate(moves):
         cost = 0 if delays is None or move.what in FAULTS else n
         if cost <= (delays or 0):
-            yield _Choice(move, None if delays is None else delays - cost)
+            yield Choice(move, None if delays is None else delays - cost)

@@ -1,0 +1,61 @@
+"""The shortest run that breaks something: all runs by their length, up to one that is known to."""
+
+from collections import defaultdict
+from functools import partial
+from typing import NamedTuple
+
+from hammer2_proofs.schedules.fingerprint import fingerprint
+from hammer2_proofs.schedules.search import Choice, Counterexample, choices, what_breaks
+from hammer2_proofs.schedules.world import Move, Scenario, World
+
+
+class Shortest(NamedTuple):
+    """The shortest that was found, and how much shorter another one could be."""
+
+    found: Counterexample
+    at_least: int
+    """Steps: no run within the bounds that has fewer breaks anything."""
+
+    @property
+    def is_proved(self) -> bool:
+        """Whether there is no shorter one."""
+        return self.at_least >= len(self.found.moves)
+
+
+def shortest(scenario: Scenario, known: Counterexample, most_runs: int) -> Shortest:
+    """Look for a run within the bounds that is shorter than a known one, whatever it breaks.
+
+    most_runs: how many may be tried.
+    """
+    untried = defaultdict[int, list[tuple[tuple[Move, ...], Choice]]](list)
+    reached: dict[tuple[bytes, int | None], int] = {}
+
+    def arrive(world: World, delays: int | None) -> None:
+        while len(moves := world.moves()) == 1 and len(world.moves_made) < len(known.moves):
+            world.make(moves[0])
+        if not moves:
+            world.end()
+        path, state = tuple(world.moves_made), (fingerprint(world), delays)
+        if len(path) < reached.get(state, len(known.moves)):
+            reached[state] = len(path)
+            untried[len(path) + 1] += [(path, choice) for choice in choices(moves, delays)]
+
+    def go(path: tuple[Move, ...], choice: Choice, world: World) -> None:
+        for move in path:
+            world.make(move, judged=False)
+        world.make(choice.move)
+        arrive(world, choice.delays)
+
+    known = what_breaks(World(scenario), partial(arrive, delays=scenario.delays)) or known
+    length = 0
+    while length < len(known.moves):
+        if not untried[length]:
+            length += 1
+            continue
+        if not most_runs:
+            break
+        most_runs -= 1
+        found = what_breaks(World(scenario), partial(go, *untried[length].pop(0)))
+        if found is not None and len(found.moves) < len(known.moves):
+            known = found
+    return Shortest(known, length)

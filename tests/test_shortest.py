@@ -1,0 +1,63 @@
+"""A counterexample is minimal in steps, or it is said how far that is known."""
+
+from dataclasses import replace
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_proofs.schedules.__main__ import main
+from hammer2_proofs.schedules.counterexample import run, shortened
+from hammer2_proofs.schedules.judge import Violation
+from hammer2_proofs.schedules.search import Counterexample, search
+from hammer2_proofs.schedules.shortest import shortest
+from hammer2_proofs.schedules.world import Scenario, World
+
+CANCELLED = Scenario("", (("read",),), faults=1, kinds=("cancel", "gone"), masters=2)
+PLANTED = ["--plant", "failed-flush-counts"]
+
+
+def with_every_end_wrong(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> tuple[Counterexample, int]:
+    """The first run, which leaving out steps does not shorten; and the fewest steps of all runs, by no pruning."""
+    lengths: list[int] = []
+    monkeypatch.setattr(World, "end", lambda world: lengths.append(len(world.moves_made)))
+    search(scenario, prune=None)
+
+    def end(_: World) -> None:
+        raise Violation("it has ended")
+
+    monkeypatch.setattr(World, "end", end)
+    first = run(scenario, ())
+    assert first is not None
+    return shortened(scenario, first), min(lengths)
+
+
+@pytest.mark.parametrize("delays", [None, 0])
+def test_the_shortest_of_all_runs_is_found_though_it_takes_other_steps(
+    delays: int | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scenario = replace(CANCELLED, delays=delays)
+    first, fewest = with_every_end_wrong(scenario, monkeypatch)
+    best = shortest(scenario, first, 1000)
+    assert len(best.found.moves) == best.at_least == fewest < len(first.moves)
+    assert run(scenario, best.found.moves) == best.found
+
+
+def test_with_too_few_runs_no_more_is_claimed_than_is_true(monkeypatch: pytest.MonkeyPatch) -> None:
+    first, fewest = with_every_end_wrong(CANCELLED, monkeypatch)
+    tries = [shortest(CANCELLED, first, runs) for runs in range(12)]
+    assert not tries[0].is_proved
+    assert all(best.at_least <= fewest <= len(best.found.moves) for best in tries)
+
+
+def test_the_command_says_whether_there_may_be_a_shorter_one() -> None:
+    assert "in fewer than 3 steps\n" in CliRunner().invoke(main, PLANTED).output
+    assert "in fewer than 1 steps; this one has 3" in CliRunner().invoke(main, [*PLANTED, "--shorter", "0"]).output
+
+
+def test_ctrl_c_while_a_shorter_one_is_looked_for_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupted(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("hammer2_proofs.schedules.__main__.shortest", interrupted)
+    result = CliRunner().invoke(main, PLANTED)
+    assert (result.exit_code, "after 3 steps: " in result.output) == (1, True)
