@@ -75,6 +75,20 @@ def test_a_survivor_is_planted_again_and_found_and_one_whose_text_has_changed_is
     assert (status, said.startswith("gone")) == (1, True), "it says nothing any more"
 
 
+@pytest.mark.parametrize(("scenarios", "by"), [(["one-write"], "exploration of one-write"), ([], "days")])
+def test_code_that_loops_is_found(scenarios: list[str], by: str, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def for_ever(*_: object) -> None:
+        while True:
+            pass
+
+    monkeypatch.setattr("hammer2_cluster.sessions.Session._commit", for_ever)
+    monkeypatch.setattr(hunt_survivors, "SCENARIOS", [EVERY[name] for name in scenarios])
+    monkeypatch.setattr(hunt_survivors, "bad_walk", lambda *_: ("", 0))
+    monkeypatch.setattr(hunt_survivors, "LOOP_SECONDS", 2)
+    status, said = hunted(file)
+    assert (status, f"by {by}: " in said, "a loop without an end" in said) == (0, True, True), said
+
+
 @pytest.mark.parametrize(
     ("what", "reason", "status", "verdict"),
     [("", "", 1, "open"), ("", "a reason", 0, "explained"), ("it breaks", "a reason", 1, "refuted")],

@@ -3,18 +3,20 @@
     python tools/hunt_survivors.py [FUNCTION]... [--seconds N] [--days N] [--seed S]
 
 `mutate_store.py --keep` adds them to data/survivors.json. Small bounds are explored first, then runs are drawn at
-random, then Hypothesis looks for a bad day. One that cannot show has a reason there, which is no proof; one whose text
-has changed is gone, and to be taken from the list. The exit status is 1 for such a one, if one is neither found nor
-explained, and if one is found though it was explained.
+random, then Hypothesis looks for a bad day; code that loops is found, too. One that cannot show has a reason there,
+which is no proof; one whose text has changed is gone, and to be taken from the list. The exit status is 1 for such a
+one, if one is neither found nor explained, and if one is found though it was explained.
 """
 
 import importlib
+import signal
 import sys
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
+from types import FrameType
 from typing import Any, Final, NamedTuple
 
 import click
@@ -36,6 +38,18 @@ STEPS: Final = 60
 """Of a day."""
 MOST_SECONDS: Final = 3600
 """CPU time for one survivor, should it never end."""
+LOOP_SECONDS = 20.0
+"""CPU time between two steps of a run, or for a day, which takes less than a second."""
+
+
+def _loops(_number: int, frame: FrameType | None) -> None:
+    raise TimeoutError(f"a loop without an end, in or above {frame.f_code.co_qualname if frame else 'Python'}")
+
+
+def still_going(*_: object) -> None:
+    """Put off the moment at which a hunt takes the code to be in a loop. Outside of a hunt it does nothing."""
+    if signal.getsignal(signal.SIGVTALRM) is _loops:
+        signal.setitimer(signal.ITIMER_VIRTUAL, LOOP_SECONDS, LOOP_SECONDS)  # again: who cleans up may loop too
 
 
 class Hunt(NamedTuple):
@@ -56,6 +70,8 @@ def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
     seconds: CPU time for each scenario, and for the walks. first: the first seed.
     """
     replace(importlib.import_module(mutant.module), vars(load(mutant)), outermost(mutant.function))
+    signal.signal(signal.SIGVTALRM, _loops)
+    still_going()
     began, schedules = time.process_time(), 0
     for by, what, count in attempts(seconds, days, first):
         schedules += count
@@ -67,7 +83,7 @@ def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
 def attempts(seconds: float, days: int, first: int) -> Iterator[tuple[str, str, int]]:
     """Each with what breaks, or nothing, and how many schedules that took."""
     for scenario in SCENARIOS:
-        found = search(scenario, seconds=seconds)
+        found = search(scenario, seconds=seconds, note=still_going)
         wrong = found.counterexample
         yield f"exploration of {scenario.name}", wrong.what if wrong else "", found.schedules
     yield "walks", *bad_walk(seconds, first)
@@ -79,7 +95,7 @@ def bad_walk(seconds: float, first: int) -> tuple[str, int]:
     count = 0
     for scenario, turns in drawn_for(seconds, first):
         count += 1
-        if (wrong := walk(scenario, turns)) is not None:
+        if (wrong := walk(scenario, turns, still_going)) is not None:
             return wrong.what, count
     return "", count
 
@@ -92,6 +108,7 @@ def bad_day(days: int, first: int) -> tuple[str, int]:
     def day() -> Any:  # noqa: ANN401 - a machine of the tests
         nonlocal begun
         begun += 1
+        still_going()
         return machine()
 
     machine = importlib.import_module("tests.test_days").Days
