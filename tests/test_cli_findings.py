@@ -123,6 +123,7 @@ def test_no_such_finding_is_bad_usage(number: str) -> None:
     result = run(number)
     assert result.exit_code == Status.BAD_INPUT
     assert f"no finding is called '{number}', expected F01 to " in result.stderr
+    assert ", V01 to V" in result.stderr
 
 
 @pytest.mark.parametrize("number", ["F3", "f003", "p1"])

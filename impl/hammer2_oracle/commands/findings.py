@@ -1,6 +1,7 @@
 """``hammer2-cluster findings``: what is wrong with the original, and what mends it."""
 
 import re
+from itertools import groupby
 
 import click
 
@@ -35,10 +36,9 @@ def findings(number: str | None, again: bool, decision: Decision, as_json: bool)
         return findings_report.overview(decision, as_json)
     of_the_protocol = [] if number in FINDINGS else protocol_report.numbers()
     if number not in FINDINGS and number not in of_the_protocol:
-        raise click.UsageError(
-            f"no finding is called {number!r}, expected {min(FINDINGS)} to {max(FINDINGS)}, "
-            f"or {of_the_protocol[0]} to {of_the_protocol[-1]}"
-        )
+        kinds = [[*kind] for _, kind in groupby(sorted([*FINDINGS, *of_the_protocol]), key=lambda it: it[0])]
+        expected = ", ".join(f"{kind[0]} to {kind[-1]}" for kind in kinds)
+        raise click.UsageError(f"no finding is called {number!r}, expected {expected}")
     if again:
         from hammer2_oracle import found_again
 
