@@ -70,7 +70,11 @@ def test_every_kind_of_check_is_found_where_it_stands() -> None:
     assert {"a_slave_is_the_focus_only_where_no_master_will_do"} <= found["C36"]
     assert {"the_focus_is_none_or_a_member", "what_is_locked_holds_its_chains_locked"} <= found["C30"]
     assert {"accessors.set_chainflags", "accessors.clr_chainflags"} == found["C14"]
-    assert {"F36 zero_filled"} == {name for name in found["C72"] if not name.startswith("test_")}
+    assert found["C72"] == {
+        "F36 zero_filled",
+        "test_data_that_is_not_there_is_read",
+        "test_what_was_never_written_is_zero_without_reading_and_is_not_dirty",
+    }
     assert {"two_resynchronizations_at_once", "test_two_nodes_are_resynchronized_at_once"} == found["C96"]
     assert {"a_write_disabled_node_has_nothing_dirty", "media_agree"} <= found["C86"]
     assert {"nothing_is_lost", "read"} <= {check.name for check in known()["C97"] if check.by == "schedules"}

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import click
 
 from hammer2_proofs.mutants import Mutant
-from mutate_store import judge, unchanged
+from mutate_store import function_of, judge, unchanged
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
 
@@ -32,7 +32,7 @@ class Removal(NamedTuple):
     @property
     def check(self) -> str:
         """The name of its test, as the ledger has it."""
-        return self.test.partition("::")[2].partition("[")[0]
+        return function_of(self.test)
 
     def mutant(self) -> Mutant:
         """Raises click.UsageError unless the old text stands there exactly once."""

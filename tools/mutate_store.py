@@ -204,6 +204,11 @@ def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
     return int(pytest.main([*options, *(f"{ROOT}/{test}" for test in tests)], plugins=[plugin]) != 0)
 
 
+def function_of(test: str) -> str:
+    """Pytest's name of a test, without its file and its parameters."""
+    return test.partition("::")[2].partition("[")[0]
+
+
 def judge(
     mutant: Mutant, tests: Sequence[str], seconds: dict[str, float] | None = None, measured: Path | None = None
 ) -> str:
@@ -228,7 +233,7 @@ def judge(
             raise
         running.seek(0)
         *_, last = ["::the tests cannot even be read", *running]
-    return last.partition("::")[2].partition("[")[0].strip() if status else ""
+    return function_of(last.strip()) if status else ""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
