@@ -18,7 +18,7 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.schedules import judge
-from hammer2_proofs.schedules.judge import MOST_IN_A_STEP, Outcome, Violation
+from hammer2_proofs.schedules.judge import MOST_COUNTED, MOST_IN_A_STEP, Outcome, Violation
 from hammer2_proofs.schedules.media import PAGE, new_image
 from hammer2_proofs.schedules.world import Scenario, World
 
@@ -159,6 +159,16 @@ def test_at_rest_nothing_is_wrong() -> None:
     world.close()
     assert world.judge.outcomes == ["0: read 0 done", "0: write 1 done"]
     assert world.control.taken["BeginReplacement"] == 1
+
+
+def test_a_node_may_be_given_up_more_often_than_faults_are_counted() -> None:
+    world = at_rest("read")
+    for _ in range(2 * MOST_COUNTED):
+        world.control.take("Disconnect", 1)
+        world.control.take("Reconnect", 1)
+    world.judge.after()
+    world.close()
+    assert world.judge.state.faults == MOST_COUNTED
 
 
 @pytest.mark.parametrize("said", OBJECTIONS)

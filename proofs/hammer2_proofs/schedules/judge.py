@@ -29,6 +29,8 @@ class Violation(Exception):
 
 MOST_IN_A_STEP: Final = 100
 """Actions. A thread that goes on and on without ever waiting takes more."""
+MOST_COUNTED: Final = UNLIMITED - 2
+"""Elections, and faults. There may always be one more: a slow node is given up again and again."""
 
 
 class Outcome(Enum):
@@ -186,6 +188,10 @@ class Judge:
             after = SPECIFIED[action].step(self.setup, self.state, *indices)
             if after is None:
                 raise Violation(f"{action}{indices} was taken, and its guard does not hold")
+            if max(after.elections, after.faults) > MOST_COUNTED:
+                after = after._replace(
+                    elections=min(after.elections, MOST_COUNTED), faults=min(after.faults, MOST_COUNTED)
+                )
             self.state = after
         self._followed = len(self._control.actions)
         if self._control.state != self.state._replace(elections=0, faults=0):
