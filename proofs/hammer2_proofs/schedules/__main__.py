@@ -197,7 +197,7 @@ def again(scenario: Scenario, steps: str, plant: str) -> int:
     show_default=True,
     help="So many runs are tried for one that is shorter than a counterexample.",
 )
-def main(
+def main(  # noqa: PLR0913 - one for each option
     names: Sequence[str],
     deep: bool,
     complete: bool,

@@ -81,11 +81,11 @@ class Canon:
         self._numbers: dict[int, int] = {}
         self._kept: list[object] = []
 
-    def __call__(self, it: Any) -> Form:  # noqa: ANN401 - whatever there is
+    def __call__(self, it: object) -> Form:
         """The form of an object."""
         return it if type(it) in ATOMS else handler_for(type(it))(self, it)
 
-    def each(self, them: Iterable[Any]) -> list[Form]:
+    def each(self, them: Iterable[object]) -> list[Form]:
         """The forms of several; most are atoms, which are not worth a call."""
         return [it if type(it) in ATOMS else handler_for(type(it))(self, it) for it in them]
 
@@ -186,8 +186,7 @@ def _attributes(kind: type) -> Handler:
     return _once(visit)
 
 
-@cache
-def handler_for(kind: type) -> Handler:
+def _find_handler(kind: type) -> Handler:
     """How objects of a kind are visited. Raises TypeError for a kind that nobody has thought of."""
     if kind in HANDLERS:
         return HANDLERS[kind]
@@ -208,6 +207,9 @@ def handler_for(kind: type) -> Handler:
     if kind.__name__ == "coroutine_wrapper" or kind.__name__.startswith("async_generator_"):
         return _once(lambda canon, it: (kind.__name__, *map(canon, gc.get_referents(it))))
     raise TypeError(f"fingerprint: nobody has thought of objects of {kind}")
+
+
+handler_for: Final[Callable[[type], Handler]] = cache(_find_handler)
 
 
 def _question(canon: Canon, it: _Question[Any]) -> Form:

@@ -90,13 +90,13 @@ class _State:
 @contextmanager
 def _little_garbage() -> Iterator[None]:
     before = gc.get_threshold()
-    gc.collect()
     gc.freeze()
     gc.set_threshold(100_000, 20, 100)
     try:
         yield
     finally:
         gc.set_threshold(*before)
+        gc.collect()  # while only what is new has to be looked at
         gc.unfreeze()
 
 
