@@ -144,7 +144,24 @@ def test_every_step_of_verify_is_there_and_the_readme_tells_of_it() -> None:
         "schedules-teeth",
     }
     assert "--complete" in {step.name: step.command for step in NIGHTLY_STEPS}["schedules-complete"]
-    assert {it.name for it in COMPLETE} >= {"two-clients-two-operations", "two-operations-one-resynchronization"}
+    assert [it.name for it in COMPLETE] == [
+        "two-clients-two-operations",
+        "two-operations-one-resynchronization",
+        "reads-between-writes",
+        "answers-in-flight-on-three-nodes",
+        "every-call-fails-on-three-nodes",
+        "every-call-fails-and-is-mended",
+        "two-writers-and-a-pass",
+        "write-and-read-on-two-nodes",
+        "a-read-during-a-write",
+        "answers-in-flight",
+        "a-replaced-file-is-copied",
+        "a-node-comes-back",
+        "a-file-is-replaced",
+        "more-writes-than-are-told-apart",
+        "a-pass-is-cut-short",
+        "two-clients-lose-two-nodes",
+    ]
     rows = re.findall(r"(?m)^\| ([a-z-]+(?:, [a-z-]+)*) \|", (ROOT / "README.md").read_text())
     assert {name for row in rows for name in row.split(", ")} >= {step.name for step in STEPS}
 

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from click.testing import CliRunner
+from tests.schedule_stories import STORIES
 
 from hammer2_cluster.failures import Failures
 from hammer2_cluster.front_end import FrontEnd
@@ -24,9 +25,8 @@ from hammer2_proofs.schedules.frames import live_after
 from hammer2_proofs.schedules.judge import Violation
 from hammer2_proofs.schedules.mounting import mount
 from hammer2_proofs.schedules.planted import HALVES, PLANTS, without_halves
-from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD, WALKS
+from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, GUIDED, STANDARD, WALKS
 from hammer2_proofs.schedules.search import Counterexample, search, search_all
-from hammer2_proofs.schedules.stories import STORIES
 from hammer2_proofs.schedules.teeth import REASONS, bite, canaries, changes
 from hammer2_proofs.schedules.world import ANY, FAULTS, Move, Scenario, World
 from hammer2_spec.protocol.state import INGREDIENTS
@@ -272,10 +272,13 @@ def test_with_all_repairs_the_hunt_for_them_finds_nothing_and_it_must_find_what_
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(teeth, "SCENARIOS", ())
+    monkeypatch.setattr(teeth, "ROUND", 20)
     assert not [*canaries(1, 0)]
     monkeypatch.setattr(walks, "WALKS", [PLANTS["early-acknowledgement"].scenario])
     monkeypatch.setattr(teeth, "walk", lambda *_: None)
-    assert [*canaries(1, 0)] == ["not found by walks: a write is acknowledged when one node has flushed it"]
+    monkeypatch.setattr(teeth, "ROUND", 0)
+    why = "a write is acknowledged when one node has flushed it"
+    assert [*canaries(1, 0)] == [f"not found by walks: {why}", f"not found by guided runs: {why}"]
     assert REASONS.keys() <= {*INGREDIENTS}
 
 
@@ -430,7 +433,7 @@ def test_what_the_night_explores_to_its_end_can_be_listed() -> None:
 
 
 def test_scenarios_have_names_of_their_own() -> None:
-    assert len(EVERY) == len(STANDARD) + len(COMPLETE) + len(DEEP) + len(WALKS)
+    assert len(EVERY) == len(STANDARD) + len(COMPLETE) + len(DEEP) + len(WALKS) + len(GUIDED)
     for plant in PLANTS.values():
         assert EVERY.get(plant.scenario.name, plant.scenario) == plant.scenario
 

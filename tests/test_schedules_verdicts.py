@@ -127,14 +127,17 @@ def test_a_repair_of_which_nothing_is_known_is_wrong(monkeypatch: pytest.MonkeyP
         assert bitten(monkeypatch, defaultdict(lambda: "found", {undecided: "undecided"}).__getitem__) == 1
 
 
-def test_what_only_a_written_run_shows_is_not_called_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_guided_runs_go_on_while_a_repair_is_neither_found_nor_explained(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(teeth, "SCENARIOS", ())
-    monkeypatch.setattr(teeth, "shortened", lambda _, found: found)
-    assert bite("blank_is_no_evidence", 0).verdict == "directed"
+    monkeypatch.setattr(teeth, "ROUND", 2)
+    monkeypatch.setattr(teeth, "MOST_ROUNDS", 3)
+    teeth_of = [bite(repair, 0) for repair in ("unique_tids", "refuse_lower_epochs")]
+    assert [(it.verdict, it.schedules) for it in teeth_of] == [("idle", 2), ("undecided", 6)]
 
 
 def test_a_repair_that_changes_nothing_is_idle_for_a_reason_only(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(teeth, "SCENARIOS", (SMALL,))
+    monkeypatch.setattr(teeth, "ROUND", 0)
     assert bite("unique_tids", 0).verdict == "idle"
     monkeypatch.setattr(teeth, "REASONS", {})
     assert bite("unique_tids", 0).verdict == "undecided"

@@ -25,18 +25,16 @@ STANDARD: Final = (
     Scenario("a-read-after-a-cancelled-write", (WR,), 1, ("cancel",), watched=True, pausing=True, delays=0),
     Scenario("every-call-fails", (W,), 1, OF_DEVICES, every_call=True, masters=2),
     Scenario("two-failures-under-a-read", (R,), faults=2),
-    Scenario("two-clients-lose-two-nodes", (L, R), faults=2, kinds=("gone",)),
-    Scenario("a-node-comes-back", (WR,), faults=1, masters=2, watched=True, struck_only=True),
+    Scenario("a-node-is-away", (WR,), 1, ("gone",), masters=2, watched=True, struck_only=True),
     Scenario("two-operations-and-resynchronization", (WW,), faults=1, watched=True, delays=0, pausing=True),
     Scenario("a-new-medium", (WRITE_AND_RECORD,), faults=1, kinds=("new-medium",), watched=True, delays=0),
     Scenario("a-full-node", (W,), faults=1, kinds=("full", "no-room"), watched=True, delays=0),
     Scenario("a-copy-finds-no-room", (W,), faults=2, kinds=("no-room",), watched=True, delays=0),
     Scenario("two-reads-fail", (R,), faults=2, kinds=("read-error",), watched=True),
     Scenario("two-reads-fail-under-a-write", (W,), faults=2, kinds=("read-error",), watched=True, delays=0),
-    Scenario("a-pass-is-cut-short", (W,), faults=2, kinds=("write-error",), watched=True, delays=0),
-    Scenario("a-file-is-replaced", (REPLACE,), faults=1, masters=2),
+    Scenario("a-file-cannot-be-replaced", (REPLACE,), 1, ("write-error",), masters=2),
     Scenario("a-pass-is-refused", (RECORD, RECORD), 1, ("gone",), masters=2, watched=True, struck_only=True),
-    Scenario("more-writes-than-are-told-apart", (WW,), faults=1, masters=2, told_apart=1),
+    Scenario("two-writes-count-as-one", (WW,), 1, ("write-error",), masters=2, told_apart=1),
     Scenario("a-write-is-made-again", (W,), 2, ("write-error",), masters=2, watched=True, delays=0, again=True),
     Scenario("two-writes-are-made-again", (W, W), 1, ("write-error",), masters=2, watched=True, delays=0, again=True),
 )
@@ -48,6 +46,11 @@ SHORT: Final = (
     Scenario("a-read-during-a-write", (W, R), faults=1, kinds=("cancel",), masters=2, pausing=True),
     Scenario("answers-in-flight", (W,), faults=1, masters=2, in_flight=True),
     Scenario("a-replaced-file-is-copied", (REPLACE,), 1, ("gone",), watched=True, struck_only=True, delays=0),
+    Scenario("a-node-comes-back", (WR,), faults=1, masters=2, watched=True, struck_only=True),
+    Scenario("a-file-is-replaced", (REPLACE,), faults=1, masters=2),
+    Scenario("more-writes-than-are-told-apart", (WW,), faults=1, masters=2, told_apart=1),
+    Scenario("a-pass-is-cut-short", (W,), faults=2, kinds=("write-error",), watched=True, delays=0),
+    Scenario("two-clients-lose-two-nodes", (L, R), faults=2, kinds=("gone",)),
 )
 """Some seconds each, for which the budget of every day has no room."""
 
@@ -95,4 +98,10 @@ WALKS: Final = (
 )
 """For single runs, drawn at random."""
 
-EVERY: Final = {scenario.name: scenario for scenario in (*STANDARD, *COMPLETE, *DEEP, *WALKS)}
+GUIDED: Final = (
+    Scenario("media-are-lost", (WW, W), 3, ("gone", "write-error", "new-medium"), watched=True),
+    Scenario("sessions-are-cut-off", (WW, RR), 3, ("cancel", "late"), watched=True, in_flight=True, pausing=True),
+)
+"""For random runs that build on each other: few kinds of faults, so that they come far."""
+
+EVERY: Final = {scenario.name: scenario for scenario in (*STANDARD, *COMPLETE, *DEEP, *WALKS, *GUIDED)}

@@ -27,10 +27,10 @@ SMALL: Final = (
     Scenario("a write is cancelled beside another", (("write",), ("write",)), 1, ("cancel",), masters=2, delays=0),
     Scenario("nodes cannot read", (("write",),), faults=2, kinds=("read-error",), watched=True, delays=0),
     Scenario("a node comes back", (("write",),), faults=1, kinds=("gone",), masters=2, watched=True, delays=1),
-    Scenario("a client that writes", (("write",),), masters=2),
 )
 """The cheap ones first: each unsound fingerprint is tried on all up to the one that catches it."""
 LARGER: Final = (
+    Scenario("a client that writes", (("write",),), masters=2),
     Scenario("silent steps in any order", (("lock",),), reduced=False),
     Scenario("any fault", (("lock",),), faults=1),
     Scenario("two clients that read", (("read",), ("read",)), masters=2),

@@ -2,13 +2,13 @@
 
     python -m hammer2_proofs.schedules.teeth [REPAIR]... [--seconds N] [--seed S] [--json FILE]
 
-By default all. Those of the protocol: small bounds are explored first, then runs are drawn at random (found); where
-neither comes to it, a run that is written down in stories.py may show it (directed).
-One that does not show changes no action in any state that was visited, which is checked
-(idle, with the reason); or nothing breaks without it alone in the protocol either (spare); or what it is for is
-progress, and no promise (progress); or it is undecided, which is wrong. Those of the operations and of their decision:
-by the runs of `python -m hammer2_proofs.operations`, where each must be found. Those that are named are drawn as well.
-Before all that two canaries: a mistake that is planted must be found in both ways, and with all repairs nothing may be.
+By default all. Those of the protocol: small bounds are explored first, then runs are drawn at random, then guided ones
+(found). One that does not show changes no action in any state that was visited, which is checked (idle, with the
+reason); or nothing breaks without it alone in the protocol either (spare); or what it is for is progress, and no
+promise (progress); or it is undecided: then the guided runs go on for long, and if it stays so, that is wrong. Those of
+the operations and of their decision: by the runs of `python -m hammer2_proofs.operations`, where each must be found.
+Those that are named are drawn as well. Before all that the canaries: a mistake that is planted must be found in each
+of the three ways, and with all repairs nothing may be.
 """
 
 import json
@@ -17,6 +17,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import cycle, islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -28,12 +29,12 @@ from hammer2_proofs.operations.search import search as search_operations
 from hammer2_proofs.protocol_findings import STUCK, load, shortest
 from hammer2_proofs.schedules.abstraction import instances
 from hammer2_proofs.schedules.counterexample import picture, shortened
+from hammer2_proofs.schedules.guided import guided
 from hammer2_proofs.schedules.judge import SPECIFIED
 from hammer2_proofs.schedules.planted import PLANTS, without_halves
-from hammer2_proofs.schedules.scenarios import EVERY, WW, W
+from hammer2_proofs.schedules.scenarios import EVERY, GUIDED, WW, W
 from hammer2_proofs.schedules.search import Counterexample, search
-from hammer2_proofs.schedules.stories import STORIES
-from hammer2_proofs.schedules.walks import Turn, drawn_for, walk
+from hammer2_proofs.schedules.walks import drawn_for, walk
 from hammer2_proofs.schedules.world import Scenario, World
 from hammer2_spec.protocol.state import INGREDIENTS, State
 from hammer2_spec.semantics import REPAIRED, Semantics
@@ -51,6 +52,11 @@ SCENARIOS: Final = (
     EVERY["a-copy-finds-no-room"],
 )
 """Explored in this order, until one of them shows it; then walks over WALKS."""
+ROUND: Final = 1000
+"""Guided runs, over GUIDED in turn."""
+MOST_ROUNDS: Final = 20
+
+Shown = tuple[Scenario, Counterexample]
 
 REASONS: Final = {
     "read_flushed": "clients read when nobody is at writing: then a quorum has flushed what it holds",
@@ -68,7 +74,7 @@ class Tooth(NamedTuple):
 
     repair: str
     verdict: str
-    """found, directed, idle, spare, progress or undecided."""
+    """found, idle, spare, progress or undecided."""
     what: str
     """How it showed, or why it did not."""
     scenario: str
@@ -92,8 +98,8 @@ class _Hunt:
         self.schedules = 0
         self.visited: Final[dict[Scenario, set[State]]] = {}
 
-    def found(self) -> tuple[Scenario, Counterexample] | None:
-        """The first that it shows."""
+    def explored(self) -> Shown | None:
+        """The first that it shows in small bounds."""
         for scenario in SCENARIOS:
             weak = replace(scenario, without=self.repair)
             found = search(weak, seconds=self.seconds)
@@ -101,41 +107,45 @@ class _Hunt:
             if found.counterexample is not None:
                 return weak, found.counterexample
             self.visited[weak] = found.abstract
-        return self._walked()
-
-    def directed(self) -> tuple[Scenario, Counterexample] | None:
-        """What the run breaks that is written down for it, if there is one."""
-        if (story := STORIES.get(self.repair)) and (wrong := story.told(without=self.repair)):
-            self.schedules += 1
-            return replace(story.scenario, without=self.repair), wrong
         return None
 
-    def _walked(self) -> tuple[Scenario, Counterexample] | None:
+    def walked(self) -> Shown | None:
+        """The first that it shows on walks."""
         for scenario, turns in drawn_for(self.seconds, self.seed):
             weak = replace(scenario, without=self.repair)
             self.schedules += 1
-            if (wrong := self._walk(weak, turns)) is not None:
+            if (wrong := walk(weak, turns, self._note)) is not None:
                 return weak, wrong
         return None
 
-    def _walk(self, weak: Scenario, turns: Sequence[Turn]) -> Counterexample | None:
-        states = self.visited.setdefault(weak, set())
-        return walk(weak, turns, lambda world: states.add(world.judge.state))
+    def guided(self) -> Shown | None:
+        """The first that it shows in guided runs: round after round, while it is not known why there is nothing."""
+        scenarios = [replace(scenario, without=self.repair) for scenario in GUIDED]
+        runs = cycle([(weak, guided(weak, self.seed, self._note)) for weak in scenarios])
+        for _ in range(MOST_ROUNDS):
+            for weak, its in islice(runs, ROUND):
+                self.schedules += 1
+                if (wrong := next(its)) is not None:
+                    return weak, wrong
+            if _why_not(self.repair, self)[0] != "undecided":
+                break
+        return None
+
+    def _note(self, world: World) -> None:
+        self.visited.setdefault(world.scenario, set()).add(world.judge.state)
 
 
 def bite(repair: str, seconds: float, seed: int = 0) -> Tooth:
-    """Look for what a repair is good for, so long in each scenario and on walks from this seed on."""
+    """Look for what a repair is good for, so long in each scenario and on walks, and with this seed."""
     with without_halves(repair):
         began, hunt = time.process_time(), _Hunt(repair, seconds, seed)
-        verdict, found = "found", hunt.found()
-        if found is None:
-            verdict, found = "directed", hunt.directed()
+        found = hunt.explored() or hunt.walked() or hunt.guided()
         spent = round(time.process_time() - began, 1)
         if found is not None:
             weak, wrong = found
             short = shortened(weak, wrong)
             drawn_run = tuple(picture(weak, short.moves))
-            return Tooth(repair, verdict, short.what, weak.name, len(short.moves), hunt.schedules, spent, drawn_run)
+            return Tooth(repair, "found", short.what, weak.name, len(short.moves), hunt.schedules, spent, drawn_run)
     verdict, what = _why_not(repair, hunt)
     return Tooth(repair, verdict, what, "", 0, hunt.schedules, spent)
 
@@ -188,7 +198,8 @@ def canaries(seconds: float, seed: int) -> Iterator[str]:
     with canary.planted():
         for kind, found in (
             ("exploration", search(canary.scenario, seconds=seconds).counterexample),
-            ("walks", _Hunt("", seconds, seed)._walked()),  # noqa: SLF001 - half of a hunt
+            ("walks", _Hunt("", seconds, seed).walked()),
+            ("guided runs", _Hunt("", seconds, seed).guided()),
         ):
             if found is None:
                 yield f"not found by {kind}: {canary.why}"
@@ -199,8 +210,8 @@ def canaries(seconds: float, seed: int) -> Iterator[str]:
 
 @click.command(help=__doc__)
 @click.argument("repairs", metavar="[REPAIR]...", nargs=-1)
-@click.option("--seconds", default=20.0, help="CPU time for each repair and scenario, and for the walks.")
-@click.option("--seed", default=0, help="Of the first walk.")
+@click.option("--seconds", default=2.0, help="CPU time for each repair and scenario, and for the walks.")
+@click.option("--seed", default=0, help="Of the first walk, and of the guided runs.")
 @click.option("--json", "report", type=click.Path(dir_okay=False, path_type=Path), help="Write all results there.")
 def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None) -> None:
     """Try each repair; exit status 1 if too little is found, or too much."""
@@ -208,7 +219,7 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
         if name not in (*INGREDIENTS, *Semantics._fields):
             raise click.UsageError(f"there is no repair {name!r}")
     wrong = list(canaries(min(seconds, 10), seed))
-    print(f"canaries: {'; '.join(wrong) or 'a planted mistake is found in both ways, and nothing without one'}")
+    print(f"canaries: {'; '.join(wrong) or 'a planted mistake is found in each way, and nothing without one'}")
     teeth = []
     for tooth in _all(repairs, seconds, seed):
         teeth.append(tooth)

@@ -1,4 +1,4 @@
-"""Runs that chance would take very long to find, told in a few lines: each shows what a repair of the protocol is for.
+"""Runs that chance takes long to find, told in a few lines: each shows what a repair of the protocol is for.
 
 A line says who goes on, the first of them that can, and until when. Who is named as the moves are, with * for anything.
 Until when is an action of the protocol with its indices, as "Promise 1 0", or a move that is made as soon as it can be.

@@ -1,0 +1,103 @@
+"""Random runs that are guided by what is new: each goes on from a situation which few runs have come to.
+
+What takes five unlikely turns in a row is found turn by turn this way (Go-Explore, Ecoffet et al. 2021). From there who
+goes first is decided by priorities that seldom change, so that somebody can stay behind for long (PCT, Burckhardt et
+al. 2010).
+"""
+
+import random
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterator
+from itertools import islice
+from typing import Final, NamedTuple
+
+from hammer2_proofs.schedules.search import Counterexample, what_breaks
+from hammer2_proofs.schedules.walks import make_or_step
+from hammer2_proofs.schedules.world import FAULTS, Move, Scenario, World
+from hammer2_spec.protocol.state import State
+
+MOST_MOVES: Final = 80
+"""From a situation on: about a session and a write."""
+NEW_ORDER: Final = (0.03, 0.1, 0.3)
+FAULT: Final = (0.0, 0.1, 0.3)
+"""How likely each is after an action of the protocol; a run has one of these throughout."""
+
+
+def situation(state: State) -> Hashable:
+    """A control state, roughly: who is ahead, who has less or more than is known, whose medium is new."""
+    epoch, tid = max(node.promised for node in state.nodes), max(node.durable_tid for node in state.nodes)
+
+    def beside_the_known(content: int) -> tuple[bool, bool]:
+        return bool(state.known & ~content), bool(content & ~state.known)
+
+    nodes = [
+        (it.promised == epoch, it.durable_tid == tid, beside_the_known(it.durable_content), it.blank, it.media_lost)
+        for it in state.nodes
+    ]
+    clients = [(it.phase, it.epoch >= epoch, beside_the_known(it.content)) for it in state.clients]
+    return tuple(sorted(nodes)), tuple(sorted(clients))
+
+
+class _Way(NamedTuple):
+    """To a situation."""
+
+    spent: tuple[int, int]
+    """Faults and operations: the fewer, the more can happen from there."""
+    moves: tuple[Move, ...]
+
+
+def guided(
+    scenario: Scenario, seed: int, note: Callable[[World], None] = lambda _: None
+) -> Iterator[Counterexample | None]:
+    """What each run breaks, without end; the same ones for the same seed. note: called after every new step."""
+    chance = random.Random(seed)  # noqa: S311 - no secret
+    ways: dict[Hashable, _Way] = {"the beginning": _Way((0, 0), ())}
+    visits = Counter[Hashable]()
+
+    def remember(world: World) -> Hashable:
+        now = situation(world.judge.state)
+        way = _Way((scenario.faults - world.left_faults, len(world.judge.outcomes)), tuple(world.moves_made))
+        before = ways.setdefault(now, way)
+        if way.spent < before.spent:
+            visits[now] = 0
+        ways[now] = min(before, way, key=lambda it: (it.spent, len(it.moves)))
+        return now
+
+    def go_on(world: World) -> None:
+        [start] = chance.choices([*ways], [(1 + visits[it]) ** -2 for it in ways])
+        for move in ways[start].moves:
+            world.make(move, judged=False)
+        visits[start] += 1
+        met = set()
+        for move in islice(_by_priority(world, chance), MOST_MOVES):
+            before = world.judge.state
+            make_or_step(world, move)
+            note(world)
+            if world.judge.state is not before:
+                met.add(remember(world))
+        visits.update(met)
+        if not world.moves():
+            world.end()
+
+    while True:
+        yield what_breaks(World(scenario), go_on)
+
+
+def _by_priority(world: World, chance: random.Random) -> Iterator[Move]:
+    """The next move, each time that the last one was made."""
+    priority = defaultdict[Move, float](chance.random)
+    new_order, fault = chance.choice(NEW_ORDER), chance.choice(FAULT)
+    actions = 0
+    while moves := world.moves():
+        if len(moves) == 1:
+            yield moves[0]
+            continue
+        has_acted, actions = len(world.control.actions) > actions, len(world.control.actions)
+        if has_acted and chance.random() < new_order:
+            priority.clear()
+        plain = [move for move in moves if move.what not in FAULTS]
+        faults = [move for move in moves if move.what in FAULTS and (has_acted or move.what == "late")]
+        if faults and chance.random() < fault:
+            yield chance.choice(faults)
+        else:
+            yield max(plain or moves, key=priority.__getitem__)

@@ -1,0 +1,62 @@
+"""Random runs that go on from where few have been: they come further than others, and break nothing."""
+
+from collections.abc import Hashable
+from dataclasses import replace
+from itertools import islice
+
+import pytest
+from hypothesis import settings
+
+from hammer2_proofs.schedules.counterexample import command, run, shortened
+from hammer2_proofs.schedules.guided import MOST_MOVES, guided, situation
+from hammer2_proofs.schedules.judge import Violation
+from hammer2_proofs.schedules.scenarios import EVERY, GUIDED
+from hammer2_proofs.schedules.search import Counterexample
+from hammer2_proofs.schedules.world import Scenario, World
+
+RUNS = {"fuzz": 3000, "nightly": 10_000}.get(settings.get_current_profile_name(), 50)
+
+
+def first_wrong(scenario: Scenario, seed: int, runs: int) -> Counterexample | None:
+    return next(filter(None, islice(guided(scenario, seed), runs)), None)
+
+
+@pytest.mark.hypothesis
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("scenario", GUIDED, ids=lambda it: it.name)
+def test_guided_runs_break_nothing(scenario: Scenario, run_seed: str) -> None:
+    if wrong := first_wrong(scenario, int(run_seed), RUNS):
+        wrong = shortened(scenario, wrong)
+        pytest.fail(f"after {len(wrong.moves)} steps: {wrong.what}\ndrawn by: {command(scenario, wrong.moves)}")
+
+
+def test_they_find_what_the_record_of_a_new_medium_is_for_and_the_steps_show_it_again() -> None:
+    weak = replace(EVERY["media-are-lost"], without="record_replacement")
+    wrong = first_wrong(weak, 0, 2000)
+    assert wrong is not None
+    assert run(weak, wrong.moves) == wrong
+    assert run(EVERY["media-are-lost"], wrong.moves) is None
+
+
+def test_they_build_on_each_other_and_equal_seeds_go_equal_ways() -> None:
+    def met(seed: int) -> list[tuple[int, Hashable]]:
+        found = []
+        runs = guided(
+            GUIDED[0], seed, lambda world: found.append((len(world.moves_made), situation(world.judge.state)))
+        )
+        assert not any(islice(runs, 8))
+        return found
+
+    first = met(1)
+    assert first == met(1) != met(2)
+    assert max(steps for steps, _ in first) > MOST_MOVES
+
+
+def test_one_that_comes_to_its_end_is_judged_there(monkeypatch: pytest.MonkeyPatch) -> None:
+    def end(_: World) -> None:
+        raise Violation("something is left")
+
+    monkeypatch.setattr(World, "end", end)
+    wrong = first_wrong(Scenario("", (("lock",),)), 0, 1)
+    assert wrong is not None
+    assert wrong.what == "something is left"
