@@ -125,6 +125,12 @@ def test_without_a_quorum_nothing_is_written_and_one_line_says_so(store: Path) -
     assert run("put", store, "-", "more", stdin=b"x").exit_code == 0
 
 
+def test_a_resynchronization_without_a_quorum_says_what_has_failed(store: Path) -> None:
+    for node in "01":
+        good("fail", store, node, "--how", "write")
+    assert "node 0: a write failed; node 1: a write failed" in refused("resync", store)
+
+
 def test_a_resynchronization_copies_what_changed_and_nothing_else(store: Path) -> None:
     for n in range(6):
         good("put", store, "-", f"file {n}", stdin=b"x" * 5000)

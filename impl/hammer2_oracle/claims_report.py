@@ -166,8 +166,10 @@ def _one(it: Standing, claim: Claim) -> None:
             screen.line(line)
         screen.line(f"  {check.by}: {outcome.value}")
         for by, mutants in it.mutants[check].items():
-            some = textwrap.shorten("; ".join(mutants), WIDTH - 30 - len(by), placeholder=" ...")
-            screen.line(f"  {counted(len(mutants), 'mutant')} noticed ({by}): {some}")
+            some = textwrap.shorten("; ".join(mutants), 2 * WIDTH, placeholder=" ...")
+            told = f"{counted(len(mutants), 'mutant')} noticed ({by}): {some}"
+            for line in textwrap.wrap(told, WIDTH, initial_indent="  ", subsequent_indent="    "):
+                screen.line(line)
     _how_far(screen, [it])
 
 

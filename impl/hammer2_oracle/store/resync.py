@@ -57,8 +57,9 @@ def resynchronize(directory: Path) -> list[Node]:
                     wait_for_all(service, tell)
             return nodes_of(service)
         except FilesystemError as error:
-            wrong = [n for n, trouble in enumerate(service.trouble) if trouble or n in service.failures.causes]
-            failed = [with_name(f"node {n}", service.why(n)) for n in wrong]
+            causes = {n: cause.value for n, cause in service.failures.causes.copy().items()}
+            causes |= {n: trouble for n, trouble in enumerate(service.trouble) if trouble}
+            failed = [with_name(f"node {n}", cause) for n, cause in sorted(causes.items())]
             raise StoreError("; ".join([f"{directory}: {error}", *failed])) from None
         except KeyboardInterrupt:
             done = "; ".join(_in_words(node) for node in nodes_of(service) if node.passes)
