@@ -238,6 +238,12 @@ def test_no_property_to_test_is_no_success(suite: Path, tmp_path: Path) -> None:
     assert finished.stderr == "fuzz: no property-based test was selected\n"
 
 
+def test_a_mistyped_option_is_no_finding(suite: Path, tmp_path: Path) -> None:
+    finished = run_script(tmp_path / "kept", "-n0", str(suite), "--sed=3")
+    assert (finished.returncode, "--sed" in finished.stderr) == (2, True)
+    assert not recorded(tmp_path / "kept")
+
+
 def test_records_of_something_else_are_refused_and_not_written_to(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "kept"
     kept.write_text('{"seed": "five"}\n')

@@ -189,6 +189,8 @@ def fuzz(minutes: float, campaign: Campaign, before: Sequence[str] = ()) -> int:
             if ending.status == NOTHING_COLLECTED:
                 print("fuzz: no property-based test was selected", file=sys.stderr)
                 return 2
+            if ending.status == BAD_USAGE:  # pytest has said what is wrong
+                return 2
             campaign.failing += ending.failing
             campaign.rounds += ending.status == 0
         if campaign.passed == repeated:
