@@ -75,18 +75,36 @@ def test_a_survivor_is_planted_again_and_found_and_one_whose_text_has_changed_is
     assert (status, said.startswith("gone")) == (1, True), "it says nothing any more"
 
 
-@pytest.mark.parametrize(("scenarios", "by"), [(["one-write"], "exploration of one-write"), ([], "days")])
-def test_code_that_loops_is_found(scenarios: list[str], by: str, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("function", "scenarios", "by"),
+    [
+        ("sessions.Session._commit", ["one-write"], "exploration of one-write"),
+        ("sessions.Session._commit", [], "days"),
+        ("life_cycle.copy", ["one-write"], "the beginning or end of a run"),
+    ],
+)
+def test_code_that_loops_is_found(
+    function: str, scenarios: list[str], by: str, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def for_ever(*_: object) -> None:
         while True:
             pass
 
-    monkeypatch.setattr("hammer2_cluster.sessions.Session._commit", for_ever)
+    monkeypatch.setattr(f"hammer2_cluster.{function}", for_ever)
     monkeypatch.setattr(hunt_survivors, "SCENARIOS", [EVERY[name] for name in scenarios])
     monkeypatch.setattr(hunt_survivors, "bad_walk", lambda *_: ("", 0))
     monkeypatch.setattr(hunt_survivors, "LOOP_SECONDS", 2)
     status, said = hunted(file)
     assert (status, f"by {by}: " in said, "a loop without an end" in said) == (0, True, True), said
+
+
+def test_code_that_goes_on_is_not_taken_to_loop_in_any_part_of_the_hunt(monkeypatch: pytest.MonkeyPatch) -> None:
+    signs: list[object] = []
+    monkeypatch.setattr(hunt_survivors, "still_going", lambda *told: signs.append(told))
+    monkeypatch.setattr(hunt_survivors, "SCENARIOS", [EVERY["one-write"]])
+    for by, _, count in hunt_survivors.attempts(0.01, 2, 0):
+        assert len(signs) >= count > 0, by
+        signs.clear()
 
 
 @pytest.mark.parametrize(

@@ -73,10 +73,13 @@ def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
     signal.signal(signal.SIGVTALRM, _loops)
     still_going()
     began, schedules = time.process_time(), 0
-    for by, what, count in attempts(seconds, days, first):
-        schedules += count
-        if what:
-            return Hunt(by, what.splitlines()[0], schedules, round(time.process_time() - began, 1))
+    try:
+        for by, what, count in attempts(seconds, days, first):
+            schedules += count
+            if what:
+                return Hunt(by, what.splitlines()[0], schedules, round(time.process_time() - began, 1))
+    except TimeoutError as error:
+        return Hunt("the beginning or end of a run", str(error), schedules, round(time.process_time() - began, 1))
     return Hunt("", "", schedules, round(time.process_time() - began, 1))
 
 
