@@ -5,7 +5,8 @@ from dataclasses import replace
 from itertools import islice
 
 import pytest
-from hypothesis import settings
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
 
 from hammer2_proofs.schedules.counterexample import command, run, shortened
 from hammer2_proofs.schedules.guided import MOST_MOVES, guided, situation
@@ -14,18 +15,21 @@ from hammer2_proofs.schedules.scenarios import EVERY, GUIDED
 from hammer2_proofs.schedules.search import Counterexample
 from hammer2_proofs.schedules.world import Scenario, World
 
-RUNS = {"fuzz": 3000, "nightly": 10_000}.get(settings.get_current_profile_name(), 50)
+RUNS = 50 if settings.get_current_profile_name() == "test" else 2000
+SEEDS = st.integers(0, 2**32).filter(bool)
+"""Not the simplest, which Hypothesis would begin every round with."""
 
 
 def first_wrong(scenario: Scenario, seed: int, runs: int) -> Counterexample | None:
     return next(filter(None, islice(guided(scenario, seed), runs)), None)
 
 
-@pytest.mark.hypothesis
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("scenario", GUIDED, ids=lambda it: it.name)
-def test_guided_runs_break_nothing(scenario: Scenario, run_seed: str) -> None:
-    if wrong := first_wrong(scenario, int(run_seed), RUNS):
+@settings(max_examples=1, phases=[Phase.reuse, Phase.generate])
+@given(seed=SEEDS)
+def test_guided_runs_break_nothing(scenario: Scenario, seed: int) -> None:
+    if wrong := first_wrong(scenario, seed, RUNS):
         wrong = shortened(scenario, wrong)
         pytest.fail(f"after {len(wrong.moves)} steps: {wrong.what}\ndrawn by: {command(scenario, wrong.moves)}")
 

@@ -427,6 +427,19 @@ def test_bad_usage_is_told_in_a_line() -> None:
         assert why in result.output
 
 
+@pytest.mark.parametrize(
+    ("steps", "status", "said"),
+    [
+        ("0 1", 0, "these steps break nothing"),
+        ("0 9 1", 3, "step 2 (9) cannot be made"),
+        ("0 1 sync-error:2", 3, "step 3 (sync-error:2) cannot be made"),  # a promise that comes late syncs nothing
+    ],
+)
+def test_steps_that_do_not_fit_the_code_do_not_pass_for_a_mended_run(steps: str, status: int, said: str) -> None:
+    result = CliRunner().invoke(main, ["one-write", "--steps", steps])
+    assert (result.exit_code, said in result.output) == (status, True), result.output
+
+
 def test_what_the_night_explores_to_its_end_can_be_listed() -> None:
     listed = CliRunner().invoke(main, ["--complete", "--list"]).output.splitlines()
     assert listed == [f"{it.name}: {it.bounds}" for it in COMPLETE]

@@ -135,6 +135,13 @@ def test_guided_runs_go_on_while_a_repair_is_neither_found_nor_explained(monkeyp
     assert [(it.verdict, it.schedules) for it in teeth_of] == [("idle", 2), ("undecided", 6)]
 
 
+def test_guided_runs_are_without_the_repair(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(teeth, "SCENARIOS", ())
+    monkeypatch.setattr(teeth, "MOST_ROUNDS", 1)
+    monkeypatch.setattr(teeth, "shortened", lambda _, found: found)
+    assert bite("sound_votes", 0).verdict == "found"
+
+
 def test_a_repair_that_changes_nothing_is_idle_for_a_reason_only(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(teeth, "SCENARIOS", (SMALL,))
     monkeypatch.setattr(teeth, "ROUND", 0)

@@ -10,7 +10,7 @@ from hammer2_proofs.schedules.counterexample import run, shortened
 from hammer2_proofs.schedules.judge import Violation
 from hammer2_proofs.schedules.search import Counterexample, search
 from hammer2_proofs.schedules.shortest import shortest
-from hammer2_proofs.schedules.world import Scenario, World
+from hammer2_proofs.schedules.world import Move, Scenario, World
 
 CANCELLED = Scenario("", (("read",),), faults=1, kinds=("cancel", "gone"), masters=2)
 PLANTED = ["--plant", "failed-flush-counts"]
@@ -40,6 +40,23 @@ def test_the_shortest_of_all_runs_is_found_though_it_takes_other_steps(
     best = shortest(scenario, first, 1000)
     assert len(best.found.moves) == best.at_least == fewest < len(first.moves)
     assert run(scenario, best.found.moves) == best.found
+
+
+@pytest.mark.parametrize("order", ["1", "1 0"])
+def test_a_shorter_run_is_found_that_takes_another_order(order: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Node 1 is a choice; node 0 after it is the only way on."""
+    scenario, wrong = Scenario("", (("write",),), masters=2), [Move.read(step) for step in order.split()]
+    make = World.make
+
+    def objecting(world: World, move: Move, *, judged: bool = True) -> None:
+        make(world, move, judged=judged)
+        if judged and (world.moves_made == wrong or world.judge.outcomes):
+            raise Violation("not so")
+
+    monkeypatch.setattr(World, "make", objecting)
+    first = run(scenario, ())
+    assert first is not None
+    assert [*shortest(scenario, first, 100).found.moves] == wrong
 
 
 def test_with_too_few_runs_no_more_is_claimed_than_is_true(monkeypatch: pytest.MonkeyPatch) -> None:

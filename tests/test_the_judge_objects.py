@@ -103,7 +103,7 @@ OBJECTIONS: dict[str, Callable[[World], object]] = {
     "a step without an end": go_on_and_on,
     "write 0 was begun, and no new content is promised": begin_nothing,
     "write 1 is there, and is made once more": write_it_again,
-    "what is read is no write: without write 1, which is known": lambda it: it.judge.read(0, it.judge.known),
+    "what is read lacks write 1, which was acknowledged or read": lambda it: it.judge.read(0, it.judge.known),
     "what is read is writes 1, 2: with write 2, which was refused": read_what_was_refused,
     "every majority of intact media yields what was acknowledged": acknowledge_too_early,
     "Acknowledge(0,) was taken, and its guard does not hold": lambda it: it.control.actions.append(
@@ -122,7 +122,7 @@ OBJECTIONS: dict[str, Callable[[World], object]] = {
         volume(it).header, "volume_id", bytes(16)
     ),
     "tid 1.2 is write 2, and on node 1 it is write 1": have_another_write,
-    "what is left on nodes 0, 1 is write 1: without write 0, which is known": lambda it: setattr(
+    "what is left on nodes 0, 1 lacks write 0, which was acknowledged or read": lambda it: setattr(
         it.judge, "known", 0b11
     ),
     "what is left on nodes 0, 1 is write 1: with write 1, which was refused": lambda it: setattr(
@@ -161,14 +161,14 @@ def test_at_rest_nothing_is_wrong() -> None:
     assert world.control.taken["BeginReplacement"] == 1
 
 
-def test_a_node_may_be_given_up_more_often_than_faults_are_counted() -> None:
+def test_there_may_be_more_faults_and_elections_than_are_counted() -> None:
     world = at_rest("read")
     for _ in range(2 * MOST_COUNTED):
-        world.control.take("Disconnect", 1)
-        world.control.take("Reconnect", 1)
+        world.control.take("Elect", 0)
+        world.control.take("CrashClient", 0)
     world.judge.after()
     world.close()
-    assert world.judge.state.faults == MOST_COUNTED
+    assert world.judge.state.faults == world.judge.state.elections == MOST_COUNTED
 
 
 @pytest.mark.parametrize("said", OBJECTIONS)

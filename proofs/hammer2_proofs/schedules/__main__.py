@@ -15,7 +15,7 @@ import click
 
 from hammer2_proofs.schedules import soundness
 from hammer2_proofs.schedules.abstraction import Visited, never_done, never_taken, visited
-from hammer2_proofs.schedules.counterexample import as_object, run, shortened, told
+from hammer2_proofs.schedules.counterexample import as_object, first_impossible, run, shortened, told
 from hammer2_proofs.schedules.judge import SENTENCES
 from hammer2_proofs.schedules.planted import PLANTS, Plant
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD
@@ -100,7 +100,8 @@ def shown(found: Found) -> None:
     print(f"  actions  {', '.join(f'{name} {n:,}' for name, n in sorted(found.taken.items()))}")
     if found.faults:
         print(f"  faults   {', '.join(f'{name} {n:,}' for name, n in sorted(found.faults.items()))}")
-    print(f"  ends     {', '.join(f'{n:,} times {_heard(end)}' for end, n in found.ends.most_common(3))}", end="")
+    ends = ", ".join(f"{n:,} times {_heard(end)}" for end, n in found.ends.most_common(3))
+    print(f"  ends     {ends or 'no run has come to one'}", end="")
     print(f", and {len(found.ends) - 3} others" if len(found.ends) > 3 else "", flush=True)
 
 
@@ -173,6 +174,9 @@ def again(scenario: Scenario, steps: str, plant: str) -> int:
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     found = run(scenario, moves)
+    if found is None and (number := first_impossible(scenario, moves)):
+        print(f"{scenario.name}: undecided: nothing breaks, but step {number} ({moves[number - 1]}) cannot be made")
+        return UNDECIDED
     if found is None:
         print(f"{scenario.name}: these steps break nothing")
         return HOLDS

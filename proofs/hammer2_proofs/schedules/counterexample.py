@@ -1,7 +1,7 @@
 """A run that breaks something: made shorter, drawn with nodes as columns and steps as rows, and as it is made again."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from itertools import groupby, zip_longest
 from shlex import quote
@@ -34,6 +34,19 @@ def run(scenario: Scenario, wanted: Sequence[Move], *, to_the_end: bool = True) 
         world.end()
 
     return what_breaks(World(scenario), go_on)
+
+
+def first_impossible(scenario: Scenario, moves: Sequence[Move]) -> int | None:
+    """Of moves that break nothing the number, from 1, of the first that cannot be made; nothing if all can."""
+    with closing(World(scenario)) as world:
+        for number, move in enumerate(moves, start=1):
+            if move not in world.moves():
+                return number
+            try:
+                world.make(move)
+            except Void:
+                return number
+    return None
 
 
 def shortened(scenario: Scenario, found: Counterexample) -> Counterexample:

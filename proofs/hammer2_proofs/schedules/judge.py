@@ -159,7 +159,7 @@ class Judge:
 
     def _must_be_right(self, found: int, known: int, what: str) -> None:
         if known & ~found:
-            raise Violation(f"{what} is {shown(found)}: without {shown(known & ~found)}, which is known")
+            raise Violation(f"{what} lacks {shown(known & ~found)}, which was acknowledged or read")
         if found & self.refused:
             raise Violation(f"{what} is {shown(found)}: with {shown(found & self.refused)}, which was refused")
 

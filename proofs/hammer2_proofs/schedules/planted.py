@@ -107,7 +107,7 @@ PLANTS: Final[dict[str, Plant]] = {
         "_is_safe",
         (("self._control.is_half_done", "False"),),
         Scenario("read", (("write",), ("read",)), faults=1, kinds=("cancel",), masters=2, pausing=True),
-        "what is left on nodes 0, 1 is no write: without write 0, which is known",
+        "what is left on nodes 0, 1 lacks write 0, which was acknowledged or read",
     ),
     "stale-read": Plant(
         "what is read is as old as the file",
@@ -115,7 +115,7 @@ PLANTS: Final[dict[str, Plant]] = {
         "read",
         (("yield piece", "yield bytes(len(piece))"),),
         Scenario("read-what-was-written", (("write", "read"),), masters=2),
-        "what is read is no write: without write 0, which is known",
+        "what is read lacks write 0, which was acknowledged or read",
     ),
     "early-acknowledgement": Plant(
         "a write is acknowledged when one node has flushed it",
@@ -126,7 +126,7 @@ PLANTS: Final[dict[str, Plant]] = {
             ('if not self._control.attempt("Acknowledge", self._c):', "if False:"),
         ),
         ONE_WRITE,
-        "what is left on nodes 1, 2 is no write: without write 0, which is known",
+        "what is left on nodes 1, 2 lacks write 0, which was acknowledged or read",
     ),
     "reused-tid": Plant(
         "a write gets the tid of the version before it",
@@ -243,7 +243,7 @@ PLANTS: Final[dict[str, Plant]] = {
         "writing",
         (("if found == tid:", "if found <= tid:"),),
         EVERY["a-write-is-made-again"],
-        "what is left on nodes 0, 1 is no write: without write 0, which is known",
+        "what is left on nodes 0, 1 lacks write 0, which was acknowledged or read",
     ),
     "another-writer": Plant(
         "a session helps itself to a state of its own making",

@@ -79,7 +79,7 @@ class Tooth(NamedTuple):
     """How it showed, or why it did not."""
     scenario: str
     steps: int
-    """Of the shortest run; none of the programs of the operations."""
+    """Of a run of which none can be left out; none of the programs of the operations."""
     schedules: int
     """Runs, of all scenarios that were tried."""
     seconds: float
