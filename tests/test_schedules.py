@@ -27,7 +27,7 @@ from hammer2_proofs.schedules.mounting import mount
 from hammer2_proofs.schedules.planted import HALVES, PLANTS, without_halves
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, GUIDED, STANDARD, WALKS
 from hammer2_proofs.schedules.search import Counterexample, search, search_all
-from hammer2_proofs.schedules.teeth import REASONS, bite, canaries, changes
+from hammer2_proofs.schedules.teeth import REASONS, bite, canaries
 from hammer2_proofs.schedules.world import ANY, FAULTS, Move, Scenario, World
 from hammer2_spec.protocol.state import INGREDIENTS
 
@@ -260,12 +260,6 @@ def test_what_is_wrong_only_when_a_run_is_over_is_a_counterexample_too(monkeypat
     found = search(soundness.SMALL[0]).counterexample
     assert found is not None
     assert found.what == "something is left"
-
-
-def test_an_ingredient_that_changes_nothing_is_said_to_be_idle() -> None:
-    found = search(TWO_CLIENTS)
-    assert not changes("blank_is_no_evidence", TWO_CLIENTS, found.abstract)
-    assert changes("flush_before_ack", TWO_CLIENTS, found.abstract)
 
 
 def test_with_all_repairs_the_hunt_for_them_finds_nothing_and_it_must_find_what_is_planted(

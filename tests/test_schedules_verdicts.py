@@ -145,6 +145,10 @@ def test_guided_runs_are_without_the_repair(monkeypatch: pytest.MonkeyPatch) -> 
 def test_a_repair_that_changes_nothing_is_idle_for_a_reason_only(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(teeth, "SCENARIOS", (SMALL,))
     monkeypatch.setattr(teeth, "ROUND", 0)
+    assert bite("unique_tids", 0).verdict == "undecided", "no action was tried at all"
+    monkeypatch.setattr(teeth, "SCENARIOS", (Scenario("", (("write",),), masters=2),))
     assert bite("unique_tids", 0).verdict == "idle"
-    monkeypatch.setattr(teeth, "REASONS", {})
+    monkeypatch.setattr(teeth, "REASONS", {"promise": "which is not true"})
     assert bite("unique_tids", 0).verdict == "undecided"
+    tooth = bite("promise", 0)
+    assert (tooth.verdict, "it changes Promise" in tooth.what) == ("undecided", True)

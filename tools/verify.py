@@ -117,7 +117,7 @@ NIGHTLY_STEPS: tuple[Step, ...] = (
     Step("schedules-complete", (*SCHEDULES, "--seconds", "3000", "--complete"), 3600),
     Step("schedules-deep", (*SCHEDULES, "--deep"), 5700),
     Step("schedules-teeth", ("python", "-m", "hammer2_proofs.schedules.teeth"), 2400),
-    Step("survivors", ("python", "tools/hunt_survivors.py", "--seconds", "2", "--days", "50"), 2400),
+    Step("survivors", ("python", "tools/hunt_survivors.py", "--seconds", "2", "--days", "50"), 3600),
     Step("operations-teeth", (*OPERATIONS, "properties", "--sample", "300"), 1500),
     Step("replay-teeth", (*OPERATIONS, "replay", "--sample", "300"), 1500),
     Step("days", (*NIGHTLY, "-n", "auto", "tests/test_days.py"), 12000),

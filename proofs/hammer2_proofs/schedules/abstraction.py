@@ -1,8 +1,7 @@
 """The code beside the protocol: which actions it takes, and which of the explorer's states it visits."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from itertools import product
 from typing import Final
 
 import numpy as np
@@ -11,7 +10,7 @@ from hammer2_proofs.explorer.search import search as explore
 from hammer2_proofs.schedules.judge import SPECIFIED, Outcome
 from hammer2_proofs.schedules.search import Found
 from hammer2_proofs.schedules.world import World
-from hammer2_spec.protocol.model import CLIENTS, MASTERS, NODES, SPACE, protocol
+from hammer2_spec.protocol.model import SPACE, protocol
 from hammer2_spec.protocol.ranks import ranked
 from hammer2_spec.protocol.state import Setup, State
 
@@ -66,14 +65,6 @@ def _ranked(setup: Setup, state: State) -> State:
 
 
 # ---- actions
-
-
-def instances(setup: Setup, state: State) -> Iterator[tuple[str, tuple[int, ...]]]:
-    """Every action, with every choice of its indices."""
-    sizes = {CLIENTS: len(state.clients), NODES: len(state.nodes), MASTERS: setup.masters}
-    for action in SPECIFIED.values():
-        for indices in product(*(range(sizes[domain]) for domain in action.over)):
-            yield action.name, indices
 
 
 def never_done(found: Found) -> list[str]:

@@ -3,7 +3,7 @@
     python -m hammer2_proofs.schedules.teeth [REPAIR]... [--seconds N] [--seed S] [--json FILE]
 
 By default all. Those of the protocol: small bounds are explored first, then runs are drawn at random, then guided ones
-(found). One that does not show changes no action in any state that was visited, which is checked (idle, with the
+(found). One that does not show changes no action that the code tries in all these, which is checked (idle, with the
 reason); or nothing breaks without it alone in the protocol either (spare); or what it is for is progress, and no
 promise (progress); or it is undecided: then the guided runs go on for long, and if it stays so, that is wrong. Those of
 the operations and of their decision: by the runs of `python -m hammer2_proofs.operations`, where each must be found.
@@ -17,17 +17,19 @@ import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import cache, partial
 from itertools import cycle, islice
 from pathlib import Path
 from typing import Final, NamedTuple
+from unittest.mock import patch
 
 import click
 
+from hammer2_cluster.control import STEPS
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Coverage, cases
 from hammer2_proofs.operations.search import search as search_operations
 from hammer2_proofs.protocol_findings import STUCK, load, shortest
-from hammer2_proofs.schedules.abstraction import instances
 from hammer2_proofs.schedules.counterexample import picture, shortened
 from hammer2_proofs.schedules.guided import guided
 from hammer2_proofs.schedules.judge import SPECIFIED
@@ -35,8 +37,8 @@ from hammer2_proofs.schedules.planted import PLANTS, without_halves
 from hammer2_proofs.schedules.scenarios import EVERY, GUIDED, WW, W
 from hammer2_proofs.schedules.search import Counterexample, search
 from hammer2_proofs.schedules.walks import drawn_for, walk
-from hammer2_proofs.schedules.world import Scenario, World
-from hammer2_spec.protocol.state import INGREDIENTS, State
+from hammer2_proofs.schedules.world import Scenario
+from hammer2_spec.protocol.state import INGREDIENTS, Setup, State
 from hammer2_spec.semantics import REPAIRED, Semantics
 
 MOST_BAD: Final = 1
@@ -96,7 +98,8 @@ class _Hunt:
         self.seconds: Final = seconds
         self.seed: Final = seed
         self.schedules = 0
-        self.visited: Final[dict[Scenario, set[State]]] = {}
+        self.asked = 0
+        self.changed: Final = Counter[str]()
 
     def explored(self) -> Shown | None:
         """The first that it shows in small bounds."""
@@ -106,7 +109,6 @@ class _Hunt:
             self.schedules += found.schedules
             if found.counterexample is not None:
                 return weak, found.counterexample
-            self.visited[weak] = found.abstract
         return None
 
     def walked(self) -> Shown | None:
@@ -114,39 +116,65 @@ class _Hunt:
         for scenario, turns in drawn_for(self.seconds, self.seed):
             weak = replace(scenario, without=self.repair)
             self.schedules += 1
-            if (wrong := walk(weak, turns, self._note)) is not None:
+            if (wrong := walk(weak, turns)) is not None:
                 return weak, wrong
         return None
 
     def guided(self) -> Shown | None:
         """The first that it shows in guided runs: round after round, while it is not known why there is nothing."""
         scenarios = [replace(scenario, without=self.repair) for scenario in GUIDED]
-        runs = cycle([(weak, guided(weak, self.seed, self._note)) for weak in scenarios])
+        runs = cycle([(weak, guided(weak, self.seed)) for weak in scenarios])
         for _ in range(MOST_ROUNDS):
             for weak, its in islice(runs, ROUND):
                 self.schedules += 1
                 if (wrong := next(its)) is not None:
                     return weak, wrong
-            if _why_not(self.repair, self)[0] != "undecided":
+            if self.why_not()[0] != "undecided":
                 break
         return None
 
-    def _note(self, world: World) -> None:
-        self.visited.setdefault(world.scenario, set()).add(world.judge.state)
+    def compared(self, action: str, setup: Setup, state: State, *indices: int) -> State | None:
+        """An action that the code tries or asks about; counted where it would be another one with the repair."""
+        step = SPECIFIED[action].step
+        after = step(setup, state, *indices)
+        self.asked += 1
+        if self.repair and after != step(_with(setup, self.repair), state, *indices):
+            self.changed[action] += 1
+        return after
+
+    def why_not(self) -> tuple[str, str]:
+        """The verdict where nothing was found, and its reason."""
+        if not self.repair:
+            return "idle", "there is nothing to find"
+        if self.asked and not self.changed and self.repair in REASONS:
+            return "idle", f"it changes none of {self.asked:,} actions that the code tries: {REASONS[self.repair]}"
+        known = shortest(load(), self.repair)
+        if known is None:
+            return "spare", "the explorer finds nothing without it alone either"
+        if known["standing"] == STUCK:
+            return "progress", f"no promise is broken without it, but as the explorer finds {known['sentence']}"
+        changed = ", ".join(f"{action} {n:,} times" for action, n in self.changed.items()) or "none"
+        return "undecided", f"of {self.asked:,} actions that the code tries it changes {changed}"
+
+
+@cache
+def _with(setup: Setup, ingredient: str) -> Setup:
+    return setup._replace(**{ingredient: True})  # type: ignore[arg-type]  # all are bools
 
 
 def bite(repair: str, seconds: float, seed: int = 0) -> Tooth:
     """Look for what a repair is good for, so long in each scenario and on walks, and with this seed."""
     with without_halves(repair):
         began, hunt = time.process_time(), _Hunt(repair, seconds, seed)
-        found = hunt.explored() or hunt.walked() or hunt.guided()
+        with patch.dict(STEPS, {action: partial(hunt.compared, action) for action in STEPS}):
+            found = hunt.explored() or hunt.walked() or hunt.guided()
         spent = round(time.process_time() - began, 1)
         if found is not None:
             weak, wrong = found
             short = shortened(weak, wrong)
             drawn_run = tuple(picture(weak, short.moves))
             return Tooth(repair, "found", short.what, weak.name, len(short.moves), hunt.schedules, spent, drawn_run)
-    verdict, what = _why_not(repair, hunt)
+    verdict, what = hunt.why_not()
     return Tooth(repair, verdict, what, "", 0, hunt.schedules, spent)
 
 
@@ -160,36 +188,6 @@ def bite_operations(repair: str) -> Tooth:
         return Tooth(repair, "undecided", "it breaks no rule of the operations", "", 0, coverage.runs, spent)
     where = f"{found.program} on {found.world}"
     return Tooth(repair, "found", found.message, where, 0, coverage.runs, spent)
-
-
-def _why_not(repair: str, hunt: _Hunt) -> tuple[str, str]:
-    if not repair:
-        return "idle", "there is nothing to find"
-    changed = sum((changes(repair, scenario, states) for scenario, states in hunt.visited.items()), Counter[str]())
-    count = sum(map(len, hunt.visited.values()))
-    if not changed:
-        reason = REASONS.get(repair, "no reason is known")
-        return "idle" if repair in REASONS else "undecided", f"it changes no action in {count:,} states: {reason}"
-    known = shortest(load(), repair)
-    if known is None:
-        return "spare", "the explorer finds nothing without it alone either"
-    if known["standing"] == STUCK:
-        return "progress", f"no promise is broken without it, but as the explorer finds {known['sentence']}"
-    return "undecided", f"of {count:,} states it changes " + ", ".join(f"{a} in {n}" for a, n in changed.items())
-
-
-def changes(ingredient: str, scenario: Scenario, states: set[State]) -> Counter[str]:
-    """In how many states an action is another one without an ingredient of the protocol."""
-    world = World(replace(scenario, without=""))
-    strong = world.judge.setup
-    world.close()
-    weak = strong._replace(**{ingredient: False})  # type: ignore[arg-type]  # all are bools
-    return Counter(
-        action
-        for state in states
-        for action, indices in instances(strong, state)
-        if SPECIFIED[action].step(strong, state, *indices) != SPECIFIED[action].step(weak, state, *indices)
-    )
 
 
 def canaries(seconds: float, seed: int) -> Iterator[str]:
