@@ -1,0 +1,68 @@
+"""Every module, public name, parameter and flag of a release still works."""
+
+import inspect
+import json
+import lzma
+from pathlib import Path
+from pkgutil import resolve_name
+
+import click
+import pytest
+
+from hammer2_oracle.cli import main
+
+RELEASED = json.loads(lzma.decompress(Path(__file__).with_name("07c0c7e").joinpath("interface.json.xz").read_bytes()))
+
+
+def accepts(function, released):
+    """Return whether all calls valid for the released (name, positional, required) parameters are still valid."""
+    present = inspect.signature(function).parameters.values()
+    named = [it for it in present if it.kind not in (it.VAR_POSITIONAL, it.VAR_KEYWORD)]
+    order = [name for name, positional, _ in released if positional]
+    return (
+        [it.name for it in named if it.kind is not it.KEYWORD_ONLY][: len(order)] == order
+        and {name for name, _, _ in released} <= {it.name for it in named}
+        and {it.name for it in named if it.default is it.empty} <= {name for name, _, required in released if required}
+    )
+
+
+def flags(command, path=""):
+    yield path
+    for option in command.params:
+        yield from (f"{path} {flag}" for flag in option.opts + option.secondary_opts)
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            yield from flags(command.get_command(context, name), f"{path} {name}")
+
+
+def test_released_names_accept_their_released_arguments():
+    broken = []
+    for name, parameters in RELEASED["names"].items():
+        try:
+            found = resolve_name(name)
+        except (ImportError, AttributeError) as error:
+            broken.append(f"{name}: {error}")
+            continue
+        # The signature of an enumeration is Python's own, and differs between its versions.
+        if parameters is not None and not hasattr(found, "__members__") and not accepts(found, parameters):
+            broken.append(f"{name}: parameters changed")
+    assert broken == []
+
+
+def test_released_flags_exist():
+    assert set(RELEASED["flags"]) - set(flags(main)) == set()
+
+
+@pytest.mark.parametrize(
+    ("function", "compatible"),
+    [
+        (lambda a, b=1, c=2: (a, b, c), True),
+        (lambda a, b: (a, b), False),
+        (lambda a, c=1: (a, c), False),
+        (lambda a, *, b=1: (a, b), False),
+        (lambda a, b=1, *, c: (a, b, c), False),
+    ],
+)
+def test_an_incompatible_signature_is_detected(function, compatible):
+    assert accepts(function, [("a", True, True), ("b", True, False)]) == compatible

@@ -1,0 +1,53 @@
+"""Stores and records written by a release still open. The files in 07c0c7e/ must never be regenerated."""
+
+import json
+import sys
+import tarfile
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_oracle.cli import main
+
+RELEASE = Path(__file__).with_name("07c0c7e")
+
+
+def run(*arguments, status=0):
+    result = CliRunner().invoke(main, [*map(str, arguments)])
+    assert result.exit_code == status, result.output
+    return result.stdout_bytes
+
+
+def unpack(name, directory):
+    with tarfile.open(RELEASE / f"{name}.tar.xz") as archive:
+        archive.extractall(directory, filter="data")
+
+
+def contents(store, *options):
+    names = [it["name"] for it in json.loads(run("store", "ls", store, "--json", *options))["files"]]
+    return {name: run("store", "get", store, name, *options) for name in names}
+
+
+@pytest.mark.parametrize("modified", [False, True], ids=["as written", "after resync and a write"])
+def test_the_store_opens_whole(tmp_path, modified):
+    unpack("store", tmp_path)
+    store, slash = tmp_path / "s", tmp_path / "slash"
+    live, snapshot = (
+        {file.name: file.read_bytes() for file in (tmp_path / name).iterdir()} | {"a/../b//": slash.read_bytes()}
+        for name in ("now", "snap")
+    )
+    if modified:
+        run("store", "reconnect", store, 2)
+        run("store", "resync", store)
+        run("store", "put", store, "new", slash)
+        live["new"] = slash.read_bytes()
+    assert contents(store) == live
+    assert contents(store, "--snapshot", "before") == snapshot
+    run("store", "fsck", store)
+
+
+@pytest.mark.parametrize(("semantics", "status"), [("seed", 1), ("repaired", 0)])
+def test_the_divergence_is_replayed(semantics, status):
+    port = RELEASE.parents[1] / "ports" / "port.py"
+    run("replay", RELEASE / "resolve.divergence.json", "--", sys.executable, port, semantics, status=status)
