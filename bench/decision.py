@@ -9,7 +9,7 @@ from itertools import islice
 from pathlib import Path
 
 from bench import ROOT, Figure, cost_of
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.vectors.kind import KIND
 from hammer2_proofs.bulk import compare
 from hammer2_proofs.kernel import decide_all

@@ -8,14 +8,14 @@ from functools import partial
 from itertools import count
 
 from bench import Figure
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.resync import CHECKPOINT_EVERY
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.local import Store
+from hammer2_cluster.replication.resync import CHECKPOINT_EVERY
 from hammer2_cluster.service import Service
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.local import Store
 from hammer2_spec.vocabulary import PfsType
 
 ENTRIES = 10_000

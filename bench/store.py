@@ -13,17 +13,17 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from bench import ROOT, Figure
+from hammer2_cluster.core.objects import Blockref, ClusterItem
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.objects import Blockref, ClusterItem
-from hammer2_cluster.outcomes import deref
+from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.deletion import delete
 from hammer2_cluster.store.flush import sync
 from hammer2_cluster.store.insertion import create
-from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.lookup import lookup, stored
 from hammer2_cluster.store.making import format_volume, open_volume
 from hammer2_cluster.store.volume import Volume

@@ -6,31 +6,31 @@ from typing import Any, cast
 from tests.sim_kit import devices_with, open_on, read_all
 from tests.store_kit import tree_of
 
-from hammer2_cluster import life_cycle
-from hammer2_cluster.chain_layer import ChainLayer
-from hammer2_cluster.control import Control
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.difference import elements_at
-from hammer2_cluster.failures import Failures, Point
-from hammer2_cluster.front_end import FrontEnd
-from hammer2_cluster.journal import Journal
-from hammer2_cluster.node import QUEUE_LIMIT
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.patience import Patience
-from hammer2_cluster.resync import CHECKPOINT_EVERY, Resync
-from hammer2_cluster.sessions import RECOVERIES, Session
-from hammer2_cluster.simulated import Simulation
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import assemble, find_root
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.operations import life_cycle
+from hammer2_cluster.replication.control import Control
+from hammer2_cluster.replication.failures import Failures, Point
+from hammer2_cluster.replication.resync import CHECKPOINT_EVERY, Resync
+from hammer2_cluster.replication.resync_worker import SynchronizationThread
+from hammer2_cluster.replication.sessions import RECOVERIES, Session
+from hammer2_cluster.replication.tree_diff import elements_at
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import QUEUE_LIMIT
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.simulated import Simulation
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.filesystem import Filesystem
 from hammer2_cluster.store.inode_data import InodeData
-from hammer2_cluster.store.local import LABEL
 from hammer2_cluster.store.making import format_volume
-from hammer2_cluster.store.pfs import assemble, find_root
-from hammer2_cluster.straight import Straight
-from hammer2_cluster.synchronization import SynchronizationThread
+from hammer2_cluster.store.write_digest import Journal
 from hammer2_proofs.schedules.judge import unaccounted
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import BrefType

@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.conform.messages import (
     PROTOCOL,
     Answered,

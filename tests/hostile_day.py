@@ -12,17 +12,17 @@ from typing import Any
 
 from tests.store_kit import Ids, problems, reopen, tree_of
 
+from hammer2_cluster.core.retry import fail_after
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.patience import fail_after
+from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.fsck import Kind as ProblemKind
+from hammer2_cluster.local import Store
+from hammer2_cluster.replication.sessions import Unwritten
+from hammer2_cluster.runners.threaded import TICK_SECONDS
 from hammer2_cluster.service import Service
-from hammer2_cluster.sessions import Unwritten
-from hammer2_cluster.store.directory import NotFoundError, UnavailableError
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.fsck import Kind as ProblemKind
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.threaded import TICK_SECONDS
 from hammer2_spec.vocabulary import PfsType
 
 MASTERS, SLAVES, CLIENTS = 3, 1, 2

@@ -7,21 +7,22 @@ from typing import Any
 
 from tests.store_kit import make, memory, put
 
-from hammer2_cluster import life_cycle, lock_order
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.front_end import FrontEnd
-from hammer2_cluster.node import QUEUE_LIMIT, Node
-from hammer2_cluster.simulated import Event, Pick, Simulation
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import assemble, find_root, root_chain
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.operations import life_cycle
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import QUEUE_LIMIT, Node
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.simulated import Event, Pick, Simulation
+from hammer2_cluster.store import lock_order
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains, at_once
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.local import LABEL
 from hammer2_cluster.store.making import open_volume
-from hammer2_cluster.store.pfs import assemble, find_root, root_chain
 from hammer2_cluster.store.volume_header import confirmed_tid, generations
-from hammer2_cluster.straight import Straight
 from hammer2_proofs.schedules.judge import unaccounted
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType

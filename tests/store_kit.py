@@ -4,15 +4,15 @@ import itertools
 import random
 from collections.abc import Sequence
 
+from hammer2_cluster.core.objects import ClusterItem
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.objects import ClusterItem
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.fsck import Problem, problems_of
+from hammer2_cluster.local import LABEL, Store
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once, own
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.fsck import Problem, problems_of
 from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.local import LABEL, Store
 from hammer2_cluster.store.lookup import lookup, next_entry, stored
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import confirmed_tid, generations

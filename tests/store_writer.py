@@ -8,8 +8,8 @@ from pathlib import Path
 
 from tests.store_kit import reopen
 
+from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.patience import Patience
 from hammer2_cluster.service import Service
 
 NAMES = 12

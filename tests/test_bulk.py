@@ -14,9 +14,9 @@ import numpy as np
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster import resolve as resolve_module
-from hammer2_cluster.decisions import Decide
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision import resolve as resolve_module
+from hammer2_cluster.decision.registry import Decide
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_proofs import bulk
 from hammer2_proofs.bulk import (
     CAMPAIGNS,

@@ -13,10 +13,10 @@ import msgspec
 import pytest
 from tests.store_kit import make, memory
 
-from hammer2_cluster.chain_layer import ChainLayer
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.model import Model, NodeSpec
-from hammer2_cluster.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb
-from hammer2_cluster.outcomes import deref
 from hammer2_cluster.store.chains import at_once
 from hammer2_oracle.recorded import Recorded, RecordedWorld
 from hammer2_oracle.run_record import Recording

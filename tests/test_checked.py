@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from hammer2_cluster.checked import decide
+from hammer2_cluster.decision.checked import decide
 from hammer2_spec.configuration import FOREIGN, Configuration, Slot
 from hammer2_spec.semantics import SEED
 

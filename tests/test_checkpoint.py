@@ -14,19 +14,19 @@ from tests.sim_kit import by_seed
 from tests.store_kit import Tree, make, memory, problems, put, reopen, tree_of
 from tests.store_writer import resynchronize
 
-from hammer2_cluster import difference
-from hammer2_cluster.checkpoint import NAME
-from hammer2_cluster.comparison import differences, files_on
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.crash import JournalingDevice, Sync, Write, apply, cut, random_losses, whole
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.failures import ROOT
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.resync import CHECKPOINT_EVERY
+from hammer2_cluster.filesystem.fsck import Kind
+from hammer2_cluster.replication import tree_diff
+from hammer2_cluster.replication.checkpoint import NAME
+from hammer2_cluster.replication.comparison import differences, files_on
+from hammer2_cluster.replication.failures import ROOT
+from hammer2_cluster.replication.resync import CHECKPOINT_EVERY
 from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.fsck import Kind
 from hammer2_cluster.store.inode_data import TABLE_AT
 from hammer2_cluster.store.layout import RESERVED_BYTES, UNIT_BYTES
 from hammer2_cluster.store.making import open_volume
@@ -106,7 +106,7 @@ def resynchronized(
 
 def tids_on(volume: Volume, entry: Entry) -> set[int]:
     """Those on the medium, of block tables too."""
-    below = entries_in(entry.type, at_once(difference.content_of(volume, entry)))
+    below = entries_in(entry.type, at_once(tree_diff.content_of(volume, entry)))
     return {entry.mirror_tid}.union(*(tids_on(volume, one) for one in below))
 
 
@@ -115,8 +115,8 @@ def is_whole(cluster: Cluster) -> bool:
     assert equal_nodes(cluster, (0, 1, 2))
     root = cluster.failures.root(2)
     assert tids_below(root) == tids_below(cluster.failures.root(0))
-    assert difference.UNDER_WAY not in tids_on(root.volume, root.entry())
-    tops = at_once(difference.elements_at(deref(root.volume.super_root), ()))
+    assert tree_diff.UNDER_WAY not in tids_on(root.volume, root.entry())
+    tops = at_once(tree_diff.elements_at(deref(root.volume.super_root), ()))
     return cluster.control.state.nodes[2].eligible and cluster.failures.queue == {} and len(deref(tops)) == 1
 
 

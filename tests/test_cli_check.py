@@ -19,8 +19,8 @@ import pytest
 from click.testing import CliRunner, Result
 from tests.terminal_kit import shown_on_a_terminal
 
-from hammer2_cluster.decisions import DECISIONS
-from hammer2_cluster.program import pasted
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.decision.registry import DECISIONS
 from hammer2_oracle import check, reading, traces
 from hammer2_oracle.cli import main
 from hammer2_oracle.reading import Lines

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from hammer2_cluster.program import program, python
+from hammer2_cluster.core.program import program, python
 from hammer2_oracle.cli import main
 from hammer2_oracle.findings_report import efforts
 from hammer2_oracle.status import Status

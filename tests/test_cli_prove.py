@@ -14,7 +14,7 @@ import z3
 from click.testing import CliRunner, Result
 from tests.terminal_kit import shown_on_a_terminal
 
-from hammer2_cluster.program import program
+from hammer2_cluster.core.program import program
 from hammer2_oracle.cli import main
 from hammer2_oracle.status import Status
 from hammer2_proofs import proving

@@ -10,7 +10,7 @@ from click.testing import CliRunner, Result
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.explanation import KKASSERTS, explain
 from hammer2_oracle.status import Status

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hammer2_cluster.objects import Blockref, Chain, Cluster
+from hammer2_cluster.core.objects import Blockref, Chain, Cluster
 from hammer2_spec import cluster_rules
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ChainFlag, ClusterFlag, Error
 

@@ -6,11 +6,11 @@ import pytest
 from tests.store_command_kit import run
 from tests.store_kit import Ids, make, memory, put, reopen, small_cluster
 
-from hammer2_cluster.comparison import Difference, differences, files_on
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.local import LABEL, Store
+from hammer2_cluster.replication.comparison import Difference, differences, files_on
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.local import LABEL, Store
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED
 from hammer2_spec.vocabulary import PfsType
 

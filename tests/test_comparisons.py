@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hammer2_cluster.decisions import DECISIONS, Decision
+from hammer2_cluster.decision.registry import DECISIONS, Decision
 from hammer2_oracle.testing import configurations
 from hammer2_proofs.comparisons import leaks
 from hammer2_spec.configuration import Configuration, Quorum, Slot, Verdict

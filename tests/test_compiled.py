@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_proofs import compiled as module
 from hammer2_proofs.compiled import NotCompilable, compiled, digest
 from hammer2_proofs.kernel import answer_all

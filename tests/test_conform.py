@@ -21,8 +21,8 @@ from click.testing import CliRunner
 from hypothesis import given
 from msgspec import structs
 
-from hammer2_cluster.program import program
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.core.program import program
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform import campaigns, examination, searching
 from hammer2_oracle.conform.examination import Examination, Failed

@@ -13,8 +13,8 @@ import msgspec
 import pytest
 from hypothesis import settings
 
-from hammer2_cluster import locking, modifying, topology
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.operations import locking, modifying, topology
 from hammer2_oracle.changes import cluster_record, look
 from hammer2_oracle.conform import examination, junit
 from hammer2_oracle.conform.campaigns import smoke

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 
 import symbolic_clusters
 import verify
-from hammer2_cluster import accessors, data, life_cycle, locking, lookups, modifying, snapshot, topology
+from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, snapshot, topology
 
 ROOT = Path(__file__).resolve().parent.parent
 LIST = ROOT / "proofs" / "hammer2_proofs" / "results" / "contracts.toml"

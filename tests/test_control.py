@@ -2,7 +2,7 @@
 
 import pytest
 
-from hammer2_cluster.control import Control, Refused
+from hammer2_cluster.replication.control import Control, Refused
 from hammer2_spec.protocol.state import Phase
 
 

@@ -22,14 +22,14 @@ from tests.cluster_kit import FAST, Cluster, equal_nodes, nothing, tids_below
 from tests.sim_kit import FILES, BusyDevice, by_seed, devices_with, others_now_and_then
 from tests.store_kit import problems
 
-from hammer2_cluster.control import STEPS
+from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.device.faults import Fault, Kind
-from hammer2_cluster.node import QUEUE_LIMIT
-from hammer2_cluster.patience import Cancelled
-from hammer2_cluster.resync import is_out_of_step
-from hammer2_cluster.sessions import LOST, Unwritten
-from hammer2_cluster.simulated import Event
-from hammer2_cluster.store.directory import ExistsError, NotFoundError, UnavailableError
+from hammer2_cluster.filesystem.directory import ExistsError, NotFoundError, UnavailableError
+from hammer2_cluster.replication.control import STEPS
+from hammer2_cluster.replication.resync import is_out_of_step
+from hammer2_cluster.replication.sessions import LOST, Unwritten
+from hammer2_cluster.runners.node import QUEUE_LIMIT
+from hammer2_cluster.runners.simulated import Event
 
 NAMES = st.sampled_from([b"a", b"b", b"c", b"0", b"7"])
 WAYS = st.sampled_from(["put", "write", "remove"])

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.testing import DecisionMachine, configurations
 from hammer2_spec.configuration import FOREIGN, Configuration, Outcome, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED

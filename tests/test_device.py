@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hammer2_cluster.core.waiting import NeverWaits, WouldWaitError
 from hammer2_cluster.device.crash import (
     JournalingDevice,
     Sync,
@@ -36,7 +37,6 @@ from hammer2_cluster.device.faults import EVERYWHERE, Fault, FaultyDevice, Kind
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.waiting import NeverWaits, WouldWaitError
 
 SIZE = 1 << 18
 A, B = b"a" * 1024, b"b" * 1024

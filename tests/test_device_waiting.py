@@ -8,10 +8,10 @@ from typing import Any, NamedTuple
 import pytest
 from tests.store_kit import make, memory, put
 
+from hammer2_cluster.core.objects import ClusterItem
 from hammer2_cluster.device.device import DisconnectedError, ReadError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.objects import ClusterItem
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.lookup import lookup
 from hammer2_cluster.store.making import open_volume

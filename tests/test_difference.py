@@ -6,11 +6,11 @@ import pytest
 from tests.cluster_kit import Cluster
 from tests.sim_kit import FILES
 
-from hammer2_cluster import difference
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import FullError, ReadError, WriteError
 from hammer2_cluster.device.faults import Fault, Kind
-from hammer2_cluster.difference import Path
-from hammer2_cluster.outcomes import deref
+from hammer2_cluster.replication import tree_diff
+from hammer2_cluster.replication.tree_diff import Path
 from hammer2_cluster.store import lookup
 from hammer2_cluster.store.blockref import NO_CHECK, Entry
 from hammer2_cluster.store.chain import StoredChain
@@ -35,22 +35,22 @@ class Pair:
         self.missing = next(entry for entry in self.below(self.source.entry()) if self.is_missing(entry))
 
     def content(self, entry: Entry) -> bytes:
-        return at_once(difference.content_of(self.source.volume, entry))
+        return at_once(tree_diff.content_of(self.source.volume, entry))
 
     def below(self, entry: Entry) -> list[Entry]:
-        read = partial(difference.content_of, self.source.volume)
-        return at_once(difference.entries_below(read, entry.type, self.content(entry)))
+        read = partial(tree_diff.content_of, self.source.volume)
+        return at_once(tree_diff.entries_below(read, entry.type, self.content(entry)))
 
     def is_missing(self, entry: Entry) -> bool:
-        return entry.key not in (at_once(difference.elements_at(self.target, ())) or {})
+        return entry.key not in (at_once(tree_diff.elements_at(self.target, ())) or {})
 
     def copy(self, path: Path, entry: Entry) -> None:
-        found = (at_once(difference.elements_at(self.target, path)) or {}).get(entry.key)
-        at_once(difference.replace(self.target, path, entry, self.content(entry), found))
+        found = (at_once(tree_diff.elements_at(self.target, path)) or {}).get(entry.key)
+        at_once(tree_diff.replace(self.target, path, entry, self.content(entry), found))
 
     def chain_at(self, path: Path, key: int) -> StoredChain:
         async def find() -> StoredChain:
-            async with difference.inode_at(self.target, path) as item:
+            async with tree_diff.inode_at(self.target, path) as item:
                 chain, _ = await lookup.lookup(item, 0, key, key, Lookup.ALWAYS)
                 assert chain is not None
                 chain.volume.unlock(chain)
@@ -65,16 +65,16 @@ def test_what_is_copied_is_as_it_is_at_the_source_and_is_declared_to_be_so_only_
     blocks = pair.below(pair.missing)
     for block in blocks:
         pair.copy((pair.missing.key,), block)
-        at_once(difference.stamp(pair.target, (pair.missing.key, block.key), block.mirror_tid))
-    inside = deref(at_once(difference.elements_at(pair.target, (pair.missing.key,))))
+        at_once(tree_diff.stamp(pair.target, (pair.missing.key, block.key), block.mirror_tid))
+    inside = deref(at_once(tree_diff.elements_at(pair.target, (pair.missing.key,))))
     assert inside.keys() == {block.key for block in blocks}
     assert all(inside[block.key].is_as(block) for block in blocks)
-    before = at_once(difference.elements_at(pair.target, ()))
+    before = at_once(tree_diff.elements_at(pair.target, ()))
     assert before is not None
-    assert before[pair.missing.key].what == difference.element_of(pair.missing)
+    assert before[pair.missing.key].what == tree_diff.element_of(pair.missing)
     assert before[pair.missing.key].tid != pair.missing.mirror_tid
-    at_once(difference.stamp(pair.target, (pair.missing.key,), pair.missing.mirror_tid))
-    after = at_once(difference.elements_at(pair.target, ()))
+    at_once(tree_diff.stamp(pair.target, (pair.missing.key,), pair.missing.mirror_tid))
+    after = at_once(tree_diff.elements_at(pair.target, ()))
     assert after is not None
     assert after[pair.missing.key].tid == pair.missing.mirror_tid
     new = pair.chain_at((), pair.missing.key)
@@ -85,16 +85,16 @@ def test_what_is_copied_is_as_it_is_at_the_source_and_is_declared_to_be_so_only_
 def test_a_copy_is_checked_and_compressed_as_its_source_is() -> None:
     pair = Pair()
     other = pair.missing._replace(methods=pair.missing.methods ^ 1)
-    at_once(difference.replace(pair.target, (), other, pair.content(pair.missing), None))
+    at_once(tree_diff.replace(pair.target, (), other, pair.content(pair.missing), None))
     assert pair.chain_at((), pair.missing.key).bref.methods == other.methods
 
 
 def test_a_copy_that_is_changed_again_is_no_longer_what_it_was_declared_to_be() -> None:
     pair = Pair()
     pair.copy((), pair.missing)
-    at_once(difference.stamp(pair.target, (pair.missing.key,), pair.missing.mirror_tid))
+    at_once(tree_diff.stamp(pair.target, (pair.missing.key,), pair.missing.mirror_tid))
     pair.copy((), pair.missing)
-    found = at_once(difference.elements_at(pair.target, ()))
+    found = at_once(tree_diff.elements_at(pair.target, ()))
     assert found is not None
     assert found[pair.missing.key].tid != pair.missing.mirror_tid
 
@@ -102,25 +102,25 @@ def test_a_copy_that_is_changed_again_is_no_longer_what_it_was_declared_to_be() 
 def test_elements_are_listed_without_reading_them() -> None:
     pair = Pair()
     before = pair.cluster.devices[2].count.reads
-    assert at_once(difference.elements_at(pair.target, ())) is not None
+    assert at_once(tree_diff.elements_at(pair.target, ())) is not None
     assert pair.cluster.devices[2].count.reads <= before + 1, "the root alone"
 
 
 def test_behind_the_last_key_there_are_no_elements() -> None:
     target = Pair().target
-    keys = sorted(deref(at_once(difference.elements_at(target, ()))))
-    assert sorted(deref(at_once(difference.elements_at(target, (), keys[0] + 1)))) == keys[1:]
-    assert at_once(difference.elements_at(target, (), KEY_MAX + 1)) == {}
+    keys = sorted(deref(at_once(tree_diff.elements_at(target, ()))))
+    assert sorted(deref(at_once(tree_diff.elements_at(target, (), keys[0] + 1)))) == keys[1:]
+    assert at_once(tree_diff.elements_at(target, (), KEY_MAX + 1)) == {}
 
 
 def test_nothing_is_done_where_there_is_nothing() -> None:
     pair = Pair()
     with pytest.raises(ReadError, match="nothing at"):
-        at_once(difference.elements_at(pair.target, (NOWHERE,)))
+        at_once(tree_diff.elements_at(pair.target, (NOWHERE,)))
     with pytest.raises(ReadError, match="nothing at"):
-        at_once(difference.stamp(pair.target, (pair.missing.key,), pair.missing.mirror_tid))
-    assert not at_once(difference.is_readable(pair.target, (), NOWHERE))
-    at_once(difference.remove(pair.target, (), NOWHERE))
+        at_once(tree_diff.stamp(pair.target, (pair.missing.key,), pair.missing.mirror_tid))
+    assert not at_once(tree_diff.is_readable(pair.target, (), NOWHERE))
+    at_once(tree_diff.remove(pair.target, (), NOWHERE))
     assert pair.target.volume.failed is None
     assert not [chain for chain in pair.target.children.all() if chain.locks]
     assert pair.target.locks == 0
@@ -131,18 +131,18 @@ def test_what_is_removed_is_gone_with_all_below_it() -> None:
     pair.copy((), pair.missing)
     for block in pair.below(pair.missing):
         pair.copy((pair.missing.key,), block)
-    at_once(difference.remove(pair.target, (), pair.missing.key))
+    at_once(tree_diff.remove(pair.target, (), pair.missing.key))
     assert pair.is_missing(pair.missing)
 
 
 @pytest.mark.parametrize(("failed", "wrong"), [(FullError("full"), FullError), (WriteError("broken"), WriteError)])
 def test_where_nothing_can_be_written_nothing_is_copied_or_removed(failed: WriteError, wrong: type[WriteError]) -> None:
     pair = Pair()
-    found = at_once(difference.elements_at(pair.target, ()))
+    found = at_once(tree_diff.elements_at(pair.target, ()))
     assert found is not None
     pair.target.volume.fail(failed)
     with pytest.raises(WriteError, match=str(failed)):
-        at_once(difference.remove(pair.target, (), next(iter(found))))
+        at_once(tree_diff.remove(pair.target, (), next(iter(found))))
     assert isinstance(pair.target.volume.failed, wrong)
 
 
@@ -172,21 +172,21 @@ def test_nothing_is_copied_below_a_directory_that_cannot_be_read() -> None:
     where = pair.target.entry().offset
     pair.cluster.devices[2].faults.append(Fault(Kind.READ_ERROR, range(where, where + 1)))
     with pytest.raises(ReadError, match="what is above it cannot be read"):
-        at_once(difference.replace(pair.target, (), pair.missing, pair.content(pair.missing), None))
+        at_once(tree_diff.replace(pair.target, (), pair.missing, pair.content(pair.missing), None))
     assert pair.target.locks == 0
 
 
 def test_a_block_that_cannot_be_read_is_not_written_over_in_place_but_made_anew() -> None:
     pair = Pair()
-    key = next(key for key in at_once(difference.elements_at(pair.target, ())) or {})
+    key = next(key for key in at_once(tree_diff.elements_at(pair.target, ())) or {})
     entry = next(entry for entry in pair.below(pair.source.entry()) if entry.key == key)
     device = pair.cluster.devices[2]
     chain = pair.chain_at((), key)
-    assert at_once(difference.is_readable(pair.target, (), key))
+    assert at_once(tree_diff.is_readable(pair.target, (), key))
     device.faults.append(Fault(Kind.READ_ERROR, range(chain.entry().offset, chain.entry().offset + 1)))
-    assert not at_once(difference.is_readable(pair.target, (), key))
+    assert not at_once(tree_diff.is_readable(pair.target, (), key))
     pair.copy((), entry)
-    assert at_once(difference.is_readable(pair.target, (), key))
+    assert at_once(tree_diff.is_readable(pair.target, (), key))
     assert bytes(pair.chain_at((), key).content or b"") == pair.content(entry)
 
 
@@ -194,7 +194,7 @@ def test_a_directory_of_which_not_all_can_be_read_has_no_list() -> None:
     pair = Pair()
     where = pair.target.entry().offset
     pair.cluster.devices[2].faults.append(Fault(Kind.READ_ERROR, range(where, where + 1)))
-    assert at_once(difference.elements_at(pair.target, ())) is None
+    assert at_once(tree_diff.elements_at(pair.target, ())) is None
 
 
 def test_a_block_of_the_source_that_is_not_what_its_entry_says_is_not_copied() -> None:
@@ -215,6 +215,6 @@ def test_the_files_of_a_store_are_the_elements_below_its_root() -> None:
 def test_data_that_has_no_check_code_is_not_taken_for_the_same() -> None:
     pair = Pair()
     block, *_ = pair.below(pair.missing)
-    found = difference.Found(difference.element_of(block), block.mirror_tid, block.check)
+    found = tree_diff.Found(tree_diff.element_of(block), block.mirror_tid, block.check)
     assert found.is_as(block)
     assert not found._replace(check=NO_CHECK).is_as(block._replace(check=NO_CHECK))

@@ -9,7 +9,7 @@ from typing import cast
 import pytest
 import z3
 
-import hammer2_cluster.resolve
+import hammer2_cluster.decision.resolve
 from hammer2_proofs import equivalence
 from hammer2_proofs.inputs import any_configuration
 from hammer2_proofs.obligations import Status, discharge
@@ -18,7 +18,7 @@ from hammer2_proofs.values import conjunction
 from hammer2_spec.configuration import FOREIGN, Configuration, Slot, validate
 from hammer2_spec.vocabulary import MAXCLUSTER
 
-TEXT = Path(hammer2_cluster.resolve.__file__).read_text()
+TEXT = Path(hammer2_cluster.decision.resolve.__file__).read_text()
 
 
 def planted(old: str, new: str) -> types.ModuleType:

@@ -41,8 +41,8 @@ def first_run(number: int) -> list[str]:
     return narrowed("hammer2_proofs.explorer.verification", f"m.STANDARD = m.STANDARD[{number}:{number + 1}]")
 
 
-DECISION = "impl/hammer2_cluster/resolve.py", "nmasters >= nquorum", "nmasters > nquorum"
-CREATE = "impl/hammer2_cluster/topology.py", "cluster.refs = 1", "cluster.refs = 2"
+DECISION = "impl/hammer2_cluster/decision/resolve.py", "nmasters >= nquorum", "nmasters > nquorum"
+CREATE = "impl/hammer2_cluster/operations/topology.py", "cluster.refs = 1", "cluster.refs = 2"
 PLANTS = {
     "recorded-calls": Plant(*DECISION, program("check", "--records", "300", "resolve.jsonl"), " diverged"),
     "recorded-traces": Plant(*CREATE, program("check", "--records", "300", "traces.jsonl"), "refs"),
@@ -83,7 +83,7 @@ PLANTS = {
         "create on ",
     ),
     "contracts": Plant(
-        "impl/hammer2_cluster/accessors.py",
+        "impl/hammer2_cluster/operations/accessors.py",
         "chain.flags &= ~flags",
         "chain.flags &= ~flags | 1 << 10",
         ["tools/contracts.py", "accessors.clr_chainflags"],
@@ -96,7 +96,7 @@ PLANTS = {
         "spec/hammer2_spec/protocol/state.py", "m.masters // 2 + 1", "m.masters // 2", first_run(3), "broken"
     ),
     "schedules": Plant(
-        "impl/hammer2_cluster/control.py",
+        "impl/hammer2_cluster/replication/control.py",
         "tids[client.prior_tid] + 1",
         "tids[client.prior_tid]",
         narrowed(
@@ -107,7 +107,7 @@ PLANTS = {
         "Reproduce with: ",
     ),
     "tested-claims": Plant(
-        "impl/hammer2_cluster/difference.py",
+        "impl/hammer2_cluster/replication/tree_diff.py",
         "self.check == entry.check != NO_CHECK",
         "True",
         ["-m", "pytest", "-q", "-m", "claims", "tests/test_resync.py", "-k", "took_the_name"],

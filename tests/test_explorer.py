@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.program import program
+from hammer2_cluster.core.program import program
 from hammer2_oracle.commands.explore import explore
 from hammer2_proofs.explorer import calibration, machine, progress, reference
 from hammer2_proofs.explorer.dialect.terms import NotInDialect

@@ -12,24 +12,24 @@ from tests.cluster_kit import FAST, Cluster, equal_nodes, nothing
 from tests.sim_kit import FILES, by_seed
 from tests.store_kit import Ids, make, memory, problems, tree_of
 
-from hammer2_cluster import difference
+from hammer2_cluster.core.objects import Blockref, Chain
 from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.failures import ROOT, Cause, common, point_above
-from hammer2_cluster.node import Suspended, suspended
-from hammer2_cluster.objects import Blockref, Chain
-from hammer2_cluster.resync import Interrupted, Progress
-from hammer2_cluster.room import snapshots_on
-from hammer2_cluster.sessions import Unwritten
+from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
+from hammer2_cluster.filesystem.fsck import Kind as ProblemKind
+from hammer2_cluster.filesystem.pfs import create_pfs
+from hammer2_cluster.local import Store
+from hammer2_cluster.replication import tree_diff
+from hammer2_cluster.replication.failures import ROOT, Cause, common, point_above
+from hammer2_cluster.replication.reclaim import snapshots_on
+from hammer2_cluster.replication.resync import Interrupted, Progress
+from hammer2_cluster.replication.sessions import Unwritten
+from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import NotFoundError, UnavailableError
-from hammer2_cluster.store.fsck import Kind as ProblemKind
 from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, header_offset
-from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.making import format_volume
-from hammer2_cluster.store.pfs import create_pfs
 from hammer2_cluster.store.volume import entries_in
 from hammer2_cluster.store.volume_header import SECOND_COPIES, BadVolumeError, generations
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, BrefFlag, BrefType, PfsType
@@ -243,11 +243,11 @@ def spoil(cluster: Cluster, n: int, kind: BrefType) -> None:
     assert isinstance(device, MemoryDevice)
 
     def below(entry: Entry) -> list[Entry]:
-        content = at_once(difference.content_of(volume, entry))
-        return at_once(difference.entries_below(partial(difference.content_of, volume), entry.type, content))
+        content = at_once(tree_diff.content_of(volume, entry))
+        return at_once(tree_diff.entries_below(partial(tree_diff.content_of, volume), entry.type, content))
 
     def tables(entry: Entry) -> list[Entry]:
-        content = at_once(difference.content_of(volume, entry))
+        content = at_once(tree_diff.content_of(volume, entry))
         return [below for below in entries_in(entry.type, content) if below.type == BrefType.INDIRECT]
 
     root = cluster.failures.root(n).entry()
@@ -289,7 +289,7 @@ def test_what_cannot_be_read_costs_a_node_that_element_and_its_file_is_queued() 
     assert cluster.sim.run(0, cluster.get(0, b"c")) == BIG
     cluster.sim.settle()
     assert cluster.control.state.nodes[1].eligible, "the node stays"
-    files = at_once(difference.elements_at(cluster.failures.root(1), ())) or {}
+    files = at_once(tree_diff.elements_at(cluster.failures.root(1), ())) or {}
     assert cluster.failures.queue[1] == cluster.failures.unreadable[1]
     assert cluster.failures.queue[1] in {(file,) for file in files}
     assert cluster.failures.causes == {1: Cause.READ}

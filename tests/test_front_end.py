@@ -7,24 +7,24 @@ import pytest
 from tests.sim_kit import FILES, World, by_seed, every_run, read_all
 from tests.store_kit import problems, tree_of
 
+from hammer2_cluster.core.objects import Chain, Cluster
+from hammer2_cluster.core.outcomes import KernelPanic, deref
+from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.device.faults import Fault, Kind
-from hammer2_cluster.front_end import FrontEnd
-from hammer2_cluster.life_cycle import ref
-from hammer2_cluster.lock_order import to_be_flushed
-from hammer2_cluster.locking import lock, unlock
-from hammer2_cluster.lookups import lookup, lookup_done, lookup_init, next, parent  # noqa: A004 - the original's name
-from hammer2_cluster.modifying import modify
-from hammer2_cluster.node import Errand, Node
-from hammer2_cluster.nodes import Gone
-from hammer2_cluster.objects import Chain, Cluster
-from hammer2_cluster.outcomes import KernelPanic, deref
-from hammer2_cluster.runner import Runner
-from hammer2_cluster.simulated import Event, Pick, Stuck, first
-from hammer2_cluster.standing import believed
+from hammer2_cluster.filesystem.directory import UnavailableError
+from hammer2_cluster.operations.life_cycle import ref
+from hammer2_cluster.operations.locking import lock, unlock
+from hammer2_cluster.operations.lookups import lookup, lookup_done, lookup_init, next, parent  # noqa: A004 - the original's name
+from hammer2_cluster.operations.membership import believed
+from hammer2_cluster.operations.modifying import modify
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import Errand, Node
+from hammer2_cluster.runners.nodes import Gone
+from hammer2_cluster.runners.simulated import Event, Pick, Stuck, first
 from hammer2_cluster.store import flush
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import UnavailableError
+from hammer2_cluster.store.lock_order import to_be_flushed
 from hammer2_cluster.store.modification import modify as modify_chain
 from hammer2_spec.vocabulary import CLUSTER_WROK, DIRHASH_VISIBLE, KEY_MAX, ChainFlag, Lookup, Resolve
 

@@ -13,7 +13,7 @@ import pytest
 from tests import toolchain_kit
 from tests.toolchain_kit import needs
 
-import hammer2_cluster.resolve
+import hammer2_cluster.decision.resolve
 from hammer2_oracle.commands.harness import DIRECTORY, FILES
 from hammer2_oracle.conform import campaigns, examination
 from hammer2_oracle.conform.judging import Standing
@@ -214,7 +214,7 @@ def test_a_port_in_c_that_aborts_where_the_original_asserts_is_spared_that(c_por
 def mutants() -> dict[str, list[Mutant]]:
     """The mutants of the decision by family."""
     families: dict[str, list[Mutant]] = {}
-    for mutant in mutate(hammer2_cluster.resolve).mutants:
+    for mutant in mutate(hammer2_cluster.decision.resolve).mutants:
         families.setdefault(mutant.operator, []).append(mutant)
     return families
 
@@ -222,7 +222,7 @@ def mutants() -> dict[str, list[Mutant]]:
 def differs(mutant: Mutant, asked: list[Configuration]) -> bool:
     """Whether a mutant decides otherwise on a question, and comes to an end on all."""
     wrong = load(mutant).resolve
-    right = hammer2_cluster.resolve.resolve
+    right = hammer2_cluster.decision.resolve.resolve
     try:
         return any([tuple(wrong(*it, REPAIRED)) != right(*it, REPAIRED) for it in asked])  # noqa: C419 - all of them
     except Exception:  # noqa: BLE001 - a mutant that crashes is another test's
@@ -255,7 +255,7 @@ OF_MASTERS = ("if focus is None or focus_type == PfsType.SLAVE:", "if True:")
 def test_the_last_of_equal_members_as_the_focus_is_found(
     semantics: str, right: str, wrong: str, tmp_path: Path
 ) -> None:
-    text = inspect.getsource(hammer2_cluster.resolve)
+    text = inspect.getsource(hammer2_cluster.decision.resolve)
     assert text.count(f" {right}\n") == 1
     (tmp_path / "port.py").write_text(text.replace(f" {right}\n", f" {wrong}\n"))
     report = examine([*PYTHON_PORT, semantics, str(tmp_path / "port.py")], QUICK._replace(lives=0))

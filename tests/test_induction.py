@@ -9,7 +9,7 @@ from types import ModuleType
 import pytest
 import z3
 
-import hammer2_cluster.resolve
+import hammer2_cluster.decision.resolve
 from hammer2_proofs.induction import (
     a_best_one_exists,
     any_number_of_slots,
@@ -38,7 +38,7 @@ def not_proved(obligations: Iterable[Obligation], solver: Solver = "z3") -> dict
     return {result.name: result.status for result in results if result.status is not Status.PROVED}
 
 
-def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluster.resolve) -> Claim:
+def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluster.decision.resolve) -> Claim:
     """The claim about one function."""
     [claim] = [claim for claim in claims(semantics, program) if claim.function.__name__ == function]
     return claim
@@ -73,7 +73,7 @@ def test_the_specification_leaves_no_choice(semantics: Semantics) -> None:
 
 def changed(path: Path, before: str, after: str) -> ModuleType:
     """The module of the decision with one piece of its text replaced."""
-    text = Path(hammer2_cluster.resolve.__file__).read_text()
+    text = Path(hammer2_cluster.decision.resolve.__file__).read_text()
     assert before in text
     path.write_text(text.replace(before, after, 1))
     spec = importlib.util.spec_from_file_location(path.stem, path)

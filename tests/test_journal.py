@@ -5,11 +5,11 @@ from typing import Any, cast
 
 import pytest
 
-from hammer2_cluster.chain_layer import ChainLayer
-from hammer2_cluster.journal import NOTHING, SPOILED, Journal
-from hammer2_cluster.node import Fenced
-from hammer2_cluster.objects import Blockref, Chain, ClusterItem
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.objects import Blockref, Chain, ClusterItem
+from hammer2_cluster.runners.node import Fenced
 from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag, Error
 
 EPOCH = 3

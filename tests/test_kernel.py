@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hammer2_cluster.decisions import DECISIONS, Decision
+from hammer2_cluster.decision.registry import DECISIONS, Decision
 from hammer2_oracle.testing import configurations
 from hammer2_proofs.kernel import decide_all, rank_tids, verdict_of
 from hammer2_proofs.twin import decide as twin

@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 import z3
 
-import hammer2_cluster.resolve
+import hammer2_cluster.decision.resolve
 import hammer2_spec.resolve
 from hammer2_proofs.lift import Lifter
 from hammer2_proofs.values import Bits, Optional, Value, concrete, concrete_truth, disjunction
@@ -99,7 +99,7 @@ def leaves(x: Value) -> list[z3.ExprRef]:
 @pytest.mark.parametrize("n", range(MAXCLUSTER + 1))
 def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
     arguments, semantics = symbolic(n)
-    decisions = [hammer2_cluster.resolve.resolve, hammer2_spec.resolve.resolve]
+    decisions = [hammer2_cluster.decision.resolve.resolve, hammer2_spec.resolve.resolve]
     lifter = Lifter()
     lifted = [lifter.lift(decide, *arguments, semantics) for decide in decisions]
     undefined = disjunction(*(demanded.when for demanded in lifter.demanded))
@@ -127,7 +127,7 @@ def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
 def test_the_points_cover_all_outcomes_and_all_extreme_tids() -> None:
     points = [point for n in range(MAXCLUSTER + 1) for point in configurations(n)]
     assert len(set(points)) >= 5_000
-    decided = [hammer2_cluster.resolve.resolve(*configuration, chosen) for configuration, chosen in points]
+    decided = [hammer2_cluster.decision.resolve.resolve(*configuration, chosen) for configuration, chosen in points]
     outcomes = Counter(verdict.outcome for verdict in decided)
     assert all(outcomes[outcome] >= 50 for outcome in Outcome), outcomes
     tids = Counter(slot.tid for configuration, _ in points for slot in configuration.slots if slot.present)

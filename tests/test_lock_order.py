@@ -9,18 +9,18 @@ from tests.cluster_kit import Cluster as Sessions
 from tests.sim_kit import World
 from tests.store_kit import make, memory
 
-from hammer2_cluster import lookups
-from hammer2_cluster.chain_layer import ChainLayer
-from hammer2_cluster.lock_order import OutOfOrder
-from hammer2_cluster.locking import lock, unlock
-from hammer2_cluster.lookups import lookup, lookup_done, lookup_init, parent
-from hammer2_cluster.node import Errand, Node, Suspended, suspended
-from hammer2_cluster.objects import Blockref, Chain, Cluster, ClusterItem, Pfs
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.simulated import Event, Stuck
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Pfs
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.operations import lookups
+from hammer2_cluster.operations.locking import lock, unlock
+from hammer2_cluster.operations.lookups import lookup, lookup_done, lookup_init, parent
+from hammer2_cluster.runners.node import Errand, Node, Suspended, suspended
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.simulated import Event, Stuck
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.straight import Straight
+from hammer2_cluster.store.lock_order import OutOfOrder
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType, ClusterFlag, Lookup, PfsType, Resolve
 

@@ -9,7 +9,8 @@ from types import ModuleType
 
 import pytest
 
-from hammer2_cluster import accessors, data, resolve
+from hammer2_cluster.decision import resolve
+from hammer2_cluster.operations import accessors, data
 from hammer2_proofs.lift import Lifter
 from hammer2_proofs.mutants import Mutant, Mutation, load, mutate
 from hammer2_spec.configuration import Configuration, Slot

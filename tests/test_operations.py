@@ -12,15 +12,15 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from hammer2_cluster import life_cycle, locking, lookups, modifying, topology
-from hammer2_cluster import snapshot as snapshots
-from hammer2_cluster.decisions import DECISIONS
+from hammer2_cluster.core.objects import Blockref, Chain, Cluster
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.runner import Runner
+from hammer2_cluster.decision.registry import DECISIONS
 from hammer2_cluster.model import QUESTIONS
-from hammer2_cluster.objects import Blockref, Chain, Cluster
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.runner import Runner
-from hammer2_cluster.snapshot import Ids
-from hammer2_cluster.topology import detach
+from hammer2_cluster.operations import life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.operations import snapshot as snapshots
+from hammer2_cluster.operations.snapshot import Ids
+from hammer2_cluster.operations.topology import detach
 from hammer2_oracle.counterexamples import STORED, evidence
 from hammer2_oracle.replay import check_trace
 from hammer2_oracle.trace_record import OPERATIONS, Trace

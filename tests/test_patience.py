@@ -7,20 +7,20 @@ import pytest
 from tests.sim_kit import FILES, World, by_seed, others_first, read_all
 from tests.test_front_end import climb
 
-from hammer2_cluster.as_of import narrowed
-from hammer2_cluster.data import load_async
+from hammer2_cluster.core.objects import Cluster, Iocb
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, Patience, fail_after
 from hammer2_cluster.device.faults import Fault, Kind
-from hammer2_cluster.life_cycle import ref
-from hammer2_cluster.loading import load_first
-from hammer2_cluster.locking import lock, unlock
-from hammer2_cluster.lookups import lookup_init
-from hammer2_cluster.node import TooLate, within
-from hammer2_cluster.objects import Cluster, Iocb
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.patience import FAIL, WAIT, Cancelled, Patience, fail_after
-from hammer2_cluster.store.directory import NotFoundError, UnavailableError
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.local import LABEL
+from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.operations.as_of import narrowed
+from hammer2_cluster.operations.data import load_async
+from hammer2_cluster.operations.life_cycle import ref
+from hammer2_cluster.operations.locking import lock, unlock
+from hammer2_cluster.operations.lookups import lookup_init
+from hammer2_cluster.runners.loading import load_first
+from hammer2_cluster.runners.node import TooLate, within
 from hammer2_spec.vocabulary import ChainFlag, PfsType, Resolve
 
 BIG = b"0123456789" * 9000

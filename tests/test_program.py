@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hammer2_cluster.program import pasted, program, python
+from hammer2_cluster.core.program import pasted, program, python
 
 INSTALLED = Path(sys.executable).with_name("hammer2-cluster")
 CHECK = "check --semantics repaired -"

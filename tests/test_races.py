@@ -5,8 +5,8 @@ from collections.abc import Callable
 import pytest
 from tests.cluster_kit import Cluster
 
-from hammer2_cluster.patience import Cancelled
-from hammer2_cluster.resync import Interrupted, Resync
+from hammer2_cluster.core.retry import Cancelled
+from hammer2_cluster.replication.resync import Interrupted, Resync
 from hammer2_cluster.store.volume import Volume
 
 TASK = "task 2"

@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle import reading
 from hammer2_oracle.reading import LINE_LIMIT, PIECE, Lines, Unreadable, key_twice
 from hammer2_oracle.record_kinds import KINDS, kind_named, read_records

@@ -11,21 +11,21 @@ from tests.sim_kit import FILES, by_seed, read_all
 from tests.store_command_kit import good, refused, run
 from tests.store_kit import problems, reopen, tree_of
 
-from hammer2_cluster import difference
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.failures import Cause
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.replacements import OLD_MEDIUM, Successors, recorded, to_record
+from hammer2_cluster.filesystem.directory import UnavailableError
+from hammer2_cluster.filesystem.pfs import roots_of
+from hammer2_cluster.replication import tree_diff
+from hammer2_cluster.replication.failures import Cause
+from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, recorded, to_record
+from hammer2_cluster.runners.sequential import Straight
 from hammer2_cluster.service import Service
 from hammer2_cluster.store import lookup
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import UnavailableError
 from hammer2_cluster.store.inode_data import InodeData
-from hammer2_cluster.store.pfs import roots_of
 from hammer2_cluster.store.volume_header import generations
-from hammer2_cluster.straight import Straight
 from hammer2_oracle.store.replace import put_new_image
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import Lookup
@@ -102,7 +102,7 @@ def called(cluster: Cluster, n: int, key: int) -> bytes:
     """The name of the inode at a key below the root, as node n has it."""
 
     async def name() -> bytes:
-        async with difference.inode_at(cluster.failures.root(n), ()) as item:
+        async with tree_diff.inode_at(cluster.failures.root(n), ()) as item:
             chain, _ = await lookup.lookup(item, 0, key, key, Lookup.ALWAYS)
             assert chain is not None
             name = InodeData.read(deref(chain.data)).name
@@ -122,7 +122,7 @@ def test_what_a_new_medium_is_called_is_written_where_no_name_belongs_and_is_its
             cluster.sim.settle()
         medium = deref(cluster.chains.volumes[2]).header.volume_id
         assert [called(cluster, n, 2) for n in range(3)] == [medium.hex().encode()] * 3
-        listed = at_once(difference.elements_at(cluster.failures.root(0), ())) or {}
+        listed = at_once(tree_diff.elements_at(cluster.failures.root(0), ())) or {}
         assert {*range(3)} & listed.keys() == {2}, "whose medium is the first one has no record"
         assert at_once(recorded(cluster.failures.root(0))) == {2: medium}
     identities = set()
@@ -289,9 +289,9 @@ def test_a_record_that_cannot_be_read_says_nothing() -> None:
     cluster.failures.disconnected(0)
     cluster.mount_again(0)
     root = cluster.failures.root(0)
-    content = at_once(difference.content_of(root.volume, root.entry()))
-    read = partial(difference.content_of, root.volume)
-    [where] = [it.offset for it in at_once(difference.entries_below(read, root.bref.type, content)) if it.key == 1]
+    content = at_once(tree_diff.content_of(root.volume, root.entry()))
+    read = partial(tree_diff.content_of, root.volume)
+    [where] = [it.offset for it in at_once(tree_diff.entries_below(read, root.bref.type, content)) if it.key == 1]
     cluster.devices[0].faults.append(Fault(Kind.READ_ERROR, range(where, where + 1)))
     assert at_once(recorded(root)) == {}
     assert cluster.locked() == []

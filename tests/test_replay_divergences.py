@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner, Result
 from hypothesis import given
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.divergence import ENDING, Divergence, file_name
 from hammer2_oracle.conform.rules import broken, rules

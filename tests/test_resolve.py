@@ -11,9 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from icontract import ViolationError
 
-from hammer2_cluster import checked
-from hammer2_cluster import resolve as implementation
-from hammer2_cluster.outcomes import KernelAssert
+from hammer2_cluster.core.outcomes import KernelAssert
+from hammer2_cluster.decision import checked
+from hammer2_cluster.decision import resolve as implementation
 from hammer2_oracle.testing import configurations, semantics
 from hammer2_spec import resolve as specification
 from hammer2_spec.claims import CLAIMS

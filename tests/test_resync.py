@@ -10,23 +10,23 @@ from tests.cluster_kit import FAST, GRACE, Cluster, equal_nodes, nothing
 from tests.sim_kit import by_seed
 from tests.store_kit import problems, tree_of
 
-from hammer2_cluster import difference
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.difference import elements_at
-from hammer2_cluster.failures import Cause
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.patience import Cancelled
-from hammer2_cluster.resync import Interrupted, Progress, is_out_of_step, sessions_by_epoch
-from hammer2_cluster.sessions import RECOVERIES
+from hammer2_cluster.filesystem.directory import UnavailableError
+from hammer2_cluster.replication import tree_diff
+from hammer2_cluster.replication.failures import Cause
+from hammer2_cluster.replication.resync import Interrupted, Progress, is_out_of_step, sessions_by_epoch
+from hammer2_cluster.replication.resync_worker import ATTEMPTS, SynchronizationThread
+from hammer2_cluster.replication.sessions import RECOVERIES
+from hammer2_cluster.replication.tree_diff import elements_at
 from hammer2_cluster.store import flush
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import UnavailableError
 from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.lookup import first_entry
 from hammer2_cluster.store.volume import Volume
-from hammer2_cluster.synchronization import ATTEMPTS, SynchronizationThread
 from hammer2_spec.protocol.state import Sync, syncing
 from hammer2_spec.vocabulary import KEY_MAX, ChainFlag, PfsType, Resolve
 
@@ -71,14 +71,14 @@ def test_a_node_that_fell_behind_is_in_step_again(seed: int) -> None:
 
 
 def test_of_many_elements_a_node_looks_at_a_few_in_each_step(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(difference, "MOST_AT_ONCE", 2)
-    seen, look = [], difference.elements_at
+    monkeypatch.setattr(tree_diff, "MOST_AT_ONCE", 2)
+    seen, look = [], tree_diff.elements_at
 
-    async def noted(root: StoredChain, path: difference.Path, first: int) -> dict[int, difference.Found] | None:
+    async def noted(root: StoredChain, path: tree_diff.Path, first: int) -> dict[int, tree_diff.Found] | None:
         seen.append(await look(root, path, first))
         return seen[-1]
 
-    monkeypatch.setattr(difference, "elements_at", noted)
+    monkeypatch.setattr(tree_diff, "elements_at", noted)
     cluster = fallen_behind()
     progress = cluster.sim.run("task 2", cluster.resync(2).run())
     assert progress == Progress(passes=1, copied=progress.copied, removed=1, skipped=2)

@@ -7,17 +7,17 @@ from tests.cluster_kit import Cluster
 from tests.sim_kit import by_seed
 from tests.store_kit import make, memory, problems, put, read, reopen, tree_of
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.failures import Cause
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.resync import CHECKPOINT_EVERY
-from hammer2_cluster.room import oldest_to_spare, remove_snapshot, snapshots_on
-from hammer2_cluster.simulated import Event
+from hammer2_cluster.filesystem.pfs import make_root
+from hammer2_cluster.local import Store
+from hammer2_cluster.replication.failures import Cause
+from hammer2_cluster.replication.reclaim import oldest_to_spare, remove_snapshot, snapshots_on
+from hammer2_cluster.replication.resync import CHECKPOINT_EVERY
+from hammer2_cluster.replication.resync_worker import ATTEMPTS
+from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.pfs import make_root
-from hammer2_cluster.synchronization import ATTEMPTS
 
 SMALL = 1 << 19
 """Of the last node, in bytes; the others have twice as much."""

@@ -13,8 +13,8 @@ import pytest
 from click.testing import CliRunner
 from tests.schedule_stories import STORIES
 
-from hammer2_cluster.failures import Failures
-from hammer2_cluster.front_end import FrontEnd
+from hammer2_cluster.replication.failures import Failures
+from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_proofs.schedules import search as searching
 from hammer2_proofs.schedules import soundness, teeth, walks
 from hammer2_proofs.schedules.__main__ import main

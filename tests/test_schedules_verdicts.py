@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.store.directory import UnavailableError
+from hammer2_cluster.filesystem.directory import UnavailableError
 from hammer2_proofs.schedules import teeth
 from hammer2_proofs.schedules.__main__ import main
 from hammer2_proofs.schedules.abstraction import Visited

@@ -12,22 +12,22 @@ from hypothesis import settings
 from tests.hostile_day import HostileDay, nothing, read_all
 from tests.store_kit import Ids, flush_half_way, tree_of
 
-from hammer2_cluster import room
-from hammer2_cluster.control import STEPS
+from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, fail_after
 from hammer2_cluster.device.device import Device, WriteError
 from hammer2_cluster.device.faults import FOR_EVER, Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.failures import Cause
-from hammer2_cluster.journal import NOTHING, SPOILED, Journal
-from hammer2_cluster.patience import FAIL, WAIT, Cancelled, fail_after
-from hammer2_cluster.promises import write_promise
-from hammer2_cluster.resync import Resync
+from hammer2_cluster.filesystem.directory import FilesystemError, UnavailableError
+from hammer2_cluster.filesystem.pfs import Root
+from hammer2_cluster.local import Store
+from hammer2_cluster.replication import reclaim
+from hammer2_cluster.replication.control import STEPS
+from hammer2_cluster.replication.failures import Cause
+from hammer2_cluster.replication.resync import Resync
 from hammer2_cluster.service import Service
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import FilesystemError, UnavailableError
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.pfs import Root
+from hammer2_cluster.store.promises import write_promise
 from hammer2_cluster.store.volume_header import generations
+from hammer2_cluster.store.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
 
@@ -475,7 +475,7 @@ def test_a_node_that_fails_to_make_room_lets_the_next_one_have_its_turn(monkeypa
                 raise UnavailableError("its super-root cannot be read")
             return []
 
-        monkeypatch.setattr(room, "snapshots_on", snapshots_on)
+        monkeypatch.setattr(reclaim, "snapshots_on", snapshots_on)
         ended: list[int] = []
 
         async def make_room(resync: Resync) -> None:

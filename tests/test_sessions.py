@@ -12,19 +12,19 @@ from tests.cluster_kit import FAST, GRACE, Cluster, equal_nodes, nothing
 from tests.sim_kit import BusyDevice, by_seed, devices_with, others_first, read_all
 from tests.store_kit import Ids, make, memory, put
 
-from hammer2_cluster import sessions
+from hammer2_cluster.core.retry import WAIT, Cancelled, fail_after
 from hammer2_cluster.device.faults import Fault, Kind
-from hammer2_cluster.failures import ROOT, Cause, common
-from hammer2_cluster.node import Suspended, suspended
-from hammer2_cluster.patience import WAIT, Cancelled, fail_after
-from hammer2_cluster.promises import EPOCH_BITS, read_promise
-from hammer2_cluster.resync import is_out_of_step
-from hammer2_cluster.sessions import LOST, OPENING, RECOVERIES, Unwritten
-from hammer2_cluster.simulated import Event
+from hammer2_cluster.filesystem.directory import NoSpaceError, NotFoundError, UnavailableError
+from hammer2_cluster.local import Store
+from hammer2_cluster.replication import sessions
+from hammer2_cluster.replication.failures import ROOT, Cause, common
+from hammer2_cluster.replication.resync import is_out_of_step
+from hammer2_cluster.replication.sessions import LOST, OPENING, RECOVERIES, Unwritten
+from hammer2_cluster.runners.node import Suspended, suspended
+from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import NoSpaceError, NotFoundError, UnavailableError
 from hammer2_cluster.store.layout import header_offset
-from hammer2_cluster.store.local import Store
+from hammer2_cluster.store.promises import EPOCH_BITS, read_promise
 from hammer2_cluster.store.volume_header import generations
 from hammer2_spec.protocol.sessions import EPOCHS
 from hammer2_spec.protocol.state import Phase

@@ -6,9 +6,9 @@ import pytest
 from tests.sim_kit import FILES, devices_with
 from tests.store_kit import content_of, put
 
-from hammer2_cluster.front_end import FrontEnd
-from hammer2_cluster.node import Node
-from hammer2_cluster.store.local import Store
+from hammer2_cluster.local import Store
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import Node
 
 
 @pytest.mark.claims("C08")

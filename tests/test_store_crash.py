@@ -10,6 +10,7 @@ from fastcrc import crc64
 from hypothesis import settings
 from tests.store_kit import SIZE, Files, content_of, flush_half_way, make, memory, problems, put, reopen
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.crash import (
     JournalingDevice,
     Loss,
@@ -22,14 +23,13 @@ from hammer2_cluster.device.crash import (
     whole,
 )
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.outcomes import deref
+from hammer2_cluster.filesystem.directory import NoSpaceError
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import roots_of
+from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import NoSpaceError
-from hammer2_cluster.store.filesystem import Filesystem
 from hammer2_cluster.store.layout import HEADER_COUNT, header_offset
-from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.making import open_volume
-from hammer2_cluster.store.pfs import roots_of
 from hammer2_cluster.store.volume_header import generations
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000

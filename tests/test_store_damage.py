@@ -7,18 +7,18 @@ import pytest
 from hypothesis import settings
 from tests.store_kit import SIZE, Files, content_of, make, memory, problems, put, read, reopen, small_cluster, tree_of
 
+from hammer2_cluster.core.outcomes import Fatal, deref
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.outcomes import Fatal, deref
+from hammer2_cluster.filesystem.directory import FilesystemError, NoSpaceError, UnavailableError
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import roots_of
+from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import FilesystemError, NoSpaceError, UnavailableError
-from hammer2_cluster.store.filesystem import Filesystem
 from hammer2_cluster.store.flush import sync
 from hammer2_cluster.store.layout import RESERVED_BYTES
-from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.making import open_volume
-from hammer2_cluster.store.pfs import roots_of
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.vocabulary import ChainFlag, Error, Resolve
 

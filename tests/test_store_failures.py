@@ -15,7 +15,7 @@ from tests.store_kit import Ids, put
 from tests.terminal_kit import shown_on_a_terminal
 
 from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.store.local import Store
+from hammer2_cluster.local import Store
 from hammer2_oracle.store import failures
 from hammer2_oracle.store.failures import CAUSES, FILE, UNREADABLE
 

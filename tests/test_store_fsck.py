@@ -5,15 +5,15 @@ from collections.abc import Callable
 from tests.store_kit import SIZE, make, memory, problems, put, small_cluster
 
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.promises import write_promise
+from hammer2_cluster.filesystem.fsck import Kind as FsckKind
 from hammer2_cluster.store.block_table import BlockTable
 from hammer2_cluster.store.blockref import pack
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.check_codes import check_code
 from hammer2_cluster.store.freemap import Freemap
-from hammer2_cluster.store.fsck import Kind as FsckKind
 from hammer2_cluster.store.layout import PROMISE_OFFSET
 from hammer2_cluster.store.making import open_volume
+from hammer2_cluster.store.promises import write_promise
 from hammer2_cluster.store.volume_header import generations
 
 

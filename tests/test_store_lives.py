@@ -15,9 +15,9 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition,
 from tests.sim_kit import read_all
 from tests.store_command_kit import good, run
 
+from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError
+from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.service import Service
-from hammer2_cluster.sessions import Unwritten
-from hammer2_cluster.store.directory import FilesystemError, NotFoundError, UnavailableError
 from hammer2_oracle.store.directory import members_in
 from hammer2_oracle.store.failures import How
 

@@ -9,8 +9,8 @@ from tests.store_kit import SIZE, Ids, content_of, flush_half_way, make, memory,
 
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.members import members_of
 from hammer2_cluster.store.volume_header import BadVolumeError, generations

@@ -16,16 +16,16 @@ from hypothesis.stateful import (
 )
 from tests.store_kit import content_of, make, memory, problems, put, read, reopen, tree_of
 
+from hammer2_cluster.core.objects import Blockref, ClusterItem
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.faults import FaultyDevice
-from hammer2_cluster.objects import Blockref, ClusterItem
-from hammer2_cluster.outcomes import deref
+from hammer2_cluster.filesystem import directory as directory_module
+from hammer2_cluster.filesystem.directory import ExistsError, FilesystemError, NoSpaceError, NotFoundError
 from hammer2_cluster.store import chains as stored_chains
-from hammer2_cluster.store import directory as directory_module
 from hammer2_cluster.store import flush as flush_module
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.deletion import delete
-from hammer2_cluster.store.directory import ExistsError, FilesystemError, NoSpaceError, NotFoundError
 from hammer2_cluster.store.flush import flush, sync
 from hammer2_cluster.store.insertion import NO_SPACE, create, rename
 from hammer2_cluster.store.lookup import lookup, next_entry, stored

@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import NeverWaits
 from hammer2_cluster.device.device import FullError, WriteError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.promises import read_promise
 from hammer2_cluster.store.block_table import BlockTable, is_sound
 from hammer2_cluster.store.blockref import Entry, pack, unpack
 from hammer2_cluster.store.chains import at_once, dirhash
@@ -25,6 +25,7 @@ from hammer2_cluster.store.insertion import Range, aligned, range_to_move
 from hammer2_cluster.store.layout import HEADER_BYTES, RESERVED_BYTES, ZONE_BYTES
 from hammer2_cluster.store.locks import ChainLock
 from hammer2_cluster.store.making import format_volume, open_volume
+from hammer2_cluster.store.promises import read_promise
 from hammer2_cluster.store.volume_header import (
     NOTHING_CONFIRMED,
     BadVolumeError,
@@ -32,7 +33,6 @@ from hammer2_cluster.store.volume_header import (
     confirmed_tid,
     generations,
 )
-from hammer2_cluster.waiting import NeverWaits
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, DIRHASH_VISIBLE, Check, enc_check
 
 SIZE = 1 << 20

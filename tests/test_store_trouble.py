@@ -14,8 +14,8 @@ import pytest
 from tests.store_command_kit import COMMAND, good, refused, run
 from tests.store_kit import flush_half_way
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.outcomes import deref
 from hammer2_cluster.store.chains import own
 from hammer2_oracle.store.directory import opened
 from hammer2_spec.semantics import REPAIRED

@@ -3,15 +3,15 @@
 import pytest
 from tests.cluster_kit import GRACE, Cluster, nothing
 
-from hammer2_cluster.control import Copying
+from hammer2_cluster.core.retry import FAIL, WAIT, Patience, fail_after
 from hammer2_cluster.device.faults import Fault, Kind
-from hammer2_cluster.failures import ROOT
-from hammer2_cluster.locking import lock, unlock
-from hammer2_cluster.patience import FAIL, WAIT, Patience, fail_after
-from hammer2_cluster.resync import is_out_of_step
-from hammer2_cluster.sessions import DOUBLINGS_OF_A_COPY, LOST
-from hammer2_cluster.simulated import Stuck
-from hammer2_cluster.store.directory import UnavailableError
+from hammer2_cluster.filesystem.directory import UnavailableError
+from hammer2_cluster.operations.locking import lock, unlock
+from hammer2_cluster.replication.control import Copying
+from hammer2_cluster.replication.failures import ROOT
+from hammer2_cluster.replication.resync import is_out_of_step
+from hammer2_cluster.replication.sessions import DOUBLINGS_OF_A_COPY, LOST
+from hammer2_cluster.runners.simulated import Stuck
 from hammer2_spec.vocabulary import Resolve
 
 SHORT = 20

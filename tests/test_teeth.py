@@ -8,8 +8,8 @@ from types import ModuleType
 
 import pytest
 
-from hammer2_cluster import resolve
-from hammer2_cluster.program import program
+from hammer2_cluster.core.program import program
+from hammer2_cluster.decision import resolve
 from hammer2_oracle.status import Status
 from hammer2_oracle.teeth_report import prove_teeth, status_of
 from hammer2_proofs import mutant_proof

@@ -12,8 +12,8 @@ from traceback import extract_tb
 
 import pytest
 
-from hammer2_cluster.node import Suspended, suspended
-from hammer2_cluster.outcomes import deref
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume import Volume

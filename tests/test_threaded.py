@@ -10,16 +10,17 @@ import pytest
 from tests.sim_kit import FILES, devices_with, open_on, read_all
 from tests.store_kit import problems, tree_of
 
-from hammer2_cluster import life_cycle, threaded
+from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.node import Errand, Node
-from hammer2_cluster.nodes import Gone
-from hammer2_cluster.patience import Cancelled
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.local import LABEL
-from hammer2_cluster.store.pfs import assemble
-from hammer2_cluster.straight import Straight
-from hammer2_cluster.threaded import Threads
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import assemble
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.operations import life_cycle
+from hammer2_cluster.runners import threaded
+from hammer2_cluster.runners.node import Errand, Node
+from hammer2_cluster.runners.nodes import Gone
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.threaded import Threads
 from hammer2_spec.semantics import REPAIRED
 
 CLIENTS = 2

@@ -17,8 +17,8 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
-from hammer2_cluster.decisions import DECISIONS
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.registry import DECISIONS
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.check import Tally
 from hammer2_oracle.cli import main
 from hammer2_oracle.conditions import Conditions

@@ -10,7 +10,7 @@ import itf_py
 import pytest
 
 import hammer2_spec.resolve
-from hammer2_cluster import locking
+from hammer2_cluster.operations import locking
 from hammer2_oracle.protocol import scenarios
 from hammer2_oracle.protocol.scenarios import Scenarios
 from hammer2_oracle.status import Status

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.program import NAME, program
+from hammer2_cluster.core.program import NAME, program
 from hammer2_oracle import findings_report, protocol_report
 from hammer2_oracle.counterexamples import MOST_BAD
 from hammer2_oracle.findings_report import EFFORT, Shown, efforts

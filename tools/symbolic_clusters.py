@@ -15,9 +15,9 @@ from crosshair.libimpl.builtinslib import SymbolicInt
 from crosshair.tracers import NoTracing
 from crosshair.util import CrosshairUnsupported
 
-from hammer2_cluster.objects import Blockref, Chain, Cluster, Pfs
-from hammer2_cluster.runner import Runner
-from hammer2_cluster.straight import Straight
+from hammer2_cluster.core.objects import Blockref, Chain, Cluster, Pfs
+from hammer2_cluster.core.runner import Runner
+from hammer2_cluster.runners.sequential import Straight
 from hammer2_spec.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, NMASTERS_MAX, TID_MAX, ChainFlag
 

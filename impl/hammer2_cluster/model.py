@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, Protocol
 
-from hammer2_cluster.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
+from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
 from hammer2_spec.vocabulary import (
     INODE_BYTES,
     KEY_MAX,

@@ -7,34 +7,34 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, Final, NamedTuple, TypeVar, cast
 
-from hammer2_cluster import life_cycle
-from hammer2_cluster.as_of import narrowed
-from hammer2_cluster.chain_layer import ChainLayer
-from hammer2_cluster.control import Control
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.objects import Chain, Cluster, Pfs
+from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.failures import Cause, Failures
-from hammer2_cluster.front_end import FrontEnd
-from hammer2_cluster.journal import Journal
-from hammer2_cluster.objects import Chain, Cluster, Pfs
-from hammer2_cluster.patience import Patience
-from hammer2_cluster.promises import read_promise
-from hammer2_cluster.replacements import OLD_MEDIUM, Successors, recorded
-from hammer2_cluster.resync import Resync, is_out_of_step, sessions_by_epoch
-from hammer2_cluster.sessions import LOST, RECOVERIES, Session
+from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError, shown, with_name
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import Root, find_root, root_chain
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.operations import life_cycle
+from hammer2_cluster.operations.as_of import narrowed
+from hammer2_cluster.replication.control import Control
+from hammer2_cluster.replication.failures import Cause, Failures
+from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, recorded
+from hammer2_cluster.replication.resync import Resync, is_out_of_step, sessions_by_epoch
+from hammer2_cluster.replication.resync_worker import SynchronizationThread
+from hammer2_cluster.replication.sessions import LOST, RECOVERIES, Session
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.chains import StoredChains
-from hammer2_cluster.store.directory import FilesystemError, NotFoundError, UnavailableError, shown, with_name
-from hammer2_cluster.store.filesystem import Filesystem
 from hammer2_cluster.store.inode_data import InodeData
-from hammer2_cluster.store.local import LABEL
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.members import NOT_THERE
-from hammer2_cluster.store.pfs import Root, find_root, root_chain
+from hammer2_cluster.store.promises import read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, confirmed_tid, generations
-from hammer2_cluster.straight import Straight
-from hammer2_cluster.synchronization import SynchronizationThread
-from hammer2_cluster.threaded import TICK_SECONDS, Threads
+from hammer2_cluster.store.write_digest import Journal
 from hammer2_spec.protocol.resynchronization import target_tid
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType

@@ -4,7 +4,7 @@ import os
 import sys
 from types import TracebackType
 
-from hammer2_cluster.program import NAME
+from hammer2_cluster.core.program import NAME
 
 
 def _end(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:

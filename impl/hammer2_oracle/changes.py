@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from msgspec import UNSET
 
-from hammer2_cluster.objects import Chain, Cluster, Inode
+from hammer2_cluster.core.objects import Chain, Cluster, Inode
 from hammer2_oracle.recorded import number, pack
 from hammer2_oracle.trace_record import CHAIN_FIELDS, ChainChange, ChainRecord, ClusterRecord, Runs, State
 from hammer2_spec.vocabulary import INODE_BYTES

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, Protocol
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.reading import Lines, Unreadable
 from hammer2_oracle.record_kinds import Difference, RecordKind, Undecided, read_records
 from hammer2_oracle.status import Status, worst

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.check import Tally
 from hammer2_oracle.options import complain, reproduce
 from hammer2_oracle.screen import Screen

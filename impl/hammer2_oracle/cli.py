@@ -14,7 +14,7 @@ from typing import IO, Any, Final
 
 import click
 
-from hammer2_cluster.program import pasted
+from hammer2_cluster.core.program import pasted
 from hammer2_oracle.options import complain
 from hammer2_oracle.status import Status
 

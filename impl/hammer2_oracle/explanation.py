@@ -5,7 +5,7 @@ A rule of the original is cited with its lines, one that a repair brings with th
 
 from typing import Final, NamedTuple
 
-from hammer2_cluster.resolve import pfs_type, quorum, resolve, votes_for
+from hammer2_cluster.decision.resolve import pfs_type, quorum, resolve, votes_for
 from hammer2_oracle.words import counted
 from hammer2_spec.configuration import Configuration, Outcome, Quorum, Slot, Verdict
 from hammer2_spec.notation import format_focus

@@ -9,8 +9,8 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from hammer2_cluster.decisions import Decision
-from hammer2_cluster.program import from_here, pasted, python
+from hammer2_cluster.core.program import from_here, pasted, python
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle import protocol_report
 from hammer2_oracle.counterexamples import STORED
 from hammer2_oracle.screen import Screen

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import click
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle import findings_report, protocol_report
 from hammer2_oracle.counterexamples import evidence
 from hammer2_oracle.screen import Screen

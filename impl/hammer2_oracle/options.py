@@ -7,8 +7,8 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from hammer2_cluster.decisions import DECISIONS, SEED_DECISION, Decision
-from hammer2_cluster.program import NAME, pasted
+from hammer2_cluster.core.program import NAME, pasted
+from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, Decision
 from hammer2_oracle.words import shortened
 from hammer2_spec.semantics import Semantics, describe, parse
 

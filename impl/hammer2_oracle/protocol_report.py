@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.decisions import Decision
-from hammer2_cluster.program import program
+from hammer2_cluster.core.program import program
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status
 from hammer2_proofs import protocol_findings

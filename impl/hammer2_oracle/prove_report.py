@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.decisions import SEED_DECISION, Decision
-from hammer2_cluster.program import pasted
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.decision.registry import SEED_DECISION, Decision
 from hammer2_oracle.options import complain
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status, worst

@@ -6,19 +6,11 @@ from typing import Any, Final, TypeAlias
 from icontract import ViolationError
 from msgspec import UNSET, Struct
 
-from hammer2_cluster import (
-    accessors,
-    data,
-    life_cycle,
-    locking,
-    lookups,
-    modifying,
-    topology,
-)
-from hammer2_cluster.objects import Cluster, Inode, Iocb
-from hammer2_cluster.outcomes import Fatal
-from hammer2_cluster.snapshot import snapshot
-from hammer2_cluster.straight import Straight
+from hammer2_cluster.core.objects import Cluster, Inode, Iocb
+from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.operations.snapshot import snapshot
+from hammer2_cluster.runners.sequential import Straight
 from hammer2_oracle.changes import Watch
 from hammer2_oracle.recorded import Diverged, Recorded, RecordedWorld
 from hammer2_oracle.results import loaded, outcome_of, result_record

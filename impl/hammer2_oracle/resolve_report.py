@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.explanation import KKASSERTS, Explanation, explain, quorum_tid
 from hammer2_oracle.screen import Screen
 from hammer2_spec.configuration import FOREIGN, Configuration

@@ -6,7 +6,7 @@ from typing import Any, Final
 from icontract import ViolationError
 from msgspec import UNSET
 
-from hammer2_cluster.objects import Chain, Cluster, Iocb
+from hammer2_cluster.core.objects import Chain, Cluster, Iocb
 from hammer2_oracle.recorded import blockref_record, number
 from hammer2_oracle.trace_record import OPERATIONS, CreateResult, FoundResult, LoadResult
 

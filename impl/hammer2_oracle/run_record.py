@@ -8,9 +8,9 @@ from typing import Any, Final, TypeAlias, cast
 
 from msgspec import UNSET, structs
 
-from hammer2_cluster.chain_layer import ChainLayer
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.objects import Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
 from hammer2_cluster.model import Misuse
-from hammer2_cluster.objects import Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
 from hammer2_oracle import trace_record as records
 from hammer2_oracle.changes import Watch, cluster_record, look, written
 from hammer2_oracle.recorded import VDIR, blockref_record, number

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.program import pasted
+from hammer2_cluster.core.program import pasted
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status
 from hammer2_proofs.killers import Kill

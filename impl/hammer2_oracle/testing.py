@@ -10,7 +10,7 @@ from typing import ClassVar, TypeVar
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.conform.rules import rules
 from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.notation import draw as draw_slots

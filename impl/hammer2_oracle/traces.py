@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle import trace_record
 from hammer2_oracle.picture import draw as draw_clusters
 from hammer2_oracle.picture import draw_chain

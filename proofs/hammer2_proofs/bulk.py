@@ -18,9 +18,9 @@ import click
 import numpy as np
 from numpy.typing import NDArray
 
-from hammer2_cluster.decisions import Decide
-from hammer2_cluster.program import pasted
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.decision.registry import Decide
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_proofs.comparisons import leaks
 from hammer2_proofs.compiled import compiled
 from hammer2_proofs.kernel import NO_PFS, SLOT, focus_number, focus_of

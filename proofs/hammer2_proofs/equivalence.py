@@ -16,7 +16,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, NamedTuple, TypeAlias
 
-import hammer2_cluster.resolve
+import hammer2_cluster.decision.resolve
 import hammer2_spec.resolve
 from hammer2_proofs.inputs import any_configuration, any_quorum, any_semantics
 from hammer2_proofs.lift import Demanded, Lifter, Stand
@@ -61,9 +61,9 @@ class Pair:
 
 
 def obligations(
-    program: ModuleType = hammer2_cluster.resolve, counts: Sequence[int] = range(MAXCLUSTER + 1)
+    program: ModuleType = hammer2_cluster.decision.resolve, counts: Sequence[int] = range(MAXCLUSTER + 1)
 ) -> Iterator[Obligation]:
-    """All of them for these numbers of slots. ``program`` is a module like hammer2_cluster.resolve."""
+    """All of them for these numbers of slots. ``program`` is a module like hammer2_cluster.decision.resolve."""
     for count in counts:
         configuration, domain = any_configuration(count)
         solvers: tuple[Solver, ...] = ("z3", "cvc5") if count <= CVC5 else ("z3",)

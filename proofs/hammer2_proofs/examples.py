@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from hammer2_cluster import resolve
-from hammer2_cluster.program import pasted
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.decision import resolve
 from hammer2_spec.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.notation import arguments, draw, format_flags, format_focus, format_nmasters
 from hammer2_spec.properties import AnyProperty, Property

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 import z3
 
-from hammer2_cluster import resolve
+from hammer2_cluster.decision import resolve
 from hammer2_proofs.counting import implies
 from hammer2_proofs.expressions import Names
 from hammer2_proofs.inputs import any_quorum, within

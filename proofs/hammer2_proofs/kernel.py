@@ -11,7 +11,7 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_proofs.compiled import compiled
 from hammer2_spec.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import Semantics

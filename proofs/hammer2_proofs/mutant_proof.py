@@ -15,7 +15,7 @@ from typing import Final, TypeAlias, get_type_hints
 
 import z3
 
-from hammer2_cluster import resolve as original
+from hammer2_cluster.decision import resolve as original
 from hammer2_proofs.inputs import Inputs, any_configuration, any_quorum, any_semantics
 from hammer2_proofs.lift import Lifter
 from hammer2_proofs.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple, cast
 
 import z3
 
-from hammer2_cluster import resolve
+from hammer2_cluster.decision import resolve
 from hammer2_proofs import counting, exchange
 from hammer2_proofs.counting import Counts
 from hammer2_proofs.examples import Example, drawn, judge

@@ -18,7 +18,7 @@ from typing import Final
 
 import click
 
-from hammer2_cluster import resolve as implemented
+from hammer2_cluster.decision import resolve as implemented
 from hammer2_proofs.explorer.models import build
 from hammer2_proofs.explorer.search import search
 from hammer2_spec.configuration import Quorum, Slot, Verdict

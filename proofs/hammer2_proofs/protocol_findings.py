@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.program import python
+from hammer2_cluster.core.program import python
 from hammer2_proofs.explorer.models import build
 from hammer2_spec import protocol
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS

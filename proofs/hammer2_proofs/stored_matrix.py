@@ -7,7 +7,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeAlias
 
-import hammer2_cluster.resolve
+import hammer2_cluster.decision.resolve
 import hammer2_spec.configuration
 import hammer2_spec.properties
 import hammer2_spec.resolve
@@ -18,7 +18,7 @@ from hammer2_spec.semantics import RESOLVE_REPAIRS
 
 STORED: Final = Path(__file__).parent / "results" / "resolve.json"
 SOURCES: Final[tuple[ModuleType, ...]] = (
-    hammer2_cluster.resolve,
+    hammer2_cluster.decision.resolve,
     hammer2_spec.configuration,
     hammer2_spec.properties,
     hammer2_spec.resolve,

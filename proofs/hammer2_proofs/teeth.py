@@ -17,7 +17,7 @@ from enum import Enum
 from types import ModuleType
 from typing import Final, NamedTuple, Protocol
 
-from hammer2_cluster import resolve as original
+from hammer2_cluster.decision import resolve as original
 from hammer2_proofs.killers import Bank, Kill, asked, bank, disagreement
 from hammer2_proofs.lift import Refused
 from hammer2_proofs.mutant_proof import Undecided, difference, same_function, unproved_lemmas

@@ -3,7 +3,7 @@
 The operations' contracts and the judge of the model runs call these by name. A cluster is anything with the fields of
 hammer2_cluster.
 """
-# ruff: noqa: D102 - the fields mean what they mean in hammer2_cluster.objects
+# ruff: noqa: D102 - the fields mean what they mean in hammer2_cluster.core.objects
 
 from collections.abc import Sequence
 from typing import Protocol

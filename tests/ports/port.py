@@ -2,7 +2,7 @@
 
     port.py SEMANTICS [MODULE]
 
-MODULE is a file that is run instead of ``hammer2_cluster.resolve``.
+MODULE is a file that is run instead of ``hammer2_cluster.decision.resolve``.
 """
 
 import sys
@@ -13,7 +13,7 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "impl" / "hammer2_oracle" / "
 
 import hammer2_conform as conform
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_spec.configuration import ABSENT, FOREIGN, Slot
 from hammer2_spec.semantics import parse
 

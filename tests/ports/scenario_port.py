@@ -21,14 +21,14 @@ import hammer2_conform as conform
 from tests.cluster_kit import Cluster
 from tests.sim_kit import devices_with
 
+from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.failures import Failures
-from hammer2_cluster.patience import Patience
-from hammer2_cluster.resync import is_out_of_step
-from hammer2_cluster.sessions import Unwritten
+from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
+from hammer2_cluster.replication.failures import Failures
+from hammer2_cluster.replication.resync import is_out_of_step
+from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import NotFoundError, UnavailableError
 from hammer2_spec.protocol.state import syncing
 
 BY_ITSELF = "itself" in sys.argv[1:]

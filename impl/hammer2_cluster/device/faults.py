@@ -8,7 +8,8 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
-from hammer2_cluster import confirmed
+from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.core.waiting import NeverWaits, Waiting
 from hammer2_cluster.device.device import (
     Device,
     DisconnectedError,
@@ -16,7 +17,6 @@ from hammer2_cluster.device.device import (
     ReadError,
     WriteError,
 )
-from hammer2_cluster.waiting import NeverWaits, Waiting
 
 FOR_EVER: Final = 2**63
 """A number of times that nobody lives to see the end of."""
@@ -76,13 +76,13 @@ class Fault:
     ticks: int = 1
     """SLOW: how much longer."""
 
-    @confirmed.snapshot(lambda self: (self.times, self.after), name="left")
-    @confirmed.ensure(lambda self, result, OLD: self.times == OLD.left[0] - result, "it strikes so many times")
-    @confirmed.ensure(
+    @slow_contracts.snapshot(lambda self: (self.times, self.after), name="left")
+    @slow_contracts.ensure(lambda self, result, OLD: self.times == OLD.left[0] - result, "it strikes so many times")
+    @slow_contracts.ensure(
         lambda self, result, OLD: self.after == OLD.left[1] or (not result and self.after == OLD.left[1] - 1 >= 0),
         "so many operations go well first",
     )
-    @confirmed.ensure(
+    @slow_contracts.ensure(
         lambda self, operation, offset, length, OLD: (
             (self.times, self.after) != OLD.left
             or OLD.left[0] <= 0
@@ -91,8 +91,8 @@ class Fault:
         ),
         "what it applies to, where and while it lasts, counts",
     )
-    @confirmed.ensure(lambda OLD, result: not result or (OLD.left[0] > 0 and OLD.left[1] <= 0))
-    @confirmed.ensure(
+    @slow_contracts.ensure(lambda OLD, result: not result or (OLD.left[0] > 0 and OLD.left[1] <= 0))
+    @slow_contracts.ensure(
         lambda self, operation, offset, length, result: (
             not result
             or operation is Operation.SYNC
@@ -100,7 +100,7 @@ class Fault:
         ),
         "it strikes only what overlaps it",
     )
-    @confirmed.ensure(lambda self, operation, result: not result or operation in _APPLIES[self.kind])
+    @slow_contracts.ensure(lambda self, operation, result: not result or operation in _APPLIES[self.kind])
     def strikes(self, operation: Operation, offset: int, length: int) -> bool:
         """Whether it affects this operation; counts."""
         if self.times <= 0 or operation not in _APPLIES[self.kind]:

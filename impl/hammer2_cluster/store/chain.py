@@ -4,7 +4,7 @@ from bisect import bisect_left, insort
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from hammer2_cluster.objects import Chain
+from hammer2_cluster.core.objects import Chain
 from hammer2_cluster.store.block_table import BlockTable
 from hammer2_cluster.store.blockref import NO_CHECK, Entry, entry_of, last_key
 from hammer2_cluster.store.inode_data import TABLE_AT, is_direct

@@ -6,12 +6,12 @@ from typing import Any, Final, TypeVar
 
 from fastcrc import crc64
 
-from hammer2_cluster.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
+from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
+from hammer2_cluster.core.waiting import NeverWaits, Waiting, WouldWaitError
 from hammer2_cluster.store import deletion, flush, insertion, lookup, modification
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.store.volume import Volume
-from hammer2_cluster.waiting import NeverWaits, Waiting, WouldWaitError
 from hammer2_spec.vocabulary import (
     DIRHASH_FORCED,
     DIRHASH_HIMASK,

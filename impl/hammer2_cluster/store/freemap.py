@@ -9,7 +9,7 @@ taken until the next header is durable.
 from collections.abc import AsyncIterator, Collection, Iterable
 from typing import Final
 
-from hammer2_cluster import confirmed
+from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.device.device import Device, FullError
 from hammer2_cluster.store.block_table import BlockTable
 from hammer2_cluster.store.blockref import NO_CHECK, Entry, offset_of, size_of
@@ -38,25 +38,27 @@ _NODE_KEYBITS: Final = 30
 _RADIX_OF_UNIT: Final = 10
 
 
-@confirmed.require(lambda data_off: data_off >= 0 and MIN_RADIX <= data_off % 64 <= MAX_RADIX)
-@confirmed.ensure(lambda data_off, result: result.start == data_off // UNIT_BYTES)
-@confirmed.ensure(lambda data_off, result: (result.stop - result.start) * UNIT_BYTES == 2 ** (data_off % 64))
+@slow_contracts.require(lambda data_off: data_off >= 0 and MIN_RADIX <= data_off % 64 <= MAX_RADIX)
+@slow_contracts.ensure(lambda data_off, result: result.start == data_off // UNIT_BYTES)
+@slow_contracts.ensure(lambda data_off, result: (result.stop - result.start) * UNIT_BYTES == 2 ** (data_off % 64))
 def units_of(data_off: int) -> slice:
     """The units of an extent."""
     first = offset_of(data_off) // UNIT_BYTES
     return slice(first, first + (1 << (data_off & OFF_MASK_RADIX) - _RADIX_OF_UNIT))
 
 
-@confirmed.require(lambda data_off, size: data_off >= 0 and size >= 0)
-@confirmed.ensure(lambda data_off, result: not result or MIN_RADIX <= data_off % 64 <= MAX_RADIX)
-@confirmed.ensure(lambda data_off, result: not result or offset_of(data_off) % size_of(data_off) == 0, "it is aligned")
-@confirmed.ensure(
+@slow_contracts.require(lambda data_off, size: data_off >= 0 and size >= 0)
+@slow_contracts.ensure(lambda data_off, result: not result or MIN_RADIX <= data_off % 64 <= MAX_RADIX)
+@slow_contracts.ensure(
+    lambda data_off, result: not result or offset_of(data_off) % size_of(data_off) == 0, "it is aligned"
+)
+@slow_contracts.ensure(
     lambda data_off, size, result: not result or offset_of(data_off) + size_of(data_off) <= size, "it is on the volume"
 )
-@confirmed.ensure(
+@slow_contracts.ensure(
     lambda data_off, result: not result or offset_of(data_off) % ZONE_BYTES >= RESERVED_BYTES, "it is not reserved"
 )
-@confirmed.ensure(
+@slow_contracts.ensure(
     lambda data_off, size, result: (
         result
         or not MIN_RADIX <= data_off % 64 <= MAX_RADIX

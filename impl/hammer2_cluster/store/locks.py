@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Hashable
 from contextlib import asynccontextmanager
 
-from hammer2_cluster.waiting import Waiting
+from hammer2_cluster.core.waiting import Waiting
 
 
 class ChainLock:

@@ -1,7 +1,7 @@
 """Finding entries: hammer2_chain_lookup, hammer2_chain_next. Memory and table are merged, memory wins."""
 
-from hammer2_cluster.objects import ClusterItem
-from hammer2_cluster.outcomes import KernelPanic
+from hammer2_cluster.core.objects import ClusterItem
+from hammer2_cluster.core.outcomes import KernelPanic
 from hammer2_cluster.store.blockref import last_key
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.inode_data import is_direct

@@ -1,7 +1,8 @@
 """A volume comes into being, and is opened again."""
 
+from hammer2_cluster.core.objects import Blockref, ClusterItem
+from hammer2_cluster.core.waiting import Waiting
 from hammer2_cluster.device.device import MIN_BLOCK_BYTES, Device, DeviceError, WriteError
-from hammer2_cluster.objects import Blockref, ClusterItem
 from hammer2_cluster.store.flush import sync
 from hammer2_cluster.store.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.store.insertion import create
@@ -18,7 +19,6 @@ from hammer2_cluster.store.volume_header import (
     check_geometry,
     generations,
 )
-from hammer2_cluster.waiting import Waiting
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Check, PfsType, Resolve
 
 SUPER_ROOT_KEY = 0

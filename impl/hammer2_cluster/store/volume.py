@@ -4,8 +4,9 @@ from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Final
 
+from hammer2_cluster.core.objects import Blockref, Pfs
+from hammer2_cluster.core.waiting import NeverWaits, Waiting
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DeviceError, FullError, ReadError, WriteError
-from hammer2_cluster.objects import Blockref, Pfs
 from hammer2_cluster.store.blockref import Entry, bref_of, size_of
 from hammer2_cluster.store.chain import StoredChain, table_in
 from hammer2_cluster.store.check_codes import check_code, matches
@@ -13,7 +14,6 @@ from hammer2_cluster.store.freemap import Freemap, is_an_extent
 from hammer2_cluster.store.inode_data import is_direct
 from hammer2_cluster.store.locks import ChainLock
 from hammer2_cluster.store.volume_header import VolumeHeader
-from hammer2_cluster.waiting import NeverWaits, Waiting
 from hammer2_spec.vocabulary import (
     OFF_MASK,
     BrefFlag,

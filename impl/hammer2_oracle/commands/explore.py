@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from hammer2_cluster.program import pasted
+from hammer2_cluster.core.program import pasted
 from hammer2_oracle import exploration_report
 from hammer2_oracle.options import complain
 from hammer2_oracle.status import Status

@@ -5,7 +5,7 @@ from itertools import groupby
 
 import click
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.options import decision_option, json_option
 from hammer2_oracle.status import Status
 

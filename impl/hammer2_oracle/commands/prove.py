@@ -4,7 +4,7 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.options import SECONDS, decision_option, json_option, semantics_option
 from hammer2_oracle.status import Status
 from hammer2_spec.semantics import REPAIRED, Semantics

@@ -106,7 +106,7 @@ def get(semantics: Semantics, directory: Path, name: str, file: Path | None, lab
 @a_store_command
 def list_files(semantics: Semantics, directory: Path, label: str | None, as_json: bool) -> Status:
     """List the files: size in bytes, and name."""
-    from hammer2_cluster.store.directory import printable
+    from hammer2_cluster.filesystem.directory import printable
     from hammer2_oracle.store.directory import mounted, name_in_json, opened
 
     with opened(directory, semantics, must_write=False) as cluster:

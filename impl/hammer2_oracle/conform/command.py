@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import click
 
-from hammer2_cluster.program import pasted
+from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform import report as reports
 from hammer2_oracle.conform.divergence import AnyDivergence, save, write_whole
 from hammer2_oracle.conform.implementation import Misbehaved

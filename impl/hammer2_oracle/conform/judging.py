@@ -7,7 +7,7 @@ from enum import Enum
 from itertools import product
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.conform.campaigns import size
 from hammer2_oracle.conform.examination import Failed, Reply, Skipped
 from hammer2_oracle.conform.implementation import Misbehaved

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 import click
 import msgspec
 
-from hammer2_cluster.program import from_here, pasted
+from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.examination import Examination, Failed, GivenUp, Skipped
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import Standing, asserts

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from hammer2_cluster.program import from_here, pasted
+from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.divergence import AnyDivergence, Divergence, OperationDivergence, ScenarioDivergence
 from hammer2_oracle.conform.judging import described
 from hammer2_oracle.conform.messages import Answer

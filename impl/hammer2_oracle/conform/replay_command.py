@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from hammer2_cluster.program import from_here, pasted
+from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.divergence import read
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.messages import Answer

@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from hammer2_cluster.program import from_here, pasted
+from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.divergence import (
     AnyDivergence,
     Divergence,

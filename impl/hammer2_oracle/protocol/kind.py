@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from textwrap import wrap
 from typing import Final
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.protocol.following import MOST_STATES, Rules, Stop, follow
 from hammer2_oracle.protocol.notation import plain
 from hammer2_oracle.protocol.record import Event, ProtocolTrace, decode

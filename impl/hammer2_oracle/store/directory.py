@@ -12,15 +12,15 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import IO, Final
 
+from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import BusyError, Device, DeviceError
 from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.outcomes import Fatal
-from hammer2_cluster.promises import begin_epoch
+from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError, about, shown
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import FilesystemError, NotFoundError, UnavailableError, about, shown
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.members import Members, members_of
+from hammer2_cluster.store.promises import begin_epoch
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_oracle.options import complain
 from hammer2_oracle.store import failures

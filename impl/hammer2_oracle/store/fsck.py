@@ -6,11 +6,11 @@ from typing import Final, NamedTuple
 
 import click
 
-from hammer2_cluster.comparison import Difference, differences, files_on
 from hammer2_cluster.device.device import Device, ReadError
+from hammer2_cluster.filesystem.directory import shown
+from hammer2_cluster.filesystem.fsck import Kind, damaged_headers, fsck, used_bytes
+from hammer2_cluster.replication.comparison import Difference, differences, files_on
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import shown
-from hammer2_cluster.store.fsck import Kind, damaged_headers, fsck, used_bytes
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_oracle.store import failures
 from hammer2_oracle.store.directory import Counter, byte_progress, members_in, name_in_json

@@ -5,10 +5,10 @@ from typing import Final
 
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.filesystem.directory import FilesystemError
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.directory import FilesystemError
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.making import format_volume
 from hammer2_cluster.store.members import NOT_THERE, Members
 from hammer2_cluster.store.volume_header import BadVolumeError, VolumeHeader

@@ -6,11 +6,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hammer2_cluster import replacements
-from hammer2_cluster.failures import ROOT
-from hammer2_cluster.patience import Patience
+from hammer2_cluster.core.retry import Patience
+from hammer2_cluster.filesystem.directory import FilesystemError, about, printable, with_name
+from hammer2_cluster.replication import replacements
+from hammer2_cluster.replication.failures import ROOT
 from hammer2_cluster.service import Service
-from hammer2_cluster.store.directory import FilesystemError, about, printable, with_name
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.store.directory import StoreError, members_in
 from hammer2_oracle.store.failures import UNREADABLE, remembered

@@ -4,8 +4,8 @@ import json
 
 import click
 
-from hammer2_cluster.store.directory import printable
-from hammer2_cluster.store.local import NodeStatus, Store
+from hammer2_cluster.filesystem.directory import printable
+from hammer2_cluster.local import NodeStatus, Store
 from hammer2_oracle.explanation import explain, quorum_tid
 from hammer2_oracle.resolve_report import access_in_words
 from hammer2_oracle.screen import Screen

@@ -7,8 +7,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from hammer2_cluster.decisions import Decision
-from hammer2_cluster.program import NAME, from_here, pasted
+from hammer2_cluster.core.program import NAME, from_here, pasted
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.check import check
 from hammer2_oracle.progress import Silent
 from hammer2_oracle.status import Status

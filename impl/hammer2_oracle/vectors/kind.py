@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from hammer2_cluster.decisions import Decision
+from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.record_kinds import Contradiction, Difference, RecordKind
 from hammer2_oracle.vectors.record import OUTCOMES, Vector, path_name
 from hammer2_spec.configuration import Verdict

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import msgspec
 
-from hammer2_cluster.program import from_here
+from hammer2_cluster.core.program import from_here
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status
 from hammer2_oracle.vectors.manifest import Receipt, differences

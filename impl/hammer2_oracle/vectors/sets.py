@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeAlias
 import msgspec
 from msgspec import UNSET, structs
 
-from hammer2_cluster.resolve import resolve
+from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle import trace_record as records
 from hammer2_oracle.conform import campaigns
 from hammer2_oracle.conform.operation_questions import every_case

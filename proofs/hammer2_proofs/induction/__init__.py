@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import z3
 
-import hammer2_cluster.resolve
+import hammer2_cluster.decision.resolve
 import hammer2_spec.resolve
 from hammer2_proofs.induction.instance import few_slots
 from hammer2_proofs.induction.invariants import in_choose, in_quorum, in_votes_for
@@ -33,8 +33,8 @@ RANKED: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
 """The types of which the best member is preferred."""
 
 
-def obligations(program: ModuleType = hammer2_cluster.resolve) -> Iterator[Obligation]:
-    """All of them. ``program`` is a module like hammer2_cluster.resolve. Raises Refused."""
+def obligations(program: ModuleType = hammer2_cluster.decision.resolve) -> Iterator[Obligation]:
+    """All of them. ``program`` is a module like hammer2_cluster.decision.resolve. Raises Refused."""
     for semantics in (SEED, REPAIRED):
         yield from any_number_of_slots(semantics, program)
         yield from same_specification(semantics)
@@ -43,13 +43,15 @@ def obligations(program: ModuleType = hammer2_cluster.resolve) -> Iterator[Oblig
 # The program.
 
 
-def any_number_of_slots(semantics: Semantics, program: ModuleType = hammer2_cluster.resolve) -> Iterator[Obligation]:
+def any_number_of_slots(
+    semantics: Semantics, program: ModuleType = hammer2_cluster.decision.resolve
+) -> Iterator[Obligation]:
     """That the four functions of the decision are right, for any number of slots."""
     for claim in claims(semantics, program):
         yield from _named(f"{claim.function.__name__}, any slots, {describe(semantics)}", by_induction(claim))
 
 
-def claims(semantics: Semantics, program: ModuleType = hammer2_cluster.resolve) -> list[Claim]:
+def claims(semantics: Semantics, program: ModuleType = hammer2_cluster.decision.resolve) -> list[Claim]:
     """What the four functions of the decision are to return."""
     given = any_situation(semantics, z3.Int("n"))
     view = {"slots": Slots(given.length), "pfs_nmasters": given.pfs_nmasters, "semantics": semantics}

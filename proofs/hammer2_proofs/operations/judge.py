@@ -9,14 +9,14 @@ from typing import Any, Final, NamedTuple, Protocol, TypeGuard
 
 from icontract import ViolationError
 
-from hammer2_cluster import lookups
-from hammer2_cluster.chain_layer import ChainLayer
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.objects import Chain, Cluster
+from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
-from hammer2_cluster.objects import Chain, Cluster
-from hammer2_cluster.outcomes import Fatal
-from hammer2_cluster.runner import Runner
-from hammer2_cluster.standing import SOFT_AND_SUPROOT
-from hammer2_cluster.straight import Straight
+from hammer2_cluster.operations import lookups
+from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT
+from hammer2_cluster.runners.sequential import Straight
 from hammer2_spec import cluster_rules as rules
 from hammer2_spec import resolve as specification
 from hammer2_spec.configuration import ABSENT, Slot, Verdict

@@ -10,10 +10,10 @@ from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
+from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.model import Chooser, NodeSpec
-from hammer2_cluster.objects import Cluster
-from hammer2_cluster.simulated import Event, Simulation
-from hammer2_cluster.standing import SOFT_AND_SUPROOT
+from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT
+from hammer2_cluster.runners.simulated import Event, Simulation
 from hammer2_proofs.operations.client import Client
 from hammer2_proofs.operations.judge import is_cluster
 from hammer2_spec.cluster_rules import is_locked
@@ -36,7 +36,7 @@ def last(events: Sequence[Event]) -> Event:
 class LateClient(Client):
     """A client of a cluster in which one node is late in every operation."""
 
-    slot_by_slot = False  # but in the order in which everybody's questions came (hammer2_cluster.node)
+    slot_by_slot = False  # but in the order in which everybody's questions came (hammer2_cluster.runners.node)
     unread_leave = True
 
     def __init__(

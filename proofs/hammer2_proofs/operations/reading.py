@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
-from hammer2_cluster import accessors, data, life_cycle, locking, lookups
+from hammer2_cluster.core.objects import Chain, Cluster, Iocb
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.model import inode_above
-from hammer2_cluster.objects import Chain, Cluster, Iocb
-from hammer2_cluster.outcomes import deref
+from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups
 from hammer2_proofs.operations.judge import ALONE, Judge
 from hammer2_spec import cluster_rules as rules
 from hammer2_spec.vocabulary import (

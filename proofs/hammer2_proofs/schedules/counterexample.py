@@ -8,7 +8,7 @@ from shlex import quote
 from textwrap import wrap
 from typing import Any, Final, NamedTuple
 
-from hammer2_cluster.program import python
+from hammer2_cluster.core.program import python
 from hammer2_proofs.explorer.trace import changes
 from hammer2_proofs.schedules.judge import Violation, shown
 from hammer2_proofs.schedules.search import NO_END, Counterexample, must_end, what_breaks

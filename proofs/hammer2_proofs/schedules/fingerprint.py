@@ -25,23 +25,23 @@ from typing import Any, Final
 
 from icontract import _checkers
 
-from hammer2_cluster.control import Control
+from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.device.faults import FaultyDevice
-from hammer2_cluster.failures import Failures
-from hammer2_cluster.front_end import FrontEnd, _Question
-from hammer2_cluster.journal import Journal
-from hammer2_cluster.node import Node, Suspended, _Ending
-from hammer2_cluster.nodes import Nodes
-from hammer2_cluster.objects import Cluster
-from hammer2_cluster.resync import Progress, Resync
-from hammer2_cluster.sessions import Session
-from hammer2_cluster.simulated import Simulation
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.replication.control import Control
+from hammer2_cluster.replication.failures import Failures
+from hammer2_cluster.replication.resync import Progress, Resync
+from hammer2_cluster.replication.sessions import Session
+from hammer2_cluster.runners.front_end import FrontEnd, _Question
+from hammer2_cluster.runners.node import Node, Suspended, _Ending
+from hammer2_cluster.runners.nodes import Nodes
+from hammer2_cluster.runners.simulated import Simulation
 from hammer2_cluster.store.chain import Children, StoredChain
 from hammer2_cluster.store.chains import StoredChains
-from hammer2_cluster.store.filesystem import Filesystem
 from hammer2_cluster.store.freemap import Freemap
 from hammer2_cluster.store.locks import ChainLock
 from hammer2_cluster.store.volume import Volume
+from hammer2_cluster.store.write_digest import Journal
 from hammer2_proofs.schedules.frames import held_by
 from hammer2_proofs.schedules.judge import Judge, Recorded
 from hammer2_proofs.schedules.media import Medium

@@ -6,13 +6,13 @@ from itertools import combinations
 from traceback import walk_tb
 from typing import Any, Final
 
-from hammer2_cluster.control import Control
-from hammer2_cluster.node import Node
-from hammer2_cluster.objects import Cluster
-from hammer2_cluster.outcomes import deref
-from hammer2_cluster.promises import EPOCH_BITS
+from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.control import Control
+from hammer2_cluster.runners.node import Node
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains
+from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.schedules.media import STRANGE, WRITES, Medium, after_power_loss, names_at
 from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, SPACE

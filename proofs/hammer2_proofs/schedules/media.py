@@ -8,12 +8,12 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.device.device import check_block
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.local import Store
 from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chain import table_in
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.check_codes import matches
 from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.making import format_volume
 from hammer2_cluster.store.volume import entries_in
 from hammer2_cluster.store.volume_header import VolumeHeader, confirmed_tid, generations

@@ -6,16 +6,16 @@ from functools import cache
 from io import BytesIO
 from typing import NamedTuple
 
+from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import NeverWaits, Waiting
 from hammer2_cluster.device.device import Device
-from hammer2_cluster.objects import Cluster
-from hammer2_cluster.outcomes import deref
+from hammer2_cluster.filesystem.pfs import assemble, find_root
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.runners.sequential import Straight
 from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.inode_data import InodeData
-from hammer2_cluster.store.local import LABEL
 from hammer2_cluster.store.making import open_volume
-from hammer2_cluster.store.pfs import assemble, find_root
-from hammer2_cluster.straight import Straight
-from hammer2_cluster.waiting import NeverWaits, Waiting
 from hammer2_proofs.schedules.media import Medium, images
 from hammer2_spec.semantics import REPAIRED
 

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from textwrap import dedent
 from typing import Any, Final
 
-from hammer2_cluster.control import Control
-from hammer2_cluster.failures import Failures
-from hammer2_cluster.front_end import FrontEnd
-from hammer2_cluster.resync import Resync
-from hammer2_cluster.sessions import Session
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.synchronization import SynchronizationThread
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.replication.control import Control
+from hammer2_cluster.replication.failures import Failures
+from hammer2_cluster.replication.resync import Resync
+from hammer2_cluster.replication.resync_worker import SynchronizationThread
+from hammer2_cluster.replication.sessions import Session
+from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_proofs.schedules.scenarios import EVERY
 from hammer2_proofs.schedules.world import Scenario
 

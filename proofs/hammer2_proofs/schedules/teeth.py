@@ -25,7 +25,7 @@ from unittest.mock import patch
 
 import click
 
-from hammer2_cluster.control import STEPS
+from hammer2_cluster.replication.control import STEPS
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Coverage, cases
 from hammer2_proofs.operations.search import search as search_operations

@@ -6,25 +6,26 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NamedTuple, cast
 
-from hammer2_cluster import life_cycle, lock_order
-from hammer2_cluster.chain_layer import ChainLayer
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.core.retry import Cancelled, Patience
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.failures import Cause, Failures
-from hammer2_cluster.front_end import FrontEnd
-from hammer2_cluster.journal import Journal
-from hammer2_cluster.lookups import lookup_done
-from hammer2_cluster.node import Suspended, suspended
-from hammer2_cluster.objects import Cluster
-from hammer2_cluster.patience import Cancelled, Patience
-from hammer2_cluster.resync import Resync
-from hammer2_cluster.sessions import LOST, RECOVERIES, Session, Unwritten
-from hammer2_cluster.simulated import Event, Simulation
-from hammer2_cluster.store.directory import FilesystemError, lock_again
-from hammer2_cluster.store.filesystem import Filesystem
-from hammer2_cluster.store.local import LABEL
-from hammer2_cluster.straight import Straight
-from hammer2_cluster.synchronization import SynchronizationThread
+from hammer2_cluster.filesystem.directory import FilesystemError, lock_again
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.operations import life_cycle
+from hammer2_cluster.operations.lookups import lookup_done
+from hammer2_cluster.replication.failures import Cause, Failures
+from hammer2_cluster.replication.resync import Resync
+from hammer2_cluster.replication.resync_worker import SynchronizationThread
+from hammer2_cluster.replication.sessions import LOST, RECOVERIES, Session, Unwritten
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import Suspended, suspended
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.simulated import Event, Simulation
+from hammer2_cluster.store import lock_order
+from hammer2_cluster.store.write_digest import Journal
 from hammer2_proofs.schedules.judge import Judge, Outcome, Recorded, Violation
 from hammer2_proofs.schedules.media import FILE, FILLING, LONG, OTHER, WRITES, Medium, content_in, images, new_image
 from hammer2_proofs.schedules.mounting import mounted

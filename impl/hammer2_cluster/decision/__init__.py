@@ -1,0 +1,1 @@
+"""The quorum decision: which members to trust, and which one is the focus."""

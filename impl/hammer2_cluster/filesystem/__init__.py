@@ -1,0 +1,1 @@
+"""Directories, files and snapshots, built on the cluster operations."""

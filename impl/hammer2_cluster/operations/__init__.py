@@ -1,0 +1,1 @@
+"""The cluster operations of the original, written against the chain layer interface."""

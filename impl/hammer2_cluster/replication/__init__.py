@@ -1,0 +1,1 @@
+"""The replication protocol: sessions, commit, failure handling, resync and replacement."""

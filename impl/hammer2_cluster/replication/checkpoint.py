@@ -1,0 +1,94 @@
+"""How far a resynchronization has come, on the target's medium: what a crash cuts short is taken up there.
+
+The root of the PFS leads to the old version until the copy is complete. A checkpoint is an inode beside it, with the
+block table that the root has in memory; it shares blocks with the old version as a snapshot does. Its key is that of no
+name, so nobody mounts it, lists it, or takes it for a version. It has the mirror_tid of the version beside it, and is
+worth nothing beside another one.
+"""
+
+from typing import Final
+
+from hammer2_cluster.core.objects import Blockref
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication import tree_diff
+from hammer2_cluster.replication.tree_diff import Path
+from hammer2_cluster.store import flush
+from hammer2_cluster.store.chain import StoredChain
+from hammer2_cluster.store.inode_data import DIRECTORY, TABLE_AT, InodeData
+from hammer2_cluster.store.lock_order import to_be_flushed
+from hammer2_cluster.store.modification import modify
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefType, ChainFlag, Lookup, Resolve
+
+_TABLE: Final = slice(TABLE_AT, INODE_BYTES)
+NAME: Final = b"resynchronization under way"
+"""For whoever looks at the medium."""
+
+
+def _key(root: StoredChain) -> int:
+    """Where the checkpoint of a PFS stands below the super-root."""
+    return root.bref.key & ~DIRHASH_VISIBLE
+
+
+async def save(root: StoredChain, path: Path, tid: int) -> None:
+    """Make durable what has been copied below a root in memory; the version on the medium stays what it was.
+
+    path: of the inode that is being copied. tid: of the version. Raises DeviceError.
+    """
+    volume = root.volume
+    for depth in range(len(path)):
+        await tree_diff.stamp(root, path[: depth + 1], tree_diff.UNDER_WAY)
+    async with to_be_flushed(root):
+        await flush.flush(root, tid, only_below=True)
+        if volume.failed is not None:
+            raise volume.failed
+        table = bytes(deref(root.data)[_TABLE])
+    async with tree_diff.inode_at(deref(volume.super_root), ()) as item:
+        await tree_diff.remove_at(item, _key(root))
+        chain = await tree_diff.new_element(item, None, Blockref(BrefType.INODE, key=_key(root)), INODE_BYTES)
+        data = deref(chain.data)
+        InodeData(type=DIRECTORY, name=NAME).write(data)
+        data[_TABLE] = table
+        chain.bref.mirror_tid = root.bref.mirror_tid
+        volume.unlock(chain)
+    await flush.sync_beside(volume)
+
+
+async def take_up(root: StoredChain) -> None:
+    """Let a root whose node was mounted, and has copied nothing since, have in memory what its checkpoint has.
+
+    Raises DeviceError.
+    """
+    volume = root.volume
+    async with tree_diff.inode_at(deref(volume.super_root), ()) as item:
+        saved = await tree_diff.below(item, _key(root), Lookup.ALWAYS)
+        if saved is None:
+            return
+        await volume.lock(root, Resolve.ALWAYS)
+        try:
+            is_beside = not saved.error and saved.bref.mirror_tid == root.bref.mirror_tid
+            if is_beside and is_as_mounted(root):
+                await modify(root)
+                if volume.failed is not None:
+                    raise volume.failed
+                deref(root.data)[_TABLE] = deref(saved.data)[_TABLE]
+        finally:
+            volume.unlock(root)
+            volume.unlock(saved)
+
+
+def is_as_mounted(root: StoredChain) -> bool:
+    """Whether a locked root has in memory what is on the medium; one that is new there is made in memory, and empty."""
+    return not len(root.children) and (not root.flags & ChainFlag.MODIFIED or not len(root.table()))
+
+
+async def remove(root: StoredChain) -> bool:
+    """Take the checkpoint away, in memory; False if there is none. Raises ReadError, WriteError."""
+    return await tree_diff.remove(deref(root.volume.super_root), (), _key(root))
+
+
+async def give_up(root: StoredChain) -> bool:
+    """Take the checkpoint away for the room that it needs, durably; False if there is none. Raises DeviceError."""
+    is_there = await remove(root)
+    if is_there:
+        await flush.sync_beside(root.volume)
+    return is_there

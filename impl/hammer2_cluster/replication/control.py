@@ -1,0 +1,321 @@
+"""The control state of the nodes and clients of a cluster: the protocol's own, changed by the protocol's own actions.
+
+The action functions of ``hammer2_spec.protocol`` are called here as they stand, guard and update; nothing else makes a
+new state but ``learn``, which completes the first one, and a state cannot be changed in place. The protocol counts
+epochs and sequence numbers in a few bits, for only their order matters: when numbers run out they are replaced by their
+ranks, as the exploration does in every state. What stands on media are tids of 64 bits; this is where each number of
+the one has its tid of the other.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from typing import Any, Final, NamedTuple
+
+from hammer2_cluster.store.promises import EPOCH_BITS
+from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, INVARIANTS, LOSE_MEDIA, SPACE
+from hammer2_spec.protocol.ranks import ranked
+from hammer2_spec.protocol.sessions import EPOCHS
+from hammer2_spec.protocol.state import (
+    SEQUENCES,
+    UNLIMITED,
+    Client,
+    Node,
+    Phase,
+    Setup,
+    State,
+    epoch_of,
+    sequence_of,
+    syncing,
+)
+from hammer2_spec.transition_system import sentence
+
+STEPS: Final[dict[str, Callable[..., State | None]]] = {
+    action.name: action.step for action in (*ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, *SPACE)
+}
+REPLACEMENTS: Final = 1000
+"""So many while one control state lasts; each has a bit in the contents."""
+ROOM: Final = 3
+"""Numbers that an action may need."""
+
+
+class Copying(NamedTuple):
+    """The turn of a resynchronization that was overtaken: clients let it copy first, if it does not take for ever."""
+
+    target: int
+
+
+Turn = int | Copying
+"""Of a client, by its number, or of a resynchronization."""
+
+
+class Moment(NamedTuple):
+    """A state, and what stands on media for its numbers."""
+
+    state: State
+    epochs: dict[int, int]
+    """For each number of an epoch."""
+    tids: dict[int, int]
+
+
+class Refused(RuntimeError):
+    """An action whose guard does not hold."""
+
+
+class Control:
+    """The control state of one cluster."""
+
+    def __init__(
+        self,
+        media_tids: Sequence[int | None],
+        masters: int,
+        clients: int,
+        *,
+        promised: Sequence[int] = (),
+        writes: int = 0,
+        replacements: int = REPLACEMENTS,
+        judged: bool = False,
+        mutex: AbstractContextManager[Any] | None = None,
+    ) -> None:
+        """Nodes that have been opened, and clients without a session.
+
+        Args:
+            media_tids: for each node, the masters first, the tid of its media; None if it is not there.
+            masters: how many masters the PFS has.
+            clients: how many there can be.
+            promised: for each node the epoch that its media says it has promised itself to; none if that is not given.
+            writes: how many writes are told apart in the ghost content; those beyond are not.
+            replacements: how many media may be replaced.
+            judged: check the protocol's invariants after every action.
+            mutex: held during an action, where there are several threads.
+        """
+        everybody = (1 << len(media_tids)) - 1
+        self.setup: Final = Setup(
+            masters=masters,
+            views=(everybody,) * clients,
+            writes=writes,
+            elections=UNLIMITED,
+            faults=UNLIMITED,
+            fault_epochs=UNLIMITED,
+            losses=replacements,
+            endless=True,
+            reader=False,
+            rank_tids=True,
+            space=True,
+        )
+        self.taken: Final[Counter[str]] = Counter()
+        """How often each action was taken."""
+        self.writers: Final[list[Turn]] = []
+        """Who writes, or waits for it, in the order in which they came; no part of the protocol, only fair."""
+        self.cut_off: Final[Counter[Turn]] = Counter()
+        """How often each of the writers has had too little time since it last had enough; as fair."""
+        self.is_half_done = False
+        """Whether the last session ended in the middle of a write: nodes may have some of it in memory."""
+        self.changed: Callable[[], None] = lambda: None
+        """Called after every action: whoever waits for a change looks again."""
+        self._judged: Final = judged
+        self._mutex: Final = nullcontext() if mutex is None else mutex
+        self._unknown: Final = {n for n, tid in enumerate(media_tids) if tid is None}
+        promise = max(promised[:masters], default=0)  # whoever has promised less may promise as much: fewer numbers
+        epochs, tids = _numbered((tid for tid in media_tids if tid is not None), [promise])
+        numbers = _Numbers.of(epochs, tids)
+        state = State(
+            nodes=tuple(
+                Node(connected=False, eligible=False)
+                if tid is None
+                else Node(
+                    max(numbers.epochs[promise] if n < masters else 0, epoch_of(numbers.tids[tid])),
+                    numbers.tids[tid],
+                    numbers.tids[tid],
+                    eligible=False,
+                )
+                for n, tid in enumerate(media_tids)
+            ),
+            clients=(Client(),) * clients,
+        )
+        self._now = Moment(state, epochs, tids)
+
+    @property
+    def now(self) -> Moment:
+        """The state with its numbers, which other threads may change at any time: both are of one moment."""
+        return self._now
+
+    @property
+    def state(self) -> State:
+        """The state, which cannot be changed."""
+        return self._now.state
+
+    def may(self, action: str, *indices: int) -> bool:
+        """Whether an action's guard holds."""
+        return STEPS[action](self.setup, self.state, *indices) is not None
+
+    def attempt(self, action: str, *indices: int, when: Callable[[], bool] = lambda: True) -> bool:
+        """Take an action if its guard holds; False if it does not.
+
+        when: what must hold besides, with nothing happening in between.
+        """
+        with self._mutex:
+            after = STEPS[action](self.setup, self.state, *indices) if when() else None
+            if after is None:
+                return False
+            self.is_half_done = _is_half_done(self.state.clients, after.clients, self.is_half_done)
+            self._now = self._with_room(self._name_what_is_new(after))
+            self.taken[action] += 1
+            if self._judged:
+                self._judge(action)
+        self.changed()
+        return True
+
+    def take(self, action: str, *indices: int) -> None:
+        """Take an action. Raises Refused if its guard does not hold."""
+        if not self.attempt(action, *indices):
+            raise Refused(f"{action}{indices} cannot be taken now")
+
+    def take_first(self, *actions: tuple[str, int]) -> str | None:
+        """Take the first of these whose guard holds; None if there is none."""
+        return next((action for action, index in actions if self.attempt(action, index)), None)
+
+    def leave(self, turn: Turn) -> None:
+        """One of the writers waits no more, or has done; somebody else may have sent it away at the same moment."""
+        with suppress(ValueError):
+            self.writers.remove(turn)
+        self.changed()
+
+    def _judge(self, action: str) -> None:
+        for invariant in INVARIANTS:
+            if not invariant(self.setup, self.state):
+                raise AssertionError(f"{sentence(invariant)} - but not after {action}")
+
+    # ---- the numbers of the state, and the tids of the media
+
+    def knows(self, n: int) -> bool:
+        """Whether it is known what stands on the media of a node."""
+        return n not in self._unknown
+
+    def learn(self, n: int, media_tid: int, promised: int) -> None:
+        """What stands on the media of a node that was not there when all began, and has been disconnected ever since.
+
+        It has stood there all the time, and no action depends on what a disconnected node has: so the state becomes
+        what it would be had this been known from the beginning. As in Control for the arguments.
+        """
+        promised = promised if n < self.setup.masters else 0
+        with self._mutex:
+            before, epochs, tids = self._now
+            mentioned = list(_numbers(before))
+            new_epochs, new_tids = _numbered(
+                [media_tid, *(tids[tid] for _, them in mentioned for tid in them)],
+                [promised, *(epochs[epoch] for epoch, _ in mentioned)],
+            )
+            numbers = _Numbers.of(new_epochs, new_tids)
+
+            def epoch(number: int) -> int:
+                return numbers.epochs[epochs[number]]
+
+            def tid(number: int) -> int:
+                return numbers.tids[tids[number]]
+
+            nodes = [_renumbered_node(node, epoch, tid) for node in before.nodes]
+            clients = tuple(_renumbered_client(client, epoch, tid) for client in before.clients)
+            number = numbers.tids[media_tid]
+            nodes[n] = nodes[n]._replace(
+                promised=max(numbers.epochs[promised], epoch_of(number)), durable_tid=number, volatile_tid=number
+            )
+            after = before._replace(nodes=tuple(nodes), clients=clients)
+            self._now = self._with_room(Moment(after, new_epochs, new_tids))
+            self._unknown.discard(n)
+        self.changed()
+
+    def _name_what_is_new(self, after: State) -> Moment:
+        """New epochs and tids get their place on media behind those that they follow."""
+        _, epochs, tids = self._now
+        for client in after.clients:
+            if client.phase == Phase.IDLE:
+                continue
+            if client.epoch not in epochs:
+                below = max(epoch for epoch in epochs if epoch < client.epoch)
+                epochs[client.epoch] = epochs[below] + client.epoch - below
+            if client.phase == Phase.RECOVER and client.tid not in tids:
+                tids[client.tid] = epochs[client.epoch] << EPOCH_BITS
+            if client.phase == Phase.WRITE and client.tid not in tids:
+                tids[client.tid] = tids[client.prior_tid] + 1
+        return Moment(after, epochs, tids)
+
+    def _with_room(self, now: Moment) -> Moment:
+        """The same, with the state's numbers replaced by their ranks if they come near the end of their range."""
+        state, epochs, tids = now
+        near_the_end = any(
+            epoch >= EPOCHS - ROOM or any(sequence_of(tid) >= SEQUENCES - ROOM for tid in them)
+            for epoch, them in _numbers(state)
+        )
+        if not near_the_end:
+            return now
+        after = ranked(self.setup, state)
+        if after is None:
+            raise RuntimeError("the state is beyond all bounds")
+        ranks = Moment(after, {0: epochs[0]}, {0: tids[0]})
+        for (epoch, them), (new_epoch, new_ones) in zip(_numbers(state), _numbers(after), strict=True):
+            ranks.epochs[new_epoch] = epochs[epoch]
+            for tid, new_tid in zip(them, new_ones, strict=True):
+                ranks.tids[new_tid] = tids[tid]
+                ranks.epochs[epoch_of(new_tid)] = epochs[epoch_of(tid)]
+        return ranks
+
+
+def _is_half_done(before: Sequence[Client], after: Sequence[Client], was: bool) -> bool:
+    """As Control.is_half_done, after an action. Before a session is ready, it sees to it that no node has any of it."""
+    serving = [client.epoch for client in before if client.phase in (Phase.READY, Phase.WRITE)]
+    for one, then in zip(before, after, strict=True):
+        if one.phase is Phase.RECOVER and then.phase is Phase.READY:
+            return False
+        if one.phase is Phase.WRITE and then.phase is Phase.IDLE and one.epoch == max(serving):
+            return True
+    return was
+
+
+def _numbered(tids: Iterable[int], epochs: Iterable[int]) -> tuple[dict[int, int], dict[int, int]]:
+    """Numbers for epochs and tids of the media, in their order: what stands on media for each of them."""
+    known = sorted({0, *tids})
+    numbered = dict(enumerate(sorted({tid >> EPOCH_BITS for tid in known} | {*epochs})))
+    return numbered, {
+        number * SEQUENCES + place: tid
+        for number, epoch in numbered.items()
+        for place, tid in enumerate(tid for tid in known if tid >> EPOCH_BITS == epoch)
+    }
+
+
+class _Numbers(NamedTuple):
+    """The numbers of epochs and tids of the media."""
+
+    epochs: dict[int, int]
+    tids: dict[int, int]
+
+    @classmethod
+    def of(cls, epochs: Mapping[int, int], tids: Mapping[int, int]) -> "_Numbers":
+        """Given what stands on media for each number."""
+        return cls({epoch: number for number, epoch in epochs.items()}, {tid: number for number, tid in tids.items()})
+
+
+def _renumbered_node(node: Node, epoch: Callable[[int], int], tid: Callable[[int], int]) -> Node:
+    node = node._replace(
+        promised=epoch(node.promised), durable_tid=tid(node.durable_tid), volatile_tid=tid(node.volatile_tid)
+    )
+    return node._replace(snapshot_tid=tid(node.snapshot_tid)) if syncing(node) else node
+
+
+def _renumbered_client(client: Client, epoch: Callable[[int], int], tid: Callable[[int], int]) -> Client:
+    if client.phase == Phase.IDLE:
+        return client
+    client = client._replace(epoch=epoch(client.epoch), prior_tid=tid(client.prior_tid))
+    return client if client.phase == Phase.ELECT else client._replace(tid=tid(client.tid))
+
+
+def _numbers(state: State) -> Iterator[tuple[int, tuple[int, ...]]]:
+    """The epochs and tids that a state mentions, always in the same order."""
+    for node in state.nodes:
+        copied = (node.snapshot_tid,) if syncing(node) else ()
+        yield node.promised, (node.durable_tid, node.volatile_tid, *copied)
+    for client in state.clients:
+        if client.phase == Phase.ELECT:
+            yield client.epoch, (client.prior_tid,)
+        elif client.phase != Phase.IDLE:
+            yield client.epoch, (client.tid, client.prior_tid)

@@ -1,0 +1,1 @@
+"""Runners that execute the operations sequentially, on threads or in simulation."""
