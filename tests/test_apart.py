@@ -7,7 +7,7 @@ from itertools import count, islice
 
 import pytest
 
-from hammer2_proofs.apart import AT_A_TIME, Died, ahead
+from hammer2_proofs.support.isolation import AT_A_TIME, Died, ahead
 
 
 def test_what_is_yielded_comes_in_order() -> None:

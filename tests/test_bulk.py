@@ -17,8 +17,9 @@ from click.testing import CliRunner
 from hammer2_cluster.decision import resolve as resolve_module
 from hammer2_cluster.decision.registry import Decide
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_proofs import bulk
-from hammer2_proofs.bulk import (
+from hammer2_proofs.decision import enumeration
+from hammer2_proofs.decision.compiled import globals_of
+from hammer2_proofs.decision.enumeration import (
     CAMPAIGNS,
     DEEP_CAMPAIGNS,
     TYPES,
@@ -29,10 +30,9 @@ from hammer2_proofs.bulk import (
     compare_with,
     run,
 )
-from hammer2_proofs.compiled import globals_of
-from hammer2_proofs.kernel import SLOT
-from hammer2_proofs.mutants import Mutant, load, mutate
-from hammer2_proofs.twin import decide as twin
+from hammer2_proofs.decision.kernel import SLOT
+from hammer2_proofs.decision.naive import decide as twin
+from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_spec.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
 from hammer2_spec.vocabulary import Error, PfsType
@@ -87,7 +87,7 @@ def search(nslots: int, decide: Decide, semantics: Semantics, types: Sequence[in
     def plainly(decide: Decide) -> Callable[..., Verdict]:
         return lambda slots, *rest: decide(tuple([Slot(*slot) for slot in slots.tolist()]), *rest)
 
-    names = vars(bulk) | {"twin": plainly(twin)}
+    names = vars(enumeration) | {"twin": plainly(twin)}
     searcher = FunctionType(cast("FunctionType", compare_with).__code__, names)
     slots = np.zeros(nslots, SLOT).view(np.recarray)
     errors = (0, 1)
@@ -188,8 +188,8 @@ def test_a_decision_that_counts_with_tids_or_errors_is_not_compared_by_rank(
     def leaky(decide: object, asked: str, allowed: set[int]) -> list[str]:
         return [f"resolve.py:1: slot.{field} + 1"] if (decide, asked, allowed) == (resolve, field, constants) else []
 
-    monkeypatch.setattr(bulk, "leaks", leaky)
-    result = CliRunner().invoke(bulk.main)
+    monkeypatch.setattr(enumeration, "leaks", leaky)
+    result = CliRunner().invoke(enumeration.main)
     assert result.exit_code == 1
     assert f"more than the order of tids and of errors decides: resolve.py:1: slot.{field} + 1" in result.stdout
 
@@ -204,8 +204,8 @@ def test_a_mistake_is_found_in_machine_code_and_confirmed_by_cpython() -> None:
 def test_the_command_prints_its_counts_and_says_so_when_they_are_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
     count = sum(configurations(nslots, 1) for nslots in range(2))
     for expected, status, said in ((count, 0, "each decided alike"), (count + 1, 1, f"expected {count + 1} ")):
-        monkeypatch.setattr(bulk, "CAMPAIGNS", (Campaign("tiny", 1, (0,), (SEED,), expected),))
-        result = CliRunner().invoke(bulk.main)
+        monkeypatch.setattr(enumeration, "CAMPAIGNS", (Campaign("tiny", 1, (0,), (SEED,), expected),))
+        result = CliRunner().invoke(enumeration.main)
         assert result.exit_code == status
         assert f"tiny: {count} configurations" in result.stdout
         assert said in result.stdout.splitlines()[-1]
@@ -215,8 +215,8 @@ def test_a_difference_is_drawn_with_a_line_that_can_be_pasted(monkeypatch: pytes
     def differs(*_: object, **__: object) -> list[Difference]:
         return [Difference(Configuration((Slot(True, 6, 1, 0), Slot(True, 3, 1, 2)), 1, 1, 4), REPAIRED)]
 
-    monkeypatch.setattr(bulk, "compare", differs)
-    result = CliRunner().invoke(bulk.main)
+    monkeypatch.setattr(enumeration, "compare", differs)
+    result = CliRunner().invoke(enumeration.main)
     assert result.exit_code == 1
     assert "member    master:1  slave:1/2" in result.stdout
     assert "the compiler is wrong" in result.stdout
@@ -229,14 +229,17 @@ def test_an_interrupt_says_how_far_it_came(monkeypatch: pytest.MonkeyPatch) -> N
         tally.configurations = 1234
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(bulk, "run", interrupted)
-    result = CliRunner().invoke(bulk.main)
+    monkeypatch.setattr(enumeration, "run", interrupted)
+    result = CliRunner().invoke(enumeration.main)
     assert result.exit_code == 3
     assert result.stdout == "bulk: stopped; 1,234 configurations decided alike by then\n"
 
 
 def test_the_module_is_a_command() -> None:
     finished = subprocess.run(
-        [sys.executable, "-m", "hammer2_proofs.bulk", "--help"], capture_output=True, text=True, check=True
+        [sys.executable, "-m", "hammer2_proofs.decision.enumeration", "--help"],
+        capture_output=True,
+        text=True,
+        check=True,
     )
     assert "dumb twin" in finished.stdout

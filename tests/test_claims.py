@@ -18,7 +18,7 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.evidence import Record
 from hammer2_oracle.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.status import Status
-from hammer2_proofs.explorer import verification
+from hammer2_proofs.protocol import verification
 from hammer2_proofs.schedules.judge import Judge
 from hammer2_spec import cluster_rules
 from hammer2_spec.claims import CLAIMS
@@ -152,8 +152,8 @@ def test_evidence_for_other_sources_is_stale_and_says_so() -> None:
     "command",
     [
         ("hammer2-cluster", "prove", "protocol"),
-        ("python", "-m", "hammer2_proofs.explorer.teeth", "protocol"),
-        ("python", "-m", "hammer2_proofs.matrix"),
+        ("python", "-m", "hammer2_proofs.protocol.mutation", "protocol"),
+        ("python", "-m", "hammer2_proofs.decision.matrix"),
         ("python", "-m", "hammer2_proofs.schedules.__main__"),
     ],
 )
@@ -178,7 +178,7 @@ def test_a_step_that_does_not_name_what_it_looks_at_speaks_of_all_sources(comman
 
 def test_data_that_a_step_names_is_part_of_what_it_speaks_of() -> None:
     stored = ledger.ROOT / "proofs" / "hammer2_proofs" / "results" / "exploration.json"
-    assert stored in evidence.files_of(("python", "-m", "hammer2_proofs.explorer.verification"))
+    assert stored in evidence.files_of(("python", "-m", "hammer2_proofs.protocol.verification"))
     assert stored not in evidence.files_of(("hammer2-cluster", "prove", "protocol"))
 
 

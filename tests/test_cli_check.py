@@ -28,7 +28,7 @@ from hammer2_oracle.record_kinds import Contradiction, Difference, kind_named
 from hammer2_oracle.status import Status
 from hammer2_oracle.vectors import kind as vectors
 from hammer2_oracle.vectors.kind import FEW, judge
-from hammer2_proofs import kernel
+from hammer2_proofs.decision import kernel
 from hammer2_spec.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
 

@@ -14,8 +14,9 @@ from hammer2_cluster.core.program import program, python
 from hammer2_oracle.cli import main
 from hammer2_oracle.findings_report import efforts
 from hammer2_oracle.status import Status
-from hammer2_proofs import protocol_findings, stored_matrix
-from hammer2_proofs.examples import judge
+from hammer2_proofs.decision import stored_matrix
+from hammer2_proofs.decision.examples import judge
+from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
@@ -137,14 +138,14 @@ def test_a_matrix_of_other_sources_is_refused(monkeypatch: pytest.MonkeyPatch, t
     monkeypatch.setattr(stored_matrix, "STORED", other)
     result = run("F01")
     assert result.exit_code != Status.AGREE
-    assert f"speaks of other sources than these: {python()} -m hammer2_proofs.matrix --write" in result.stderr
+    assert f"speaks of other sources than these: {python()} -m hammer2_proofs.decision.matrix --write" in result.stderr
 
 
 def test_a_missing_matrix_says_how_to_make_it(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(stored_matrix, "STORED", tmp_path / "absent.json")
     result = run()
     assert result.exit_code != Status.AGREE
-    assert f"is missing: {python()} -m hammer2_proofs.matrix --write" in result.stderr
+    assert f"is missing: {python()} -m hammer2_proofs.decision.matrix --write" in result.stderr
 
 
 def test_the_overview_names_every_finding_of_the_protocol_and_its_matrix() -> None:
@@ -202,4 +203,4 @@ def test_counterexamples_of_another_protocol_are_refused(monkeypatch: pytest.Mon
     monkeypatch.setattr(protocol_findings, "digest", lambda: "another")
     result = run("P01")
     assert result.exit_code != Status.AGREE
-    assert f"speaks of another protocol than this: {python()} -m hammer2_proofs.protocol_ablations" in result.stderr
+    assert f"speaks of another protocol than this: {python()} -m hammer2_proofs.protocol.ablations" in result.stderr

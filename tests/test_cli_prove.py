@@ -18,9 +18,9 @@ from hammer2_cluster.core.program import program
 from hammer2_oracle.cli import main
 from hammer2_oracle.status import Status
 from hammer2_proofs import proving
-from hammer2_proofs.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, anything
 from hammer2_proofs.proving import FAMILIES
-from hammer2_proofs.source import Place, Refused
+from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, anything
+from hammer2_proofs.smt.source import Place, Refused
 from hammer2_spec.semantics import REPAIRED
 
 X = z3.Int("x")

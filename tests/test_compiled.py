@@ -12,9 +12,9 @@ from typing import NamedTuple
 import pytest
 
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_proofs import compiled as module
-from hammer2_proofs.compiled import NotCompilable, compiled, digest
-from hammer2_proofs.kernel import answer_all
+from hammer2_proofs.decision import compiled as module
+from hammer2_proofs.decision.compiled import NotCompilable, compiled, digest
+from hammer2_proofs.decision.kernel import answer_all
 from hammer2_spec.semantics import Semantics
 
 OUTER = "from inner import Limit, above\n\ndef count(numbers):\n    return above(numbers, Limit.LOW) * 1\n"
@@ -34,7 +34,7 @@ def above(numbers, limit):
 RUN = """
 import numpy as np
 from numba.core import event
-from hammer2_proofs.compiled import compiled
+from hammer2_proofs.decision.compiled import compiled
 from outer import count
 with event.install_recorder("numba:compile") as compilations:
     result = compiled(count)(np.arange(10))

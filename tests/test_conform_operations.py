@@ -57,8 +57,8 @@ from hammer2_oracle.recorded import RecordedWorld
 from hammer2_oracle.status import Status
 from hammer2_oracle.trace_record import STEPS, IoGetblk
 from hammer2_oracle.traces import decode
-from hammer2_proofs.mutants import Mutant, mutate
-from hammer2_proofs.operations.teeth import cases_for, coverage_of, fate_of
+from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.operations.mutation import cases_for, coverage_of, fate_of
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 
 ROOT = Path(__file__).resolve().parent.parent

@@ -10,11 +10,11 @@ import pytest
 import z3
 
 import hammer2_cluster.decision.resolve
-from hammer2_proofs import equivalence
-from hammer2_proofs.inputs import any_configuration
-from hammer2_proofs.obligations import Status, discharge
-from hammer2_proofs.source import load
-from hammer2_proofs.values import conjunction
+from hammer2_proofs.decision import equivalence
+from hammer2_proofs.decision.inputs import any_configuration
+from hammer2_proofs.smt.obligations import Status, discharge
+from hammer2_proofs.smt.source import load
+from hammer2_proofs.smt.values import conjunction
 from hammer2_spec.configuration import FOREIGN, Configuration, Slot, validate
 from hammer2_spec.vocabulary import MAXCLUSTER
 

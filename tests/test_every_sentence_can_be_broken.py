@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from hammer2_proofs.explorer import calibration
-from hammer2_proofs.explorer.models import build
-from hammer2_proofs.explorer.verification import DEEP, STANDARD
+from hammer2_proofs.protocol.models import build
+from hammer2_proofs.protocol.verification import DEEP, STANDARD
 from hammer2_spec.protocol import failures, goals, inductive, invariants, model, tree, witnesses
 from hammer2_spec.protocol.state import Client, Node, Phase, Soft, State, Sync, first_of, mixture
 from hammer2_spec.protocol.tree import MIXED, Element, Tree

@@ -38,7 +38,7 @@ def narrowed(module: str, *statements: str) -> list[str]:
 
 def first_run(number: int) -> list[str]:
     """One run of the explorer's list."""
-    return narrowed("hammer2_proofs.explorer.verification", f"m.STANDARD = m.STANDARD[{number}:{number + 1}]")
+    return narrowed("hammer2_proofs.protocol.verification", f"m.STANDARD = m.STANDARD[{number}:{number + 1}]")
 
 
 DECISION = "impl/hammer2_cluster/decision/resolve.py", "nmasters >= nquorum", "nmasters > nquorum"
@@ -48,14 +48,16 @@ PLANTS = {
     "recorded-traces": Plant(*CREATE, program("check", "--records", "300", "traces.jsonl"), "refs"),
     "every-small-configuration": Plant(
         *DECISION,
-        narrowed("hammer2_proofs.bulk", "m.CAMPAIGNS = (m.Campaign('tiny', 2, (0,), (m.SEED,), 7824),)"),
+        narrowed(
+            "hammer2_proofs.decision.enumeration", "m.CAMPAIGNS = (m.Campaign('tiny', 2, (0,), (m.SEED,), 7824),)"
+        ),
         "Reproduce with: ",
     ),
     "proofs": Plant(*DECISION, program("prove", "equivalence: quorum, 1 slots: reached"), "refuted "),
     "properties": Plant(
         *DECISION,
         narrowed(
-            "hammer2_proofs.matrix",
+            "hammer2_proofs.decision.matrix",
             "stored = m.load()",
             "stored['rows'] = stored['rows'][3:4]",
             "m.load = lambda: stored",
@@ -65,7 +67,7 @@ PLANTS = {
         "a_majority_of_sound_masters_at_one_tid_is_enough: ",
     ),
     "teeth": Plant(
-        "proofs/hammer2_proofs/mutants.py",
+        "proofs/hammer2_proofs/mutation/mutants.py",
         "in _functions(statement):",
         "in list(_functions(statement))[1:]:",
         program("prove", "--teeth"),

@@ -13,12 +13,12 @@ from rich.console import Console
 
 from hammer2_oracle.commands.explore import explore
 from hammer2_oracle.exploration_report import draw, together
-from hammer2_proofs.explorer.models import MODELS, build, parameters
 from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import steps_of, traces
 from hammer2_proofs.explorer.search import search
 from hammer2_proofs.explorer.table import RENUMBERED, columns, rows, whole
 from hammer2_proofs.explorer.trace import Trace, fields
+from hammer2_proofs.protocol.models import MODELS, build, parameters
 from hammer2_spec.protocol import notation
 from hammer2_spec.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Model

@@ -21,10 +21,10 @@ from hammer2_proofs.explorer.dialect.terms import NotInDialect
 from hammer2_proofs.explorer.generate import Kernels
 from hammer2_proofs.explorer.itf import export
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
-from hammer2_proofs.explorer.models import build
 from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import Found, Progress, search
+from hammer2_proofs.protocol.models import build
 from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced
 
 SIX_STEPS = ["Lock", "Begin", "ModifyNode(0)", "Commit", "Unlock", "Disconnect(0)"]

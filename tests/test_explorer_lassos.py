@@ -10,10 +10,10 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.commands.explore import explore
-from hammer2_proofs.explorer.models import build
 from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.search import indices, search
 from hammer2_proofs.explorer.trace import Trace
+from hammer2_proofs.protocol.models import build
 from hammer2_spec.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Action, Model, replaced
 

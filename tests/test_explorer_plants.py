@@ -19,11 +19,11 @@ from hammer2_proofs.explorer import search as searching
 from hammer2_proofs.explorer.generate import FIRST, SECOND, SEED, Kernels, mix, pack_text
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.explorer.machine_code import emitting, expressions, language, statements
-from hammer2_proofs.explorer.models import MODELS, build
 from hammer2_proofs.explorer.reference import Reference
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search
 from hammer2_proofs.explorer.trace import trace_to
+from hammer2_proofs.protocol.models import MODELS, build
 from hammer2_spec.protocol.inductive import no_number_is_negative
 from hammer2_spec.protocol.reading import tells_news
 from hammer2_spec.protocol.state import (

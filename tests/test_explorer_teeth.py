@@ -5,11 +5,11 @@ import inspect
 
 import pytest
 
-from hammer2_proofs.explorer import equivalents, folding, teeth
 from hammer2_proofs.explorer.dialect.terms import NotInDialect
 from hammer2_proofs.explorer.generate import Kernels
 from hammer2_proofs.explorer.search import search
-from hammer2_proofs.mutants import Mutant, mutate
+from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.protocol import equivalents, folding, mutation
 from hammer2_spec.protocol import failures, resynchronization, sessions, state, tree, writing
 
 MEDIA = "every majority of intact media yields what was acknowledged"
@@ -24,7 +24,7 @@ def changed(function: object, old: str, new: str) -> ast.FunctionDef:
 
 
 def test_what_is_chosen_runs_and_nothing_else() -> None:
-    model = teeth.EXPLORATIONS[0].model
+    model = mutation.EXPLORATIONS[0].model
     early = changed(writing.acknowledge, "replies(m, s, c) < needed(m, s, c)", "replies(m, s, c) < 0")
     never = changed(writing.acknowledge, "client.phase != Phase.WRITE", "client.phase >= 0")
     plain = search(model, symmetry=True)
@@ -41,7 +41,7 @@ def test_what_is_chosen_runs_and_nothing_else() -> None:
 
 
 def test_a_mutant_of_what_sentences_use_too_does_not_change_the_sentences() -> None:
-    model = teeth.EXPLORATIONS[0].model
+    model = mutation.EXPLORATIONS[0].model
     minority = changed(state.majority, "m.masters // 2 + 1", "1")
     kernels = Kernels(model, {state.majority: {1: minority}})
     kernels.load(keep=False).choose(1)
@@ -53,13 +53,13 @@ def test_a_mutant_of_what_sentences_use_too_does_not_change_the_sentences() -> N
 def test_a_mutant_of_the_tree_is_noticed_where_there_are_tids_enough_for_a_write_after_a_snapshot() -> None:
     careless = changed(tree.lose_source, "s.snapshot != s.tids or ", "")
     verdicts = {}
-    for bounds in teeth.TREES[:3:2]:
+    for bounds in mutation.TREES[:3:2]:
         kernels = Kernels(bounds.model, {tree.lose_source: {1: careless}})
         machine = kernels.load(keep=False)
         machine.choose(0)
         base = bounds.found(kernels, 2**28)
         machine.choose(1)
-        verdicts[bounds.model.setup.most_tids] = teeth.verdict_on(bounds, kernels, base)
+        verdicts[bounds.model.setup.most_tids] = mutation.verdict_on(bounds, kernels, base)
     assert verdicts == {2: "", 3: "invariant: only what a pass copies is lost with its source"}
 
 
@@ -88,7 +88,7 @@ def test_bounds_and_absent_ingredients_make_no_mutant(function: object, old: str
 
 
 def test_a_variant_that_reaches_its_end_does_not_go_on_in_another() -> None:
-    model = teeth.EXPLORATIONS[0].model
+    model = mutation.EXPLORATIONS[0].model
     endless = changed(writing.acknowledge, "return s._replace(known=s.known | client.content)", "pass")
     with pytest.raises(NotInDialect, match="a guard after a change"):
         Kernels(model, {writing.acknowledge: {1: endless}})
@@ -116,16 +116,16 @@ def test_a_mutant_is_equivalent_only_if_that_is_proved(mutants: tuple[Mutant, ..
     assert equivalents.proved_equivalent(found, failures.heal) == proved
 
 
-def fate(mutants: tuple[Mutant, ...], verdict: str) -> teeth.Fate:
-    return teeth.Fate(mutants[0], failures.crash, changed(failures.crash, "i: int", "i: int"), verdict)
+def fate(mutants: tuple[Mutant, ...], verdict: str) -> mutation.Fate:
+    return mutation.Fate(mutants[0], failures.crash, changed(failures.crash, "i: int", "i: int"), verdict)
 
 
 def test_only_what_a_sentence_notices_raises_the_score(mutants: tuple[Mutant, ...]) -> None:
-    tally = teeth.Tally()
+    tally = mutation.Tally()
     for verdict in ("invariant: x", "never: x", "counts: x", "", "equivalent: proved", "refused: x"):
         tally.add(fate(mutants, verdict))
     assert (tally.noticed, tally.judged, tally.percent) == (2, 5, 40.0)
-    assert teeth.LEAST_PERCENT >= 65
+    assert mutation.LEAST_PERCENT >= 65
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from findings import needs as stored_needs
 from hammer2_oracle import findings_report, found_again
 from hammer2_oracle.findings_report import EFFORT, efforts
 from hammer2_oracle.found_again import find_again
-from hammer2_proofs.protocol_findings import digest
+from hammer2_proofs.protocol.findings import digest
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.literal_findings import LITERAL_FINDINGS
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS

@@ -10,7 +10,7 @@ import pytest
 import z3
 
 import hammer2_cluster.decision.resolve
-from hammer2_proofs.induction import (
+from hammer2_proofs.decision.induction import (
     a_best_one_exists,
     any_number_of_slots,
     any_quorum,
@@ -21,12 +21,12 @@ from hammer2_proofs.induction import (
     slots,
     specification,
 )
-from hammer2_proofs.induction.instance import few_slots
-from hammer2_proofs.induction.invariants import in_choose
-from hammer2_proofs.induction.rule import Claim, by_induction, written_out
-from hammer2_proofs.obligations import Obligation, Solver, Status, discharge
-from hammer2_proofs.source import Refused
-from hammer2_proofs.values import Truth
+from hammer2_proofs.decision.induction.instance import few_slots
+from hammer2_proofs.decision.induction.invariants import in_choose
+from hammer2_proofs.decision.induction.rule import Claim, by_induction, written_out
+from hammer2_proofs.smt.obligations import Obligation, Solver, Status, discharge
+from hammer2_proofs.smt.source import Refused
+from hammer2_proofs.smt.values import Truth
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
 
 both = pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=describe)

@@ -8,9 +8,9 @@ from itertools import count
 import pytest
 import z3
 
-from hammer2_proofs.lift import Lifter, Refused
-from hammer2_proofs.source import load
-from hammer2_proofs.values import Optional, Value
+from hammer2_proofs.smt.lift import Lifter, Refused
+from hammer2_proofs.smt.source import load
+from hammer2_proofs.smt.values import Optional, Value
 
 NUMBER = count()
 PRELUDE = """\

@@ -10,8 +10,8 @@ import z3
 
 import hammer2_cluster.decision.resolve
 import hammer2_spec.resolve
-from hammer2_proofs.lift import Lifter
-from hammer2_proofs.values import Bits, Optional, Value, concrete, concrete_truth, disjunction
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.values import Bits, Optional, Value, concrete, concrete_truth, disjunction
 from hammer2_spec.configuration import FOREIGN, Configuration, Outcome, Slot, validate
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, TID_MAX, PfsType

@@ -11,8 +11,8 @@ import pytest
 
 from hammer2_cluster.decision import resolve
 from hammer2_cluster.operations import accessors, data
-from hammer2_proofs.lift import Lifter
-from hammer2_proofs.mutants import Mutant, Mutation, load, mutate
+from hammer2_proofs.mutation.mutants import Mutant, Mutation, load, mutate
+from hammer2_proofs.smt.lift import Lifter
 from hammer2_spec.configuration import Configuration, Slot
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType

@@ -5,25 +5,25 @@ import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from hammer2_proofs import (
+from hammer2_proofs.decision import (
     completeness,
     counting,
     equivalence,
     induction,
     inputs,
+    naive,
     property_proofs,
-    protocol_induction,
     sizes,
-    twin,
 )
-from hammer2_proofs.explorer import verification
-from hammer2_proofs.explorer.models import build
-from hammer2_proofs.explorer.teeth import EXPLORATIONS, TREES
-from hammer2_proofs.induction import specification as induction_specification
-from hammer2_proofs.obligations import SOLVERS, Obligation, Wanted
+from hammer2_proofs.decision.induction import specification as induction_specification
+from hammer2_proofs.decision.mutation import LEAST_ASKED, LEAST_MUTANTS, SAMPLE
+from hammer2_proofs.protocol import induction as protocol_induction
+from hammer2_proofs.protocol import verification
+from hammer2_proofs.protocol.models import build
+from hammer2_proofs.protocol.mutation import EXPLORATIONS, TREES
 from hammer2_proofs.proving import FAMILIES
 from hammer2_proofs.schedules.scenarios import COMPLETE
-from hammer2_proofs.teeth import LEAST_ASKED, LEAST_MUTANTS, SAMPLE
+from hammer2_proofs.smt.obligations import SOLVERS, Obligation, Wanted
 from hammer2_spec.properties import PROPERTIES
 from hammer2_spec.protocol.inductive import CONSEQUENCES, INDUCTIVE
 from hammer2_spec.protocol.model import (
@@ -47,14 +47,14 @@ ROOT = Path(__file__).resolve().parent.parent
 COMMANDS = {
     "recorded-calls": "hammer2-cluster check --records 90992 data/golden/resolve-public.jsonl.xz",
     "recorded-traces": "hammer2-cluster check --records 3120 data/golden/traces-public.jsonl.xz",
-    "every-small-configuration": "python -m hammer2_proofs.bulk",
+    "every-small-configuration": "python -m hammer2_proofs.decision.enumeration",
     "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness",
-    "properties": "python -m hammer2_proofs.matrix",
+    "properties": "python -m hammer2_proofs.decision.matrix",
     "teeth": "hammer2-cluster prove --teeth",
     "operations": "python -m hammer2_proofs.operations",
     "contracts": "python tools/contracts.py",
-    "calibration": "python -m hammer2_proofs.explorer.verification calibration",
-    "protocol": "python -m hammer2_proofs.explorer.verification protocol tree",
+    "calibration": "python -m hammer2_proofs.protocol.verification calibration",
+    "protocol": "python -m hammer2_proofs.protocol.verification protocol tree",
     "schedules": "python -m hammer2_proofs.schedules",
     "tested-claims": "python -m pytest -q -n auto -m claims and not hypothesis --ignore tests/test_service.py",
 }
@@ -271,7 +271,7 @@ def test_every_property_is_proved_for_eight_slots() -> None:
 
 
 def test_the_second_decision_shares_nothing_with_the_first_but_words() -> None:
-    tree = ast.parse(Path(str(twin.__file__)).read_text())
+    tree = ast.parse(Path(str(naive.__file__)).read_text())
     modules = {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
     assert {it for it in modules if it and it.startswith("hammer2")} == {
         "hammer2_spec.configuration", "hammer2_spec.semantics", "hammer2_spec.vocabulary",

@@ -9,8 +9,8 @@ import cvc5
 import pytest
 import z3
 
-from hammer2_proofs.obligations import SOLVERS, NotReproduced, Obligation, Read, Solver, Status, discharge, script
-from hammer2_proofs.values import Bits, Optional, Truth
+from hammer2_proofs.smt.obligations import SOLVERS, NotReproduced, Obligation, Read, Solver, Status, discharge, script
+from hammer2_proofs.smt.values import Bits, Optional, Truth
 
 X, Y = z3.Ints("x y")
 P = z3.Bool("p")

@@ -12,12 +12,9 @@ from hammer2_oracle.replay import check_trace
 from hammer2_oracle.trace_record import OPERATIONS
 from hammer2_oracle.traces import decode
 from hammer2_oracle.vectors.branches import Replayed
-from hammer2_proofs.apart import apart
-from hammer2_proofs.mutants import Mutant
+from hammer2_proofs.mutation.mutants import Mutant
 from hammer2_proofs.operations.misuses import MISUSES, Misused
-from hammer2_proofs.operations.probes import modules, run_instead
-from hammer2_proofs.operations.specialised import Code
-from hammer2_proofs.operations.teeth import (
+from hammer2_proofs.operations.mutation import (
     Outcome,
     belongs_to,
     cases_for,
@@ -27,6 +24,9 @@ from hammer2_proofs.operations.teeth import (
     mutants,
     ways_through,
 )
+from hammer2_proofs.operations.probes import modules, run_instead
+from hammer2_proofs.operations.specialised import Code
+from hammer2_proofs.support.isolation import apart
 from hammer2_spec.semantics import REPAIRED, SEED
 
 GOLDEN = Path(__file__).parents[1] / "data" / "golden" / "traces-public.jsonl.xz"

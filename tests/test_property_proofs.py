@@ -11,13 +11,13 @@ import z3
 from click.testing import CliRunner
 
 import properties
-from hammer2_proofs import completeness, counting, exchange, matrix, sizes, stored_matrix
-from hammer2_proofs.examples import Example, judge
-from hammer2_proofs.inputs import any_configuration, any_verdict
-from hammer2_proofs.lift import Lifter
-from hammer2_proofs.obligations import Obligation, Status, discharge
-from hammer2_proofs.property_proofs import Search, Standing, judgement, obligations, proved, question
-from hammer2_proofs.values import Optional, Truth, count, equal, negation
+from hammer2_proofs.decision import completeness, counting, matrix, sizes, stored_matrix, symmetry
+from hammer2_proofs.decision.examples import Example, judge
+from hammer2_proofs.decision.inputs import any_configuration, any_verdict
+from hammer2_proofs.decision.property_proofs import Search, Standing, judgement, obligations, proved, question
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Obligation, Status, discharge
+from hammer2_proofs.smt.values import Optional, Truth, count, equal, negation
 from hammer2_spec.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.properties import PROPERTIES, AnyProperty, PairProperty, Property
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, parse
@@ -41,20 +41,20 @@ def test_a_law_that_is_none_is_refuted() -> None:
 
 @pytest.mark.parametrize("semantics", ["repaired", "+ranked_roots,+ranked_soft"])
 def test_neighbours_may_change_places(semantics: str) -> None:
-    asked = list(exchange.obligations(parse(semantics)))
+    asked = list(symmetry.obligations(parse(semantics)))
     assert len(asked) > 10
     assert {discharge(obligation).status for obligation in asked} == {Status.PROVED}
 
 
 def test_where_the_order_decides_an_exchange_is_refuted() -> None:
-    asked = exchange.obligations(parse("repaired,-ranked_roots"))
+    asked = symmetry.obligations(parse("repaired,-ranked_roots"))
     refuted = [o.name for o in asked if discharge(o).status is Status.REFUTED]
     assert refuted == ["choose, loop 1: neighbours may change places"]
 
 
 def test_a_loop_that_may_end_in_an_assertion_is_no_fold() -> None:
-    with pytest.raises(exchange.NotAFold, match="choose returns from loop 2"):
-        list(exchange.obligations(SEED))
+    with pytest.raises(symmetry.NotAFold, match="choose returns from loop 2"):
+        list(symmetry.obligations(SEED))
 
 
 @pytest.mark.parametrize(
@@ -128,7 +128,7 @@ def test_a_proof_without_the_laws_of_counting_fails() -> None:
 
 def test_the_stored_matrix_speaks_of_these_sources() -> None:
     stored = stored_matrix.load()
-    assert stored_matrix.is_current(stored), "python -m hammer2_proofs.matrix --write"
+    assert stored_matrix.is_current(stored), "python -m hammer2_proofs.decision.matrix --write"
     assert [row["property"] for row in stored["rows"]] == [prop.name for prop in PROPERTIES]
 
 
@@ -184,7 +184,7 @@ def test_a_matrix_of_other_sources_or_properties_is_noticed(monkeypatch: pytest.
     monkeypatch.setattr(matrix, "PROPERTIES", [])
     assert [
         it.text for it in matrix.differences({**stored_matrix.load(), "sources": "0", "rows": []}, lambda _: None)
-    ] == ["the stored matrix speaks of other sources: python -m hammer2_proofs.matrix --write"]
+    ] == ["the stored matrix speaks of other sources: python -m hammer2_proofs.decision.matrix --write"]
     [difference] = matrix.differences(stored_matrix.load(), lambda _: None)
     assert difference.text.startswith("the stored matrix has other properties")
 

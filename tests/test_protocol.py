@@ -12,13 +12,13 @@ from typing import Any
 import pytest
 
 from hammer2_proofs.explorer import reference
-from hammer2_proofs.explorer.folding import called as calls_in
 from hammer2_proofs.explorer.layout import Layout, alike_keys
-from hammer2_proofs.explorer.models import build
 from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search, successors
-from hammer2_proofs.protocol_findings import broken_by, followed
+from hammer2_proofs.protocol.findings import broken_by, followed
+from hammer2_proofs.protocol.folding import called as calls_in
+from hammer2_proofs.protocol.models import build
 from hammer2_spec.protocol import model as protocol_model
 from hammer2_spec.protocol import tree_model
 from hammer2_spec.protocol.invariants import may_write

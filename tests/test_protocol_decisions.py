@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from hammer2_cluster.decision import resolve as implemented
-from hammer2_proofs import protocol_decisions as decisions
+from hammer2_proofs.protocol import decisions
 from hammer2_spec.configuration import Quorum, Slot, Verdict
 from hammer2_spec.protocol.state import Setup, State
 from hammer2_spec.transition_system import Model, sentence

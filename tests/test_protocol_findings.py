@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from hammer2_proofs import protocol_ablations
-from hammer2_proofs.protocol_ablations import differences, gaps
-from hammer2_proofs.protocol_findings import BROKEN, HOLDS, STUCK, complaints, load, objections, shortest, ways
+from hammer2_proofs.protocol import ablations as protocol_ablations
+from hammer2_proofs.protocol.ablations import differences, gaps
+from hammer2_proofs.protocol.findings import BROKEN, HOLDS, STUCK, complaints, load, objections, shortest, ways
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS, SEED_HAS
 from hammer2_spec.protocol.model import INSTEAD
 from hammer2_spec.protocol.state import ALTERNATIVES, INGREDIENTS

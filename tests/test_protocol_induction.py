@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from hammer2_proofs.explorer.search import indices
-from hammer2_proofs.obligations import Obligation, Status, discharge
-from hammer2_proofs.protocol_induction import ACTIONS, ONLY_EXPLORED, SETUP, STEPS, Induction, obligations
+from hammer2_proofs.protocol.induction import ACTIONS, ONLY_EXPLORED, SETUP, STEPS, Induction, obligations
+from hammer2_proofs.smt.obligations import Obligation, Status, discharge
 from hammer2_spec.protocol.inductive import CONSEQUENCES, INDUCTIVE
 from hammer2_spec.protocol.model import protocol
 from hammer2_spec.protocol.soft import soft_follow

@@ -15,19 +15,19 @@ from tests.schedule_stories import STORIES
 
 from hammer2_cluster.replication.failures import Failures
 from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_proofs.schedules import ablation, soundness, walks
 from hammer2_proofs.schedules import search as searching
-from hammer2_proofs.schedules import soundness, teeth, walks
 from hammer2_proofs.schedules.__main__ import main
+from hammer2_proofs.schedules.ablation import REASONS, bite, canaries
 from hammer2_proofs.schedules.abstraction import never_taken, visited
 from hammer2_proofs.schedules.counterexample import run, shortened
 from hammer2_proofs.schedules.fingerprint import Canon, fingerprint
 from hammer2_proofs.schedules.frames import live_after
+from hammer2_proofs.schedules.injected_bugs import HALVES, PLANTS, without_halves
 from hammer2_proofs.schedules.judge import Violation
 from hammer2_proofs.schedules.mounting import mount
-from hammer2_proofs.schedules.planted import HALVES, PLANTS, without_halves
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, GUIDED, STANDARD, WALKS
 from hammer2_proofs.schedules.search import Counterexample, search, search_all
-from hammer2_proofs.schedules.teeth import REASONS, bite, canaries
 from hammer2_proofs.schedules.world import ANY, FAULTS, Move, Scenario, World
 from hammer2_spec.protocol.state import INGREDIENTS
 
@@ -265,12 +265,12 @@ def test_what_is_wrong_only_when_a_run_is_over_is_a_counterexample_too(monkeypat
 def test_with_all_repairs_the_hunt_for_them_finds_nothing_and_it_must_find_what_is_planted(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(teeth, "SCENARIOS", ())
-    monkeypatch.setattr(teeth, "ROUND", 20)
+    monkeypatch.setattr(ablation, "SCENARIOS", ())
+    monkeypatch.setattr(ablation, "ROUND", 20)
     assert not [*canaries(1, 0)]
     monkeypatch.setattr(walks, "WALKS", [PLANTS["early-acknowledgement"].scenario])
-    monkeypatch.setattr(teeth, "walk", lambda *_: None)
-    monkeypatch.setattr(teeth, "ROUND", 0)
+    monkeypatch.setattr(ablation, "walk", lambda *_: None)
+    monkeypatch.setattr(ablation, "ROUND", 0)
     why = "a write is acknowledged when one node has flushed it"
     assert [*canaries(1, 0)] == [f"not found by walks: {why}", f"not found by guided runs: {why}"]
     assert REASONS.keys() <= {*INGREDIENTS}

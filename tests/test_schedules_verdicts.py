@@ -8,15 +8,15 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.filesystem.directory import UnavailableError
-from hammer2_proofs.schedules import teeth
+from hammer2_proofs.schedules import ablation
 from hammer2_proofs.schedules.__main__ import main
+from hammer2_proofs.schedules.ablation import Tooth, bite
 from hammer2_proofs.schedules.abstraction import Visited
 from hammer2_proofs.schedules.fingerprint import fingerprint
+from hammer2_proofs.schedules.injected_bugs import PLANTS
 from hammer2_proofs.schedules.judge import Judge
-from hammer2_proofs.schedules.planted import PLANTS
 from hammer2_proofs.schedules.search import Found
 from hammer2_proofs.schedules.soundness import Comparison
-from hammer2_proofs.schedules.teeth import Tooth, bite
 from hammer2_proofs.schedules.world import Scenario
 from hammer2_spec.protocol.state import INGREDIENTS
 from hammer2_spec.semantics import Semantics
@@ -114,9 +114,9 @@ def test_only_what_is_for_the_night_may_run_out_of_time(
 def bitten(patch: pytest.MonkeyPatch, verdict: Callable[[str], str]) -> int:
     """Exit status of the teeth, where this comes of each repair."""
     for name in ("bite", "bite_operations"):
-        patch.setattr(teeth, name, lambda repair, *_: Tooth(repair, verdict(repair), "", "", 0, 0, 0))
-    patch.setattr(teeth, "canaries", lambda *_: [])
-    return CliRunner().invoke(teeth.main).exit_code
+        patch.setattr(ablation, name, lambda repair, *_: Tooth(repair, verdict(repair), "", "", 0, 0, 0))
+    patch.setattr(ablation, "canaries", lambda *_: [])
+    return CliRunner().invoke(ablation.main).exit_code
 
 
 def test_a_repair_of_which_nothing_is_known_is_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -128,27 +128,27 @@ def test_a_repair_of_which_nothing_is_known_is_wrong(monkeypatch: pytest.MonkeyP
 
 
 def test_guided_runs_go_on_while_a_repair_is_neither_found_nor_explained(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(teeth, "SCENARIOS", ())
-    monkeypatch.setattr(teeth, "ROUND", 2)
-    monkeypatch.setattr(teeth, "MOST_ROUNDS", 3)
+    monkeypatch.setattr(ablation, "SCENARIOS", ())
+    monkeypatch.setattr(ablation, "ROUND", 2)
+    monkeypatch.setattr(ablation, "MOST_ROUNDS", 3)
     teeth_of = [bite(repair, 0) for repair in ("unique_tids", "refuse_lower_epochs")]
     assert [(it.verdict, it.schedules) for it in teeth_of] == [("idle", 2), ("undecided", 6)]
 
 
 def test_guided_runs_are_without_the_repair(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(teeth, "SCENARIOS", ())
-    monkeypatch.setattr(teeth, "MOST_ROUNDS", 1)
-    monkeypatch.setattr(teeth, "shortened", lambda _, found: found)
+    monkeypatch.setattr(ablation, "SCENARIOS", ())
+    monkeypatch.setattr(ablation, "MOST_ROUNDS", 1)
+    monkeypatch.setattr(ablation, "shortened", lambda _, found: found)
     assert bite("sound_votes", 0).verdict == "found"
 
 
 def test_a_repair_that_changes_nothing_is_idle_for_a_reason_only(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(teeth, "SCENARIOS", (SMALL,))
-    monkeypatch.setattr(teeth, "ROUND", 0)
+    monkeypatch.setattr(ablation, "SCENARIOS", (SMALL,))
+    monkeypatch.setattr(ablation, "ROUND", 0)
     assert bite("unique_tids", 0).verdict == "undecided", "no action was tried at all"
-    monkeypatch.setattr(teeth, "SCENARIOS", (Scenario("", (("write",),), masters=2),))
+    monkeypatch.setattr(ablation, "SCENARIOS", (Scenario("", (("write",),), masters=2),))
     assert bite("unique_tids", 0).verdict == "idle"
-    monkeypatch.setattr(teeth, "REASONS", {"promise": "which is not true"})
+    monkeypatch.setattr(ablation, "REASONS", {"promise": "which is not true"})
     assert bite("unique_tids", 0).verdict == "undecided"
     tooth = bite("promise", 0)
     assert (tooth.verdict, "it changes Promise" in tooth.what) == ("undecided", True)

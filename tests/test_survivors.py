@@ -9,9 +9,9 @@ from click.testing import CliRunner
 import hunt_survivors
 import mutate_store
 from hammer2_cluster.replication import replacements
-from hammer2_proofs.mutants import Mutant, mutate
+from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.mutation.survivors import keep, kept, made_again, place_of
 from hammer2_proofs.schedules.scenarios import EVERY
-from hammer2_proofs.survivors import keep, kept, made_again, place_of
 
 
 @pytest.fixture(scope="module")

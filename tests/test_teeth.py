@@ -12,12 +12,12 @@ from hammer2_cluster.core.program import program
 from hammer2_cluster.decision import resolve
 from hammer2_oracle.status import Status
 from hammer2_oracle.teeth_report import prove_teeth, status_of
-from hammer2_proofs import mutant_proof
-from hammer2_proofs import teeth as teeth_module
-from hammer2_proofs.killers import Bank, asked, bank
-from hammer2_proofs.lift import Refused
-from hammer2_proofs.mutants import Mutant, Mutation, load, mutate
-from hammer2_proofs.teeth import LEAST_MUTANTS, SEED_OF_CALLS, Outcome, Summary, Teeth
+from hammer2_proofs.decision import mutant_proof
+from hammer2_proofs.decision import mutation as teeth_module
+from hammer2_proofs.decision.killers import Bank, asked, bank
+from hammer2_proofs.decision.mutation import LEAST_MUTANTS, SEED_OF_CALLS, Outcome, Summary, Teeth
+from hammer2_proofs.mutation.mutants import Mutant, Mutation, load, mutate
+from hammer2_proofs.smt.lift import Refused
 from hammer2_spec.configuration import Configuration, Verdict, validate
 from hammer2_spec.properties import PROPERTIES, AnyProperty, Property
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics

@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from hammer2_proofs.explorer import reference
-from hammer2_proofs.explorer.models import build
 from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search
+from hammer2_proofs.protocol.models import build
 from hammer2_spec.protocol.tree import INGREDIENTS, Tree, TreeSetup, certified
 from hammer2_spec.protocol.tree_model import WHY
 from hammer2_spec.transition_system import Model

@@ -19,7 +19,7 @@ from hammer2_oracle.vectors import strength as module
 from hammer2_oracle.vectors import strength_operations, strength_protocol
 from hammer2_oracle.vectors.sets import resolve_vectors
 from hammer2_oracle.vectors.strength import Strength, strength
-from hammer2_proofs.mutants import Mutant, Mutation, mutate
+from hammer2_proofs.mutation.mutants import Mutant, Mutation, mutate
 from hammer2_spec.protocol import reading, writing
 from hammer2_spec.semantics import REPAIRED, SEED
 

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from hammer2_proofs.explorer import verification
 from hammer2_proofs.explorer.search import Found, search
-from hammer2_proofs.explorer.verification import Run, key, progress, protocol, recorded
+from hammer2_proofs.protocol import verification
+from hammer2_proofs.protocol.verification import Run, key, progress, protocol, recorded
 from hammer2_spec.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Model
 

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hammer2_proofs.schedules.counterexample import command, run
-from hammer2_proofs.schedules.planted import PLANTS
+from hammer2_proofs.schedules.injected_bugs import PLANTS
 from hammer2_proofs.schedules.scenarios import WALKS
 from hammer2_proofs.schedules.walks import MOST_CHOICES, MOST_STEPS, MOST_TURNS, Turn, drawn, walk
 from hammer2_proofs.schedules.world import Move, Scenario, World

@@ -5,8 +5,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from hammer2_proofs.explorer.models import build
-from hammer2_proofs.explorer.verification import DEEP, STANDARD, Run
+from hammer2_proofs.protocol.models import build
+from hammer2_proofs.protocol.verification import DEEP, STANDARD, Run
 from hammer2_spec.protocol.inductive import INDUCTIVE
 from hammer2_spec.protocol.model import STEPS_IN_PARTS, STEPS_OF_SOFT_MASTERS, STRENGTHENING_STEPS
 from hammer2_spec.transition_system import Model, StepInvariant, sentence

@@ -24,8 +24,8 @@ from hammer2_oracle.counterexamples import MOST_BAD
 from hammer2_oracle.findings_report import EFFORT, Shown, efforts
 from hammer2_oracle.protocol_report import Row
 from hammer2_oracle.words import counted
-from hammer2_proofs import protocol_findings
-from hammer2_proofs.examples import drawn
+from hammer2_proofs.decision.examples import drawn
+from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import FINDINGS, Finding
 from hammer2_spec.literal_findings import LiteralFinding

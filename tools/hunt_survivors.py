@@ -23,14 +23,14 @@ import click
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from hammer2_proofs.apart import apart
-from hammer2_proofs.mutants import Mutant, load
+from hammer2_proofs.mutation.mutants import Mutant, load
+from hammer2_proofs.mutation.survivors import KEPT, kept, made_again
+from hammer2_proofs.operations.mutation import outermost
 from hammer2_proofs.operations.probes import replace
-from hammer2_proofs.operations.teeth import outermost
 from hammer2_proofs.schedules.scenarios import EVERY, SHORT, STANDARD
 from hammer2_proofs.schedules.search import search
 from hammer2_proofs.schedules.walks import drawn_for, walk
-from hammer2_proofs.survivors import KEPT, kept, made_again
+from hammer2_proofs.support.isolation import apart
 
 ROOT: Final = Path(__file__).parents[1]
 SCENARIOS: Final = (*STANDARD, *SHORT, EVERY["a-record-fails"])

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 import click
 
-from hammer2_proofs.mutants import Mutant
+from hammer2_proofs.mutation.mutants import Mutant
 from mutate_store import function_of, judge, unchanged
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"

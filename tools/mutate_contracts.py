@@ -34,8 +34,8 @@ from contracts import (
     target,
 )
 from contracts import targets_in as targets_of
-from hammer2_proofs.apart import Died, apart
-from hammer2_proofs.mutants import Mutant, load, mutate
+from hammer2_proofs.mutation.mutants import Mutant, load, mutate
+from hammer2_proofs.support.isolation import Died, apart
 
 SECONDS = CONFIRM_SECONDS / 3
 LIMIT_SECONDS = 60

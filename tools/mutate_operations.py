@@ -29,10 +29,9 @@ import traces_by_reading
 from hammer2_oracle.trace_record import OPERATIONS
 from hammer2_oracle.traces import decode
 from hammer2_oracle.vectors.branches import Replayed
-from hammer2_proofs.mutants import Mutant
-from hammer2_proofs.operations.probes import STATEMENT_KIND, Place, modules
-from hammer2_proofs.operations.properties import Properties
-from hammer2_proofs.operations.teeth import (
+from hammer2_proofs.mutation.mutants import Mutant
+from hammer2_proofs.mutation.survivors import KEPT, keep
+from hammer2_proofs.operations.mutation import (
     Coverage,
     Fate,
     Judge,
@@ -44,7 +43,8 @@ from hammer2_proofs.operations.teeth import (
     mutants,
     ways_through,
 )
-from hammer2_proofs.survivors import KEPT, keep
+from hammer2_proofs.operations.probes import STATEMENT_KIND, Place, modules
+from hammer2_proofs.operations.properties import Properties
 from hammer2_spec.semantics import REPAIRED, SEED, describe
 
 GOLDEN: Final = Path(__file__).parents[1] / "data" / "golden" / "traces-public.jsonl.xz"

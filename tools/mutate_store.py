@@ -30,8 +30,8 @@ import pytest
 
 from hammer2_cluster.store import chain
 from hammer2_cluster.store.volume import Volume
-from hammer2_proofs.mutants import Mutant, mutate
-from hammer2_proofs.survivors import KEPT, keep
+from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.mutation.survivors import KEPT, keep
 
 ROOT = Path(__file__).parents[1]
 CLUSTER = ROOT / "impl" / "hammer2_cluster"

@@ -1,7 +1,7 @@
 """Searches which sentences fail without each repair of the operations and of the protocol: ``python tools/needs.py``.
 
 It goes on where the search for one counterexample stops, for some CPU-minutes; data/findings/needs.json keeps what it
-finds, or with --check is compared with that. For the decision the matrix says it: ``python -m hammer2_proofs.matrix``.
+finds, or with --check is compared with that. For the decision the matrix says it: ``python -m hammer2_proofs.decision.matrix``.
 With numbers of findings, such as P24, it searches for these alone.
 """
 
@@ -16,11 +16,11 @@ import click
 from hammer2_oracle import protocol_report
 from hammer2_oracle.counterexamples import evidence
 from hammer2_oracle.words import counted
-from hammer2_proofs import protocol_findings
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search as explore
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Coverage, cases, search
+from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from hammer2_proofs import stored_matrix
+from hammer2_proofs.decision import stored_matrix
 from hammer2_spec.properties import PROPERTIES, hypothesis_of
 
 README: Final = Path(__file__).parent.parent / "README.md"

@@ -69,14 +69,14 @@ CHECK = ("hammer2-cluster", "check", "--records")
 STEPS: tuple[Step, ...] = (
     Step("recorded-calls", (*CHECK, "90992", "data/golden/resolve-public.jsonl.xz"), 5),
     Step("recorded-traces", (*CHECK, "3120", "data/golden/traces-public.jsonl.xz"), 5),
-    Step("every-small-configuration", ("python", "-m", "hammer2_proofs.bulk"), 45),
+    Step("every-small-configuration", ("python", "-m", "hammer2_proofs.decision.enumeration"), 45),
     Step("proofs", ("hammer2-cluster", "prove", "equivalence", "induction", "counting", "sizes", "completeness"), 110),
-    Step("properties", ("python", "-m", "hammer2_proofs.matrix"), 60),
+    Step("properties", ("python", "-m", "hammer2_proofs.decision.matrix"), 60),
     Step("teeth", ("hammer2-cluster", "prove", "--teeth"), 90),
     Step("operations", ("python", "-m", "hammer2_proofs.operations"), 110),
     Step("contracts", ("python", "tools/contracts.py"), 45),
-    Step("calibration", ("python", "-m", "hammer2_proofs.explorer.verification", "calibration"), 8),
-    Step("protocol", ("python", "-m", "hammer2_proofs.explorer.verification", "protocol", "tree"), 180),
+    Step("calibration", ("python", "-m", "hammer2_proofs.protocol.verification", "calibration"), 8),
+    Step("protocol", ("python", "-m", "hammer2_proofs.protocol.verification", "protocol", "tree"), 180),
     Step("schedules", ("python", "-m", "hammer2_proofs.schedules"), 120),
     Step(
         "tested-claims",
@@ -91,19 +91,19 @@ STORE_TESTS = [
 ]
 """Crashes, kills, corruption and state machines: under this profile more of everything."""
 
-TEETH = ("python", "-m", "hammer2_proofs.explorer.teeth")
+TEETH = ("python", "-m", "hammer2_proofs.protocol.mutation")
 VECTORS = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength")
 DEEP_STEPS: tuple[Step, ...] = (
     Step("operations-deep", ("python", "-m", "hammer2_proofs.operations", "2", "1"), 300),
-    Step("protocol-findings", ("python", "-m", "hammer2_proofs.protocol_ablations", "--again"), 400),
+    Step("protocol-findings", ("python", "-m", "hammer2_proofs.protocol.ablations", "--again"), 400),
     Step("needs", ("python", "tools/needs.py", "--check"), 300),
-    Step("protocol-decisions", ("python", "-m", "hammer2_proofs.protocol_decisions"), 300),
+    Step("protocol-decisions", ("python", "-m", "hammer2_proofs.protocol.decisions"), 300),
     Step("protocol-proofs", ("hammer2-cluster", "prove", "protocol"), 150),
-    Step("protocol-deep", ("python", "-m", "hammer2_proofs.explorer.verification", "--deep"), 900),
+    Step("protocol-deep", ("python", "-m", "hammer2_proofs.protocol.verification", "--deep"), 900),
     Step("contracts-teeth", ("python", "tools/mutate_contracts.py", "--most", "12"), 240),
     Step("protocol-teeth", (*TEETH, "protocol", "--sample", "120", "--seed", "1"), 300),
     Step("tree-teeth", (*TEETH, "tree", "--least", "80"), 200),
-    Step("every-configuration-deep", ("python", "-m", "hammer2_proofs.bulk", "--deep"), 400),
+    Step("every-configuration-deep", ("python", "-m", "hammer2_proofs.decision.enumeration", "--deep"), 400),
     Step("store", (*PYTEST, "--hypothesis-profile=fuzz", *STORE_TESTS), 1000),
     Step("vectors-teeth", (*VECTORS, "--every", "10", "--least", "75"), 120),
     Step("claims-teeth", ("python", "tools/mutate_claims.py"), 200),
@@ -116,7 +116,7 @@ SCHEDULES = ("python", "-m", "hammer2_proofs.schedules", "--jobs", "2")
 NIGHTLY_STEPS: tuple[Step, ...] = (
     Step("schedules-complete", (*SCHEDULES, "--seconds", "3000", "--complete"), 3600),
     Step("schedules-deep", (*SCHEDULES, "--deep"), 5700),
-    Step("schedules-teeth", ("python", "-m", "hammer2_proofs.schedules.teeth"), 2400),
+    Step("schedules-teeth", ("python", "-m", "hammer2_proofs.schedules.ablation"), 2400),
     Step("survivors", ("python", "tools/hunt_survivors.py", "--seconds", "2", "--days", "50"), 3600),
     Step("operations-teeth", (*OPERATIONS, "properties", "--sample", "300"), 1500),
     Step("replay-teeth", (*OPERATIONS, "replay", "--sample", "300"), 1500),

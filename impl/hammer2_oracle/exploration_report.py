@@ -23,7 +23,7 @@ Way = TypeVar("Way")
 
 def listing() -> None:
     """Print the models, their bounds and switches."""
-    from hammer2_proofs.explorer.models import MODELS, option
+    from hammer2_proofs.protocol.models import MODELS, option
 
     for name, entry in MODELS.items():
         click.echo(f"{name}: {entry.about}")
@@ -46,7 +46,7 @@ def printed(
     """
     from rich.console import Console
 
-    from hammer2_proofs.explorer.models import parameters
+    from hammer2_proofs.protocol.models import parameters
 
     console = Console(highlight=False, markup=False, width=None if sys.stdout.isatty() else WIDE)
     console.print(f"{found.model.name}: {', '.join(parameters(found.model))}")

@@ -17,8 +17,8 @@ from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status
 from hammer2_oracle.traces import decode, draw_before
 from hammer2_oracle.words import counted
-from hammer2_proofs import stored_matrix
-from hammer2_proofs.examples import Example, drawn, judge
+from hammer2_proofs.decision import stored_matrix
+from hammer2_proofs.decision.examples import Example, drawn, judge
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.configuration import FOREIGN
 from hammer2_spec.findings import FINDINGS, Finding
@@ -40,7 +40,7 @@ class Shown(NamedTuple):
 
 
 def _remake() -> str:
-    return f"{python()} -m hammer2_proofs.matrix --write"
+    return f"{python()} -m hammer2_proofs.decision.matrix --write"
 
 
 def current_matrix() -> dict[str, Any]:

@@ -11,14 +11,14 @@ from hammer2_oracle.counterexamples import evidence
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status
 from hammer2_oracle.words import counted
-from hammer2_proofs import protocol_findings
+from hammer2_proofs.decision.matrix import FEW
+from hammer2_proofs.decision.property_proofs import Search
 from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search
-from hammer2_proofs.matrix import FEW
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.property_proofs import Search
-from hammer2_proofs.protocol_ablations import SEED_STEPS
+from hammer2_proofs.protocol import findings as protocol_findings
+from hammer2_proofs.protocol.ablations import SEED_STEPS
 from hammer2_spec.findings import FINDINGS, Finding
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 

@@ -130,8 +130,8 @@ def _of_the_operations() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 def _explored() -> set[object]:
     """The sentences and situations of the protocol that `make verify` looks for in every state."""
-    from hammer2_proofs.explorer.models import build
-    from hammer2_proofs.explorer.verification import DEEP, STANDARD
+    from hammer2_proofs.protocol.models import build
+    from hammer2_proofs.protocol.verification import DEEP, STANDARD
 
     models = [build(run.model, run.bounds, run.switches) for run in (*STANDARD, *DEEP)]
     steps = {step.holds for model in models for step in model.step_invariants}
@@ -275,7 +275,8 @@ def mutants(check: Check, records: Mapping[str, Record]) -> dict[str, Sequence[s
 def _without_repairs() -> dict[str, dict[str, None]]:
     """For each check the repairs that cannot be left out, as it has shown: the examples are stored, and tested."""
     from hammer2_oracle import counterexamples
-    from hammer2_proofs import protocol_findings, stored_matrix
+    from hammer2_proofs.decision import stored_matrix
+    from hammer2_proofs.protocol import findings as protocol_findings
 
     found: dict[str, dict[str, None]] = {}
     for row in stored_matrix.load()["rows"]:

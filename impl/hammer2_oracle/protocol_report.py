@@ -12,10 +12,10 @@ from hammer2_cluster.core.program import program
 from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status
-from hammer2_proofs import protocol_findings
-from hammer2_proofs.explorer.models import INGREDIENTS_OF
-from hammer2_proofs.protocol_ablations import SEED_STEPS
-from hammer2_proofs.protocol_findings import HOLDS
+from hammer2_proofs.protocol import findings as protocol_findings
+from hammer2_proofs.protocol.ablations import SEED_STEPS
+from hammer2_proofs.protocol.findings import HOLDS
+from hammer2_proofs.protocol.models import INGREDIENTS_OF
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import Finding
 from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding

@@ -15,10 +15,10 @@ from hammer2_cluster.decision.registry import SEED_DECISION, Decision
 from hammer2_oracle.options import complain
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status, worst
-from hammer2_proofs.obligations import Obligation, Result, Solver, script
-from hammer2_proofs.obligations import Status as Answer
 from hammer2_proofs.proving import NOT_PROVED, Question, Tally, questions
-from hammer2_proofs.values import negation
+from hammer2_proofs.smt.obligations import Obligation, Result, Solver, script
+from hammer2_proofs.smt.obligations import Status as Answer
+from hammer2_proofs.smt.values import negation
 from hammer2_spec.semantics import REPAIRED, Semantics, describe
 
 STATUS: Final = {

@@ -11,9 +11,9 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.screen import Screen
 from hammer2_oracle.status import Status
-from hammer2_proofs.killers import Kill
-from hammer2_proofs.mutants import Mutation
-from hammer2_proofs.teeth import LEAST_ASKED, Fate, Outcome, Summary, Teeth, mutants_of_resolve
+from hammer2_proofs.decision.killers import Kill
+from hammer2_proofs.decision.mutation import LEAST_ASKED, Fate, Outcome, Summary, Teeth, mutants_of_resolve
+from hammer2_proofs.mutation.mutants import Mutation
 from hammer2_spec.notation import arguments, format_slot
 from hammer2_spec.semantics import describe
 

@@ -21,10 +21,10 @@ from hammer2_oracle.run_record import record_case
 from hammer2_oracle.trace_record import Trace
 from hammer2_oracle.traces import decode
 from hammer2_oracle.vectors.branches import every_way, reasons
-from hammer2_proofs.apart import apart
 from hammer2_proofs.operations.probes import Way, note_ways
 from hammer2_proofs.operations.programs import PROGRAMS
 from hammer2_proofs.operations.search import Case, Coverage, World, runs
+from hammer2_proofs.support.isolation import apart
 from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Error
 

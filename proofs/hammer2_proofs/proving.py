@@ -5,9 +5,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from hammer2_proofs import completeness, counting, equivalence, induction, protocol_induction, sizes
-from hammer2_proofs.obligations import Obligation, Result, Solver, Status, Wanted, discharge
-from hammer2_proofs.property_proofs import all_properties
+from hammer2_proofs.decision import completeness, counting, equivalence, induction, sizes
+from hammer2_proofs.decision.property_proofs import all_properties
+from hammer2_proofs.protocol import induction as protocol_induction
+from hammer2_proofs.smt.obligations import Obligation, Result, Solver, Status, Wanted, discharge
 from hammer2_spec.semantics import REPAIRED, Semantics
 
 FAMILIES: Final[Mapping[str, Callable[[Semantics, Wanted], Iterator[Obligation]]]] = {

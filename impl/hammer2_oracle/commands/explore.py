@@ -32,7 +32,7 @@ class Bounded(click.Option):
 
     def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
         """The line of the help."""
-        from hammer2_proofs.explorer.models import MODELS
+        from hammer2_proofs.protocol.models import MODELS
 
         told: dict[str, list[str]] = {}
         for model, entry in MODELS.items():
@@ -84,9 +84,9 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
     if options["listing"]:
         exploration_report.listing()
         return
-    from hammer2_proofs.explorer.models import build, switches_of
     from hammer2_proofs.explorer.report import as_object, traces
     from hammer2_proofs.explorer.search import search
+    from hammer2_proofs.protocol.models import build, switches_of
 
     if options["itf"] and not options["itf"].absolute().parent.is_dir():
         raise click.UsageError(f"{options['itf']}: there is no such directory")  # not after an hour's search

@@ -66,9 +66,9 @@ def prove(
     if listing and smt2:
         raise click.UsageError("expected --list or --smt2, not both")
     from hammer2_oracle import prove_report
-    from hammer2_proofs.obligations import SOLVERS, TIMEOUT_SECONDS
     from hammer2_proofs.proving import obligations
-    from hammer2_proofs.source import Refused
+    from hammer2_proofs.smt.obligations import SOLVERS, TIMEOUT_SECONDS
+    from hammer2_proofs.smt.source import Refused
 
     try:
         with prove_report.lifting():

@@ -11,9 +11,9 @@ import msgspec
 from hammer2_oracle.conform.examination import Examination
 from hammer2_oracle.conform.operations import OperationJudgement, Performance, judge_performance, performances
 from hammer2_oracle.run_record import record_case
-from hammer2_proofs.apart import ahead
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Case, cases
+from hammer2_proofs.support.isolation import ahead
 from hammer2_spec.semantics import Semantics
 
 MOST_ANSWERS: Final = 60

@@ -10,7 +10,7 @@ from typing import Any, Final
 from hammer2_oracle.conditions import HOOK, Branch, Conditions
 from hammer2_oracle.protocol.following import MODULES, WIDE_NUMBERS, Index, Rules, Step, steps
 from hammer2_oracle.protocol.record import Cluster
-from hammer2_proofs.explorer.folding import called, folded
+from hammer2_proofs.protocol.folding import called, folded
 from hammer2_spec.protocol.state import State
 
 

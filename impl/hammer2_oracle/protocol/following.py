@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_oracle.protocol.notation import WIDE, Field, all_fields, field_of
 from hammer2_oracle.protocol.record import Cluster, Event, ProtocolTrace
-from hammer2_proofs.rebinding import Name, rebound
+from hammer2_proofs.support.rebinding import Name, rebound
 from hammer2_spec.protocol import failures, reading, resynchronization, sessions, soft, state, writing
 from hammer2_spec.protocol.state import State
 

@@ -12,10 +12,10 @@ from hammer2_oracle.conditions import HOOK, Conditions
 from hammer2_oracle.replay import check_trace
 from hammer2_oracle.trace_record import OPERATIONS, Trace
 from hammer2_oracle.vectors.record import Vector
-from hammer2_proofs.explorer.folding import called, folded
+from hammer2_proofs.operations.mutation import code_of, coverage_of, ways_through
 from hammer2_proofs.operations.probes import Place, Way
-from hammer2_proofs.operations.teeth import code_of, coverage_of, ways_through
-from hammer2_proofs.rebinding import rebound
+from hammer2_proofs.protocol.folding import called, folded
+from hammer2_proofs.support.rebinding import rebound
 from hammer2_spec.semantics import REPAIRED, Semantics
 
 NO_GOOD_SLAVE: Final = "sound_votes: where there is a quorum there is a master without error at its tid"

@@ -50,7 +50,7 @@ def compiled_suspects(vectors: Sequence[Vector], decision: Decision, semantics: 
     """The vectors that do not say what machine code says, and what that is."""
     import numpy as np
 
-    from hammer2_proofs import kernel
+    from hammer2_proofs.decision import kernel
 
     answers = kernel.decide_all([vector.configuration for vector in vectors], semantics, decision.implementation)
     recorded = np.array(

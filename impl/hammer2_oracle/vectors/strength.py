@@ -12,7 +12,7 @@ from typing import Any, Final
 import hammer2_spec.resolve
 from hammer2_oracle.conform.rules import broken
 from hammer2_oracle.vectors.record import Vector
-from hammer2_proofs.mutants import Mutant, load, mutate
+from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.operations.probes import text_of
 from hammer2_proofs.operations.specialised import Code
 from hammer2_spec.configuration import Configuration, Verdict

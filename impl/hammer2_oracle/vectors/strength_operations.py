@@ -7,11 +7,8 @@ from hammer2_oracle.conform.operation_questions import every_case
 from hammer2_oracle.trace_record import OPERATIONS, Trace
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_oracle.vectors.strength import Strength
-from hammer2_proofs.apart import Died, apart
-from hammer2_proofs.mutants import Mutant, load
-from hammer2_proofs.operations.probes import modules, replace
-from hammer2_proofs.operations.search import Case
-from hammer2_proofs.operations.teeth import (
+from hammer2_proofs.mutation.mutants import Mutant, load
+from hammer2_proofs.operations.mutation import (
     CASE_SECONDS,
     Outcome,
     belongs_to,
@@ -21,6 +18,9 @@ from hammer2_proofs.operations.teeth import (
     mutants,
     outermost,
 )
+from hammer2_proofs.operations.probes import modules, replace
+from hammer2_proofs.operations.search import Case
+from hammer2_proofs.support.isolation import Died, apart
 from hammer2_spec.semantics import Semantics
 
 

@@ -9,10 +9,10 @@ from typing import Final
 from hammer2_oracle.protocol.following import WIDE_NUMBERS, Index, Rules, follow, steps
 from hammer2_oracle.protocol.record import ProtocolTrace
 from hammer2_oracle.vectors.strength import Late, Strength, limited
-from hammer2_proofs.explorer.equivalents import MODULES
-from hammer2_proofs.explorer.teeth import mutants_of
-from hammer2_proofs.mutants import Mutant, load
-from hammer2_proofs.rebinding import Name
+from hammer2_proofs.mutation.mutants import Mutant, load
+from hammer2_proofs.protocol.equivalents import MODULES
+from hammer2_proofs.protocol.mutation import mutants_of
+from hammer2_proofs.support.rebinding import Name
 from hammer2_spec.protocol.state import State
 from hammer2_spec.transition_system import sentence
 

@@ -8,11 +8,11 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from hammer2_proofs.apart import apart
 from hammer2_proofs.operations.misuses import MISUSES, Misused
 from hammer2_proofs.operations.probes import Way, note_ways
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Case, Coverage, cases, late_cases, runs
+from hammer2_proofs.support.isolation import apart
 from hammer2_spec.semantics import REPAIRED
 
 MOST_BAD: Final = 1

@@ -16,8 +16,8 @@ import click
 from hammer2_proofs.schedules import soundness
 from hammer2_proofs.schedules.abstraction import Visited, never_done, never_taken, visited
 from hammer2_proofs.schedules.counterexample import as_object, first_impossible, run, shortened, told
+from hammer2_proofs.schedules.injected_bugs import PLANTS, Plant
 from hammer2_proofs.schedules.judge import SENTENCES
-from hammer2_proofs.schedules.planted import PLANTS, Plant
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD
 from hammer2_proofs.schedules.search import INTERRUPTED, OUT_OF_TIME, Counterexample, Found, search, search_all
 from hammer2_proofs.schedules.shortest import Shortest, shortest

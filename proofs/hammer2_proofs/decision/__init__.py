@@ -1,0 +1,1 @@
+"""Proofs about hammer2_cluster_resolve."""

@@ -1,0 +1,74 @@
+"""The matrix as it is stored, for those who read it: no solver is needed for that."""
+
+import json
+from collections.abc import Mapping
+from hashlib import sha256
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final, TypeAlias
+
+import hammer2_cluster.decision.resolve
+import hammer2_spec.configuration
+import hammer2_spec.properties
+import hammer2_spec.resolve
+import hammer2_spec.vocabulary
+from hammer2_proofs.decision.examples import Example
+from hammer2_spec.configuration import Configuration, Slot
+from hammer2_spec.semantics import RESOLVE_REPAIRS
+
+STORED: Final = Path(__file__).parent / "results" / "resolve.json"
+SOURCES: Final[tuple[ModuleType, ...]] = (
+    hammer2_cluster.decision.resolve,
+    hammer2_spec.configuration,
+    hammer2_spec.properties,
+    hammer2_spec.resolve,
+    hammer2_spec.vocabulary,
+)
+
+Row: TypeAlias = dict[str, Any]
+
+
+def digest() -> str:
+    """A hash of the sources that the matrix speaks of."""
+    found = sha256()
+    for module in SOURCES:
+        found.update(Path(str(module.__file__)).read_bytes())
+    found.update(" ".join(RESOLVE_REPAIRS).encode())
+    return found.hexdigest()
+
+
+def _configuration_as_json(configuration: Configuration) -> Row:
+    return {**configuration._asdict(), "slots": [[*slot] for slot in configuration.slots]}
+
+
+def _configuration_from_json(row: Mapping[str, Any]) -> Configuration:
+    return Configuration(**{**row, "slots": tuple(Slot(*slot) for slot in row["slots"])})
+
+
+def example_as_json(example: Example) -> Row:
+    """An example as it is stored."""
+    other = _configuration_as_json(example.other) if example.other else None
+    return {"first": _configuration_as_json(example.first), "other": other, "case": example.case}
+
+
+def example_from_json(row: Mapping[str, Any]) -> Example:
+    """A stored example."""
+    other = _configuration_from_json(row["other"]) if row["other"] else None
+    return Example(_configuration_from_json(row["first"]), other, row["case"])
+
+
+def examples_of(row: Row) -> list[Example]:
+    """All examples that are stored of a property."""
+    first = [row["seed"]["example"]] if row["seed"]["example"] else []
+    return [example_from_json(it) for it in (*first, *row["refuted_without"].values(), *row["more_examples"])]
+
+
+def load() -> Row:
+    """What is stored. Raises FileNotFoundError where nothing is."""
+    found: Row = json.loads(STORED.read_text())
+    return found
+
+
+def is_current(stored: Mapping[str, Any]) -> bool:
+    """Whether what is stored speaks of the sources as they are."""
+    return bool(stored["sources"] == digest())

@@ -1,0 +1,1 @@
+"""Mutation testing: mutation operators and the shared runner."""

@@ -1,0 +1,1 @@
+"""Model checking and inductive proofs of the replication protocol."""

@@ -1,0 +1,1 @@
+"""Process isolation and other utilities that the checkers share."""
