@@ -25,7 +25,7 @@ from hammer2_spec.semantics import REPAIRED
 
 DECISIONS_PER_SECOND = 20_000
 PLAN = Plan(slots=3, lives=0)
-BUILD = 'cc -O2 -I impl/hammer2_oracle/harnesses -o "$0" tests/ports/port.c $(pkg-config --cflags --libs json-c) >&2'
+BUILD = 'cc -O2 -I oracle/hammer2_oracle/harnesses -o "$0" tests/ports/port.c $(pkg-config --cflags --libs json-c) >&2'
 
 
 OPERATIONS_PER_SECOND = 2_000

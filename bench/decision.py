@@ -10,7 +10,7 @@ from pathlib import Path
 
 from bench import ROOT, Figure, cost_of
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_oracle.vectors.kind import KIND
+from hammer2_oracle.decision.kind import KIND
 from hammer2_proofs.decision.enumeration import compare
 from hammer2_proofs.decision.kernel import decide_all
 from hammer2_spec.configuration import Configuration

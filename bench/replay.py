@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from bench import ROOT, Figure
 from bench.decision import cpu_seconds
-from hammer2_oracle.replay import check_trace
-from hammer2_oracle.traces import decode
+from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.replay import check_trace
 
 GOLDEN = "data/golden/traces-public.jsonl.xz"
 EVERY = 4

@@ -18,7 +18,7 @@ from hypothesis import HealthCheck, core, settings
 from hypothesis.database import DirectoryBasedExampleDatabase, choices_to_bytes
 from hypothesis.internal import observability
 
-from hammer2_oracle import ledger
+from hammer2_oracle.claims import ledger
 
 
 class Examples(DirectoryBasedExampleDatabase):

@@ -18,9 +18,9 @@ from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.model import Model, NodeSpec
 from hammer2_cluster.store.chains import at_once
-from hammer2_oracle.recorded import Recorded, RecordedWorld
-from hammer2_oracle.run_record import Recording
-from hammer2_oracle.trace_record import AnyCall
+from hammer2_oracle.operations.record import AnyCall
+from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
+from hammer2_oracle.operations.recorder import Recording
 from hammer2_proofs.operations.client import Client
 from hammer2_spec.semantics import SEED
 from hammer2_spec.vocabulary import (

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 
 from hammer2_oracle.protocol.record import Cluster, Event, ProtocolTrace
-from hammer2_oracle.status import Status
+from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vectors.manifest import manifest, text_of
 from hammer2_oracle.vectors.sets import Part
 from hammer2_spec.semantics import SEED

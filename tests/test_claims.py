@@ -12,12 +12,12 @@ import pytest
 from click.testing import CliRunner, Result
 
 import claims
-from hammer2_oracle import evidence, ledger
-from hammer2_oracle.claims_report import Standing, standings, status_of
+from hammer2_oracle.claims import evidence, ledger
+from hammer2_oracle.claims.evidence import Record
+from hammer2_oracle.claims.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.cli import main
-from hammer2_oracle.evidence import Record
-from hammer2_oracle.ledger import Check, Evidence, Means, Outcome, checks
-from hammer2_oracle.status import Status
+from hammer2_oracle.reports.claims import Standing, standings, status_of
+from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.protocol import verification
 from hammer2_proofs.schedules.judge import Judge
 from hammer2_spec import cluster_rules
@@ -88,7 +88,7 @@ def test_a_claim_about_an_operation_is_checked_by_its_contract(claim: str) -> No
 
 
 def test_a_test_of_what_is_no_claim_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for part in ("impl", "proofs"):
+    for part in ("impl", "proofs", "oracle"):
         (tmp_path / part).symlink_to(ledger.ROOT / part)
     (tmp_path / "tests").mkdir()
     (tmp_path / "tests" / "test_new.py").write_text('@pytest.mark.claims("C99")\ndef test_new() -> None: ...\n')

@@ -16,7 +16,7 @@ from click.testing import CliRunner, Result
 
 from hammer2_oracle import cli, commands
 from hammer2_oracle.cli import COMMANDS, main
-from hammer2_oracle.status import Status, worst
+from hammer2_oracle.terminal.status import Status, worst
 
 ROOT = Path(__file__).parents[1]
 COMMAND = Path(sys.executable).with_name("hammer2-cluster")

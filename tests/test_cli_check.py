@@ -21,13 +21,14 @@ from tests.terminal_kit import shown_on_a_terminal
 
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decision.registry import DECISIONS
-from hammer2_oracle import check, reading, traces
 from hammer2_oracle.cli import main
-from hammer2_oracle.reading import Lines
-from hammer2_oracle.record_kinds import Contradiction, Difference, kind_named
-from hammer2_oracle.status import Status
-from hammer2_oracle.vectors import kind as vectors
-from hammer2_oracle.vectors.kind import FEW, judge
+from hammer2_oracle.decision import kind as vectors
+from hammer2_oracle.decision.kind import FEW, judge
+from hammer2_oracle.operations import kind as traces
+from hammer2_oracle.records import check, reading
+from hammer2_oracle.records.kinds import Contradiction, Difference, kind_named
+from hammer2_oracle.records.reading import Lines
+from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import kernel
 from hammer2_spec.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe

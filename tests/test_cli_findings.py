@@ -12,8 +12,8 @@ from click.testing import CliRunner, Result
 
 from hammer2_cluster.core.program import program, python
 from hammer2_oracle.cli import main
-from hammer2_oracle.findings_report import efforts
-from hammer2_oracle.status import Status
+from hammer2_oracle.reports.findings import efforts
+from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import stored_matrix
 from hammer2_proofs.decision.examples import judge
 from hammer2_proofs.protocol import findings as protocol_findings

@@ -16,7 +16,7 @@ from tests.terminal_kit import shown_on_a_terminal
 
 from hammer2_cluster.core.program import program
 from hammer2_oracle.cli import main
-from hammer2_oracle.status import Status
+from hammer2_oracle.terminal.status import Status
 from hammer2_proofs import proving
 from hammer2_proofs.proving import FAMILIES
 from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, anything

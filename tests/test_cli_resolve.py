@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
-from hammer2_oracle.explanation import KKASSERTS, explain
-from hammer2_oracle.status import Status
+from hammer2_oracle.decision.explanation import KKASSERTS, explain
+from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations
 from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot
 from hammer2_spec.notation import arguments

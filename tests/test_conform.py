@@ -34,8 +34,8 @@ from hammer2_oracle.conform.operations import OperationJudgement
 from hammer2_oracle.conform.random_questions import life, search
 from hammer2_oracle.conform.report import AnyJudgement
 from hammer2_oracle.conform.run import Plan, examine
-from hammer2_oracle.conform.smaller import smallest
-from hammer2_oracle.status import Status
+from hammer2_oracle.conform.shrinking import smallest
+from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations, semantics
 from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, parse

@@ -15,7 +15,6 @@ from hypothesis import settings
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_cluster.operations import locking, modifying, topology
-from hammer2_oracle.changes import cluster_record, look
 from hammer2_oracle.conform import examination, junit
 from hammer2_oracle.conform.campaigns import smoke
 from hammer2_oracle.conform.divergence import AnyDivergence, OperationDivergence, read, save
@@ -53,10 +52,11 @@ from hammer2_oracle.conform.page import page, picture
 from hammer2_oracle.conform.replaying import Fate, replay
 from hammer2_oracle.conform.report import Report, drawn, lines, records
 from hammer2_oracle.conform.run import Plan, examine
-from hammer2_oracle.recorded import RecordedWorld
-from hammer2_oracle.status import Status
-from hammer2_oracle.trace_record import STEPS, IoGetblk
-from hammer2_oracle.traces import decode
+from hammer2_oracle.operations.changes import cluster_record, look
+from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.record import STEPS, IoGetblk
+from hammer2_oracle.operations.recorded import RecordedWorld
+from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.mutation.mutants import Mutant, mutate
 from hammer2_proofs.operations.mutation import cases_for, coverage_of, fate_of
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
@@ -322,7 +322,7 @@ conform.serve("port", "1", "seed", lambda question: conform.Answer(None, 99, 0),
 def test_decisions_that_no_repairs_explain_are_told_where_operations_are_asked_too(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setenv("PYTHONPATH", str(ROOT / "impl" / "hammer2_oracle" / "harnesses"))
+    monkeypatch.setenv("PYTHONPATH", str(ROOT / "oracle" / "hammer2_oracle" / "harnesses"))
     plan = Plan(slots=0, lives=0, programs=1, infer=True, timeout=30)
     assert (examine([sys.executable, "-c", DECIDES_ALONE], plan).unexplained or 0) > 0
 

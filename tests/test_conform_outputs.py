@@ -18,7 +18,7 @@ from hammer2_oracle.conform.divergence import Divergence, file_name
 from hammer2_oracle.conform.page import page, picture
 from hammer2_oracle.conform.report import Report, records
 from hammer2_oracle.conform.run import Plan, examine
-from hammer2_oracle.status import Status
+from hammer2_oracle.terminal.status import Status
 from hammer2_spec.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
 

@@ -46,8 +46,8 @@ from hammer2_oracle.conform.run import Plan, examine
 from hammer2_oracle.conform.scenario_questions import NEW_MEDIA, SMOKE, TWO_CLIENTS, search, smoke
 from hammer2_oracle.conform.scenario_rules import CURRENT, QUORUM
 from hammer2_oracle.conform.scenarios import Program, ScenarioJudgement, judge_program, rows, smallest
-from hammer2_oracle.reading import Unreadable
-from hammer2_oracle.status import Status as Exit
+from hammer2_oracle.records.reading import Unreadable
+from hammer2_oracle.terminal.status import Status as Exit
 
 ROOT = Path(__file__).resolve().parent.parent
 PORT = [sys.executable, str(Path(__file__).with_name("ports") / "small_cluster.py")]

@@ -130,7 +130,7 @@ def test_there_is_a_mistake_for_every_step() -> None:
 def copy(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The sources, and a few hundred of the recorded calls and traces."""
     made = tmp_path_factory.mktemp("copy")
-    for name in ("spec", "impl", "proofs", "tools", "data", "tests"):
+    for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "tests"):
         shutil.copytree(ROOT / name, made / name, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("resolve", "traces"):
         with lzma.open(ROOT / "data" / "golden" / f"{name}-public.jsonl.xz") as records:
@@ -140,7 +140,7 @@ def copy(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def run(copy: Path, command: Sequence[str]) -> tuple[int, str]:
     """Exit status and output of a command on the copy."""
-    paths = os.pathsep.join(str(copy / name) for name in ("spec", "impl", "proofs", "tools"))
+    paths = os.pathsep.join(str(copy / name) for name in ("spec", "impl", "proofs", "oracle", "tools"))
     done = subprocess.run(
         [sys.executable, *command],
         cwd=copy,

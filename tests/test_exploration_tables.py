@@ -12,7 +12,7 @@ from click.testing import CliRunner, Result
 from rich.console import Console
 
 from hammer2_oracle.commands.explore import explore
-from hammer2_oracle.exploration_report import draw, together
+from hammer2_oracle.reports.exploration import draw, together
 from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import steps_of, traces
 from hammer2_proofs.explorer.search import search

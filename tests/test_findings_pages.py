@@ -9,9 +9,10 @@ from click.testing import CliRunner
 import needs
 from findings import PAGES, closes, excerpt, pages, protocol_rows, titles, who_needs
 from findings import needs as stored_needs
-from hammer2_oracle import findings_report, found_again
-from hammer2_oracle.findings_report import EFFORT, efforts
-from hammer2_oracle.found_again import find_again
+from hammer2_oracle.reports import findings as findings_report
+from hammer2_oracle.reports import reproduce
+from hammer2_oracle.reports.findings import EFFORT, efforts
+from hammer2_oracle.reports.reproduce import find_again
 from hammer2_proofs.protocol.findings import digest
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.literal_findings import LITERAL_FINDINGS
@@ -85,7 +86,7 @@ def test_it_is_found_again_where_the_page_says(number: str) -> None:
 
 
 def test_what_is_needed_no_more_is_not_measured(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(found_again, "evidence", lambda _: None)
+    monkeypatch.setattr(reproduce, "evidence", lambda _: None)
     with pytest.raises(click.ClickException, match="believed_writes is not needed any more"):
         find_again("F20")
 

@@ -20,7 +20,7 @@ from hammer2_oracle.conform.judging import Standing
 from hammer2_oracle.conform.report import Report
 from hammer2_oracle.conform.run import Plan, examine
 from hammer2_oracle.conform.scenario_questions import smoke
-from hammer2_oracle.status import Status
+from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_spec.configuration import Configuration
 from hammer2_spec.semantics import REPAIRED, SEED

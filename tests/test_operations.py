@@ -21,10 +21,10 @@ from hammer2_cluster.operations import life_cycle, locking, lookups, modifying, 
 from hammer2_cluster.operations import snapshot as snapshots
 from hammer2_cluster.operations.snapshot import Ids
 from hammer2_cluster.operations.topology import detach
-from hammer2_oracle.counterexamples import STORED, evidence
-from hammer2_oracle.replay import check_trace
-from hammer2_oracle.trace_record import OPERATIONS, Trace
-from hammer2_oracle.traces import KIND, decode
+from hammer2_oracle.operations.counterexamples import STORED, evidence
+from hammer2_oracle.operations.kind import KIND, decode
+from hammer2_oracle.operations.record import OPERATIONS, Trace
+from hammer2_oracle.operations.replay import check_trace
 from hammer2_proofs.operations import __main__ as run_all
 from hammer2_proofs.operations import search as search_module
 from hammer2_proofs.operations.__main__ import MOST_QUESTIONS, is_small

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 import traces_by_reading
-from hammer2_oracle.replay import check_trace
-from hammer2_oracle.trace_record import OPERATIONS
-from hammer2_oracle.traces import decode
+from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.record import OPERATIONS
+from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_proofs.mutation.mutants import Mutant
 from hammer2_proofs.operations.misuses import MISUSES, Misused

@@ -24,7 +24,7 @@ PACKAGES = {
     "hammer2_spec": ROOT / "spec" / "hammer2_spec",
     "hammer2_cluster": ROOT / "impl" / "hammer2_cluster",
     "hammer2_proofs": ROOT / "proofs" / "hammer2_proofs",
-    "hammer2_oracle": ROOT / "impl" / "hammer2_oracle",
+    "hammer2_oracle": ROOT / "oracle" / "hammer2_oracle",
 }
 # Which packages of ours and of others each package may import; the order is the direction.
 MAY_IMPORT = {
@@ -40,11 +40,11 @@ MAY_IMPORT = {
 }  # fmt: skip
 # Modules for which an extra has to be installed.
 NEEDS_EXTRA = {
-    "impl/hammer2_oracle/testing.py": {"hypothesis"},
-    "impl/hammer2_oracle/conform/random_questions.py": {"hypothesis"},
-    "impl/hammer2_oracle/conform/scenario_questions.py": {"hypothesis"},
-    "impl/hammer2_oracle/conform/operation_questions.py": {"hypothesis"},
-    "impl/hammer2_oracle/conform/searching.py": {"hypothesis"},
+    "oracle/hammer2_oracle/testing.py": {"hypothesis"},
+    "oracle/hammer2_oracle/conform/random_questions.py": {"hypothesis"},
+    "oracle/hammer2_oracle/conform/scenario_questions.py": {"hypothesis"},
+    "oracle/hammer2_oracle/conform/operation_questions.py": {"hypothesis"},
+    "oracle/hammer2_oracle/conform/searching.py": {"hypothesis"},
 }
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 LOCK = (ROOT / "requirements-dev.lock").read_text()
@@ -108,7 +108,9 @@ def test_a_wrong_import_is_noticed(package: str, source: str, expected: list[str
 
 
 def test_the_packages_are_all_there_and_there_are_no_others() -> None:
-    found = {path.parent for root in ("spec", "impl", "proofs") for path in ROOT.glob(f"{root}/*/__init__.py")}
+    found = {
+        path.parent for root in ("spec", "impl", "proofs", "oracle") for path in ROOT.glob(f"{root}/*/__init__.py")
+    }
     assert found == set(PACKAGES.values())
 
 
@@ -188,7 +190,11 @@ def exceptions_without_reason(source: str) -> list[str]:
 
 
 def test_no_check_is_switched_off_without_a_reason() -> None:
-    paths = [path for path in sources("spec", "impl", "proofs", "tests", "bench", "tools") if path != Path(__file__)]
+    paths = [
+        path
+        for path in sources("spec", "impl", "proofs", "oracle", "tests", "bench", "tools")
+        if path != Path(__file__)
+    ]
     wrong = {
         str(path.relative_to(ROOT)): found for path in paths if (found := exceptions_without_reason(path.read_text()))
     }

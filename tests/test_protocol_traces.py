@@ -25,7 +25,7 @@ from hammer2_oracle.protocol.record import Cluster, Event, ProtocolTrace, decode
 from hammer2_oracle.protocol.verdict import candidates, differences, refusal
 from hammer2_oracle.protocol.walks import event, walk, with_gaps
 from hammer2_oracle.schemas import text_of
-from hammer2_oracle.status import Status
+from hammer2_oracle.terminal.status import Status
 from hammer2_spec.protocol.model import ACTIONS
 from hammer2_spec.protocol.state import INGREDIENTS
 

@@ -17,12 +17,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_oracle import reading
-from hammer2_oracle.reading import LINE_LIMIT, PIECE, Lines, Unreadable, key_twice
-from hammer2_oracle.record_kinds import KINDS, kind_named, read_records
+from hammer2_oracle.decision.record import Vector, vector
+from hammer2_oracle.records import reading
+from hammer2_oracle.records.kinds import KINDS, kind_named, read_records
+from hammer2_oracle.records.reading import LINE_LIMIT, PIECE, Lines, Unreadable, key_twice
 from hammer2_oracle.schemas import SCHEMAS, text_of
 from hammer2_oracle.testing import configurations
-from hammer2_oracle.vectors.record import Vector, vector
 from hammer2_spec.configuration import Configuration
 from hammer2_spec.semantics import SEED
 

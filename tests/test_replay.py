@@ -12,11 +12,11 @@ from typing import Any, TypeAlias
 import msgspec
 import pytest
 
-from hammer2_oracle import trace_record
-from hammer2_oracle.recorded import RecordedWorld
-from hammer2_oracle.replay import Divergence, check_trace
-from hammer2_oracle.trace_record import OPERATIONS, Trace, schema
-from hammer2_oracle.traces import decode, draw_before
+from hammer2_oracle.operations import record
+from hammer2_oracle.operations.kind import decode, draw_before
+from hammer2_oracle.operations.record import OPERATIONS, Trace, schema
+from hammer2_oracle.operations.recorded import RecordedWorld
+from hammer2_oracle.operations.replay import Divergence, check_trace
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 
 GOLDEN = Path(__file__).parents[1] / "data" / "golden" / "traces-public.jsonl.xz"
@@ -142,7 +142,7 @@ def test_what_is_left_out_or_comes_twice_is_noticed_at_that_step(part: str) -> N
                     drop_one(target[key], rng)
             if edited["steps"][n][part] == step[part]:
                 continue
-            divergence = check_trace(trace_record.decode(json.dumps(edited).encode()))
+            divergence = check_trace(record.decode(json.dumps(edited).encode()))
             assert divergence is not None, (document["id"], n)
             assert (divergence.step, divergence.field.startswith(part)) == (n, True), divergence
 
@@ -172,8 +172,8 @@ def test_a_divergence_names_trace_step_field_and_both_values_and_draws_the_clust
 
 
 def test_the_record_alone_says_what_stands_before_a_step() -> None:
-    from hammer2_oracle.picture import draw, draw_chain
-    from hammer2_oracle.replay import Replay
+    from hammer2_oracle.operations.picture import draw, draw_chain
+    from hammer2_oracle.operations.replay import Replay
 
     for line in lines()[::40]:
         trace = decode(line)

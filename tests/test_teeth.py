@@ -10,8 +10,8 @@ import pytest
 
 from hammer2_cluster.core.program import program
 from hammer2_cluster.decision import resolve
-from hammer2_oracle.status import Status
-from hammer2_oracle.teeth_report import prove_teeth, status_of
+from hammer2_oracle.reports.mutation import prove_teeth, status_of
+from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import mutant_proof
 from hammer2_proofs.decision import mutation as teeth_module
 from hammer2_proofs.decision.killers import Bank, asked, bank

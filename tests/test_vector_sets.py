@@ -19,22 +19,22 @@ from click.testing import CliRunner, Result
 
 from hammer2_cluster.decision.registry import DECISIONS
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_oracle.check import Tally
 from hammer2_oracle.cli import main
-from hammer2_oracle.conditions import Conditions
 from hammer2_oracle.conform import campaigns
 from hammer2_oracle.conform.operation_questions import every_case
+from hammer2_oracle.decision.record import Vector, vector
+from hammer2_oracle.operations.replay import check_trace
+from hammer2_oracle.operations.results import CONTRACT
 from hammer2_oracle.protocol import scenarios
-from hammer2_oracle.record_kinds import kind_named
-from hammer2_oracle.replay import check_trace
-from hammer2_oracle.results import CONTRACT
+from hammer2_oracle.records.branch_coverage import Conditions
+from hammer2_oracle.records.check import Tally
+from hammer2_oracle.records.kinds import kind_named
 from hammer2_oracle.schemas import text_of
-from hammer2_oracle.status import Status
-from hammer2_oracle.telling_traces import telling_performances
+from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vectors import checking, sets
 from hammer2_oracle.vectors.branches import decision_branches, every_way, reasons
+from hammer2_oracle.vectors.covering_traces import telling_performances
 from hammer2_oracle.vectors.manifest import Executed, Receipt, differences
-from hammer2_oracle.vectors.record import Vector, vector
 from hammer2_spec import resolve as resolve_specification
 from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, parse

@@ -11,10 +11,10 @@ import pytest
 
 import hammer2_spec.resolve
 from hammer2_cluster.operations import locking
+from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.protocol import scenarios
 from hammer2_oracle.protocol.scenarios import Scenarios
-from hammer2_oracle.status import Status
-from hammer2_oracle.traces import decode
+from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vectors import strength as module
 from hammer2_oracle.vectors import strength_operations, strength_protocol
 from hammer2_oracle.vectors.sets import resolve_vectors

@@ -18,7 +18,7 @@ import pytest
 from rich.console import Console
 
 import verify
-from hammer2_oracle import evidence
+from hammer2_oracle.claims import evidence
 from verify import BROKEN, FAILED, PASSED, UNDECIDED, Step, Stopper
 
 HOLDS = Step("holds", ("python", "-c", "print('working'); print('3 of 3 proved'); print()"), 60)
@@ -276,10 +276,10 @@ def test_the_list_shows_every_step_without_running_it() -> None:
 
 
 def test_a_claim_that_loses_its_checks_turns_it_red(tmp_path: Path) -> None:
-    for name in ("spec", "impl", "proofs", "tools", "data", "docs", "tests"):
+    for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "docs", "tests"):
         shutil.copytree(verify.ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copy(verify.ROOT / "pyproject.toml", tmp_path)
-    paths = os.pathsep.join(str(tmp_path / name) for name in ("spec", "impl", "proofs", "tools"))
+    paths = os.pathsep.join(str(tmp_path / name) for name in ("spec", "impl", "proofs", "oracle", "tools"))
     command = [sys.executable, "-c", "import verify; verify.STEPS = (); verify.main()"]
     environment = os.environ | {"PYTHONPATH": paths, "PYTHONDONTWRITEBYTECODE": "1"}
 

@@ -10,10 +10,10 @@ from typing import Final
 
 import click
 
-from hammer2_oracle import evidence
-from hammer2_oracle.evidence import Record
-from hammer2_oracle.ledger import NOT_MODELLED, Check, Means, checks, findings_of, mutants
-from hammer2_oracle.words import counted
+from hammer2_oracle.claims import evidence
+from hammer2_oracle.claims.evidence import Record
+from hammer2_oracle.claims.ledger import NOT_MODELLED, Check, Means, checks, findings_of, mutants
+from hammer2_oracle.terminal.words import counted
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import FINDINGS
 

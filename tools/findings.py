@@ -19,11 +19,12 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.core.program import NAME, program
-from hammer2_oracle import findings_report, protocol_report
-from hammer2_oracle.counterexamples import MOST_BAD
-from hammer2_oracle.findings_report import EFFORT, Shown, efforts
-from hammer2_oracle.protocol_report import Row
-from hammer2_oracle.words import counted
+from hammer2_oracle.operations.counterexamples import MOST_BAD
+from hammer2_oracle.reports import findings as findings_report
+from hammer2_oracle.reports import protocol as protocol_report
+from hammer2_oracle.reports.findings import EFFORT, Shown, efforts
+from hammer2_oracle.reports.protocol import Row
+from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.decision.examples import drawn
 from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.claims import CLAIMS

@@ -25,7 +25,7 @@ import click
 import msgspec
 from junitparser import JUnitXml
 
-from hammer2_oracle.options import FiniteRange
+from hammer2_oracle.terminal.options import FiniteRange
 
 KEPT: Final = Path(__file__).parent.parent / ".hypothesis" / "campaigns.jsonl"
 """Beside the examples that Hypothesis keeps."""

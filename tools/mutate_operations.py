@@ -26,8 +26,8 @@ from rich.console import Console
 from rich.progress import Progress
 
 import traces_by_reading
-from hammer2_oracle.trace_record import OPERATIONS
-from hammer2_oracle.traces import decode
+from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_proofs.mutation.mutants import Mutant
 from hammer2_proofs.mutation.survivors import KEPT, keep

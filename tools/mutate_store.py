@@ -197,7 +197,9 @@ def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
     for name in [name for name in sys.modules if name.startswith(OURS)]:
         del sys.modules[name]
     sys.meta_path.insert(0, Mutated(mutant))
-    vars(importlib.import_module("hammer2_oracle.ledger"))["digest"] = str  # what becomes of a mutant is no evidence
+    vars(importlib.import_module("hammer2_oracle.claims.ledger"))["digest"] = (
+        str  # what becomes of a mutant is no evidence
+    )
     timeout = PART_TEST_SECONDS if part_of(mutant.module) else TEST_SECONDS
     plain = ["-p", "no:xdist", "-p", "no:cacheprovider", "--assert=plain"]
     options = ["-x", "-q", *plain, f"--timeout={timeout}", *(f"--deselect={test}" for test in LONG)]

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from hammer2_oracle.counterexamples import STORED, evidence
+from hammer2_oracle.operations.counterexamples import STORED, evidence
 from hammer2_spec.semantics import RESOLVE_REPAIRS, Semantics
 
 

@@ -9,8 +9,8 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from hammer2_oracle.trace_record import Trace
-from hammer2_oracle.traces import decode
+from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.record import Trace
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, PfsType
 
 Row = tuple[str, str, dict[str, Any], str | int, Mapping[str, Any], Mapping[str, Any]]

@@ -29,8 +29,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from hammer2_oracle import evidence
-from hammer2_oracle.evidence import Record
+from hammer2_oracle.claims import evidence
+from hammer2_oracle.claims.evidence import Record
 
 ROOT = Path(__file__).resolve().parent.parent
 

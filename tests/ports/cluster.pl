@@ -7,7 +7,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../impl/hammer2_oracle/harnesses";
+use lib "$FindBin::Bin/../../oracle/hammer2_oracle/harnesses";
 use Hammer2Conform;
 
 our $how = $ARGV[0] // '';

@@ -11,17 +11,17 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).parents[2] / "impl" / "hammer2_oracle" / "harnesses"))
+sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" / "harnesses"))
 
 import hammer2_conform as conform
 import msgspec
 
-from hammer2_oracle import trace_record as records
 from hammer2_oracle.conform.hypotheses import Watched
 from hammer2_oracle.conform.messages import GivenWorld
 from hammer2_oracle.conform.operations import spoken, world_of
-from hammer2_oracle.recorded import Recorded, RecordedWorld
-from hammer2_oracle.replay import Replay
+from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
+from hammer2_oracle.operations.replay import Replay
 from hammer2_spec.semantics import parse
 
 semantics_text, claimed, how = [*sys.argv[1:], *["seed", "", ""][len(sys.argv) - 1 :]]

@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../impl/hammer2_oracle/harnesses";
+use lib "$FindBin::Bin/../../oracle/hammer2_oracle/harnesses";
 use Hammer2Conform;
 
 my ($SLAVE, $SOFT_SLAVE, $SOFT_MASTER, $MASTER, $SUPROOT) = (3, 4, 5, 6, 8);

@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from runpy import run_path
 
-sys.path.insert(0, str(Path(__file__).parents[2] / "impl" / "hammer2_oracle" / "harnesses"))
+sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" / "harnesses"))
 
 import hammer2_conform as conform
 

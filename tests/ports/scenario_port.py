@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).parents[2] / "impl" / "hammer2_oracle" / "harnesses"))
+sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" / "harnesses"))
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import hammer2_conform as conform

@@ -1,0 +1,1 @@
+"""The checks of each claim and their stored results."""

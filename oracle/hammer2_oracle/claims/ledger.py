@@ -1,0 +1,293 @@
+"""The ledger: for each claim of the original what checks it, and what came of these checks when they last ran.
+
+No status is written down. A property names its claims; a sentence of the protocol, of the operations or of the
+judge of the schedules names them in its docstring; an operation cites the lines of the original in which claims stand;
+a finding says which claims its repair restores; a test is marked with its claims. ``make verify`` and ``make test``
+keep what came of them, with a hash of the sources that they speak of, and which mutants were noticed by what.
+"""
+
+import ast
+import json
+import re
+import tomllib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from enum import Enum
+from functools import cache
+from pathlib import Path
+from types import FunctionType, ModuleType
+from typing import Any, Final, NamedTuple
+
+from hammer2_oracle.claims import evidence
+from hammer2_oracle.claims.evidence import Record
+from hammer2_spec import cluster_rules
+from hammer2_spec.claims import CLAIMS
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.properties import PROPERTIES, sentence_of
+from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
+from hammer2_spec.semantics import RESOLVE_REPAIRS
+
+ROOT: Final = Path(__file__).resolve().parents[2]
+CONTRACTS: Final = Path("proofs/hammer2_proofs/results/contracts.toml")
+OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "modifying", "snapshot", "topology")
+"""The modules of the 33 operations."""
+MARK: Final = "pytest.mark.claims"
+TESTED: Final = Path("build/tests.json")
+NOT_MODELLED: Final = {"C03": "cache-coherency state, because the original neither defines nor uses any"}
+"""Parts of claims that no check speaks of, and why."""
+
+
+class Means(Enum):
+    """How a check supports a claim, the strongest first."""
+
+    PROOF = "proved for all inputs"
+    PATHS = "confirmed over all paths"
+    EXPLORATION = "explored to bounds"
+    TEST = "tested"
+
+
+class Check(NamedTuple):
+    """Something that fails where a claim is not kept."""
+
+    means: Means
+    name: str
+    says: str
+    """What it checks, in a sentence; empty for a test, whose name says it."""
+    by: str
+    """What runs it: a step of ``make verify``, or the file of a test."""
+
+
+class Outcome(Enum):
+    """What came of a check when it last ran."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    STALE = "stale: other sources"
+    NOT_RUN = "not run"
+
+
+def checks() -> dict[str, list[Check]]:
+    """The checks of each claim, the strongest first. Raises FileNotFoundError without the sources of this project."""
+    found: dict[str, list[Check]] = {claim: [] for claim in CLAIMS}
+    for claims, check in (
+        *_of_the_decision(),
+        *_of_the_operations(),
+        *_of_the_protocol(),
+        *_of_the_schedules(),
+        *_of_tests(),
+    ):
+        for claim in claims:
+            if claim not in found:
+                raise ValueError(f"{check.name} checks {claim}, which is no claim")
+            found[claim].append(check)
+    order = list(Means)
+    return {claim: sorted(its, key=lambda check: order.index(check.means)) for claim, its in found.items()}
+
+
+def findings_of(claim: str) -> list[str]:
+    """The numbers of the findings that say how the original breaks a claim."""
+    return [number for number, finding in FINDINGS.items() if claim in finding.claims]
+
+
+# ---------------------------------------------------------------- where checks are
+
+
+def _used(where: str, *owners: str) -> set[str]:
+    """The names that modules there take from these: a sentence that nobody looks for checks nothing."""
+    found = set()
+    for path in ROOT.glob(where):
+        for node in ast.walk(ast.parse(path.read_text())):
+            match node:
+                case ast.Attribute(ast.Name(owner) | ast.Attribute(attr=owner), name) if owner in owners:
+                    found.add(name)
+    return found
+
+
+def _of_the_decision() -> Iterator[tuple[tuple[str, ...], Check]]:
+    for prop in PROPERTIES:
+        yield prop.claims, Check(Means.PROOF, prop.name, prop.sentence, "properties")
+
+
+def _of_the_operations() -> Iterator[tuple[tuple[str, ...], Check]]:
+    for number, finding in FINDINGS.items():
+        if finding.repair not in RESOLVE_REPAIRS:  # the runs that found it end well with all repairs
+            check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
+            yield finding.claims, check
+    used = _used("impl/hammer2_cluster/*.py", "rules") | _used("proofs/hammer2_proofs/operations/*.py", "rules")
+    for function in (it for it in _functions(cluster_rules) if it.__name__ in used):
+        yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "operations")
+    stored = tomllib.loads((ROOT / CONTRACTS).read_text())
+    for module in OPERATIONS:
+        tree_of = ast.parse((ROOT / f"impl/hammer2_cluster/{module}.py").read_text())
+        for node in tree_of.body:
+            contract = stored.get(f"{module}.{getattr(node, 'name', '')}")
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and contract is not None:
+                means, by = Means.EXPLORATION, "operations"
+                if "checked_by" not in contract:
+                    means, by = Means.PATHS, "contracts"
+                says = "; ".join(text.partition(": ")[0] for text in contract["ensures"])
+                yield _standing_in(ast.get_docstring(node) or ""), Check(means, f"{module}.{node.name}", says, by)
+
+
+def _explored() -> set[object]:
+    """The sentences and situations of the protocol that `make verify` looks for in every state."""
+    from hammer2_proofs.protocol.models import build
+    from hammer2_proofs.protocol.verification import DEEP, STANDARD
+
+    models = [build(run.model, run.bounds, run.switches) for run in (*STANDARD, *DEEP)]
+    steps = {step.holds for model in models for step in model.step_invariants}
+    return steps | {it for model in models for it in (*model.invariants, *model.witnesses, model.goal)}
+
+
+def _of_the_protocol() -> Iterator[tuple[tuple[str, ...], Check]]:
+    explored, proved = _explored(), {*inductive.INDUCTIVE, *inductive.CONSEQUENCES}
+    for module in (invariants, goals, witnesses, tree):
+        for function in filter(explored.__contains__, _functions(module)):
+            yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "protocol")
+    for function in filter(proved.__contains__, _functions(inductive)):
+        yield _named_by(function), Check(Means.PROOF, function.__name__, _said(function), "protocol-proofs")
+
+
+def _of_the_schedules() -> Iterator[tuple[tuple[str, ...], Check]]:
+    from hammer2_proofs.schedules.judge import SENTENCES
+
+    for function in SENTENCES:
+        yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "schedules")
+
+
+def _of_tests() -> Iterator[tuple[tuple[str, ...], Check]]:
+    for path in sorted((ROOT / "tests").glob("test_*.py")):
+        text = path.read_text()
+        for node in ast.parse(text).body if MARK in text else ():
+            if isinstance(node, ast.FunctionDef) and (claims := _marked(node)):
+                yield claims, Check(Means.TEST, node.name, "", f"tests/{path.name}")
+
+
+def _marked(node: ast.FunctionDef) -> tuple[str, ...]:
+    """The claims of a test's mark: ``@pytest.mark.claims("C08")``."""
+    for decorator in node.decorator_list:
+        if isinstance(decorator, ast.Call) and ast.unparse(decorator.func) == MARK:
+            return tuple(ast.literal_eval(argument) for argument in decorator.args)
+    return ()
+
+
+def _functions(module: ModuleType) -> Iterator[FunctionType]:
+    """Those of a module that name a claim."""
+    for value in vars(module).values():
+        if isinstance(value, FunctionType) and value.__module__ == module.__name__ and _named_by(value):
+            yield value
+
+
+def _named_by(function: Callable[..., object]) -> tuple[str, ...]:
+    return tuple(re.findall(r"\bC\d\d\b", function.__doc__ or ""))
+
+
+def _said(function: Callable[..., object]) -> str:
+    return re.sub(r" \((?:C\d\d(?:, )?)+\)", "", sentence_of(function))
+
+
+def _ranges(text: str) -> list[range]:
+    found = re.findall(r"L?(\d+)(?:-(\d+))?", text)
+    return [range(int(first), int(last or first) + 1) for first, last in found]
+
+
+def _standing_in(docstring: str) -> tuple[str, ...]:
+    """The claims about an operation as a whole: they stand where all lines are that it cites first, in brackets."""
+    cited = re.search(r"\((L[^)]*)\)", docstring)
+    lines = {line for lines in _ranges(cited[1]) for line in lines} if cited else set()
+    return tuple(
+        claim
+        for claim, promise in CLAIMS.items()
+        if lines and any(lines <= set(whole) for whole in _ranges(promise.lines))
+    )
+
+
+# ---------------------------------------------------------------- what came of them
+
+
+def digest() -> str:
+    """A hash of all sources: a test may depend on any."""
+    return evidence.digest(evidence.every_source())
+
+
+def keep(record: Path, outcomes: Mapping[str, str], sources: str) -> None:
+    """Keep what came of tests; what is kept of others, that ran with the same sources, stays."""
+    path = ROOT / record
+    before = _kept(path)
+    same = before["outcomes"] if before["sources"] == sources else {}
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(json.dumps({"sources": sources, "outcomes": {**same, **outcomes}}, indent=1) + "\n")
+
+
+def _kept(path: Path) -> dict[str, Any]:
+    try:
+        return dict(json.loads(path.read_text()))
+    except (FileNotFoundError, json.JSONDecodeError):
+        return {"sources": "", "outcomes": {}}
+
+
+class Evidence:
+    """What is kept of the last runs."""
+
+    def __init__(self) -> None:
+        self._steps = evidence.latest()
+        self._records = {
+            step if is_current else f"{step}, {Outcome.STALE.value}": record
+            for step, (record, is_current) in self._steps.items()
+        }
+        self._tests = _kept(ROOT / TESTED)
+        self._tests_are_current = self._tests["sources"] == digest()
+
+    def of(self, check: Check) -> Outcome:
+        """What came of one check."""
+        if check.means is Means.TEST:
+            name, is_current = f"{check.by}::{check.name}", self._tests_are_current
+            its = {outcome for ran, outcome in self._tests["outcomes"].items() if ran.partition("[")[0] == name}
+        else:
+            record, is_current = self._steps.get(check.by, (None, False))
+            its = {record.outcome} if record else set()
+        if not its:
+            return Outcome.NOT_RUN
+        if not is_current:
+            return Outcome.STALE
+        return Outcome.PASSED if its == {"passed"} else Outcome.FAILED
+
+    def said(self, check: Check) -> str:
+        """What the step that runs a check said last: its bounds, and what it found in them."""
+        record, is_current = self._steps.get(check.by, (None, False))
+        return record.said.removeprefix(f"{check.by}: ") if record and is_current else ""
+
+    def mutants(self, check: Check) -> dict[str, Sequence[str]]:
+        """The mutants that a check has noticed, by what made them."""
+        return mutants(check, self._records)
+
+
+# ---------------------------------------------------------------- which mutants they killed
+
+
+def mutants(check: Check, records: Mapping[str, Record]) -> dict[str, Sequence[str]]:
+    """The mutants that a check has noticed, by what made them: the findings, or steps whose records are given."""
+    found: dict[str, Sequence[str]] = {"findings": list(_without_repairs().get(check.name, ()))}
+    found |= {by: record.noticed.get(check.name, ()) for by, record in records.items()}
+    return {by: its for by, its in found.items() if its}
+
+
+@cache
+def _without_repairs() -> dict[str, dict[str, None]]:
+    """For each check the repairs that cannot be left out, as it has shown: the examples are stored, and tested."""
+    from hammer2_oracle.operations import counterexamples
+    from hammer2_proofs.decision import stored_matrix
+    from hammer2_proofs.protocol import findings as protocol_findings
+
+    found: dict[str, dict[str, None]] = {}
+    for row in stored_matrix.load()["rows"]:
+        found[row["property"]] = {f"without {repair}": None for repair in row["refuted_without"]}
+    for line in protocol_findings.STORED.read_text(encoding="utf-8").splitlines()[1:]:
+        if "sentence" in (row := json.loads(line)):
+            repairs = "any repair" if row["without"] == ["seed"] else " and ".join(row["without"]) or "anything"
+            instead = f", with {' and '.join(row['instead'])}" if row["instead"] else ""
+            name = row["sentence"].rpartition(": ")[2].replace(" ", "_")
+            found.setdefault(name, {})[f"without {repairs}{instead}"] = None
+    for line in counterexamples.STORED.read_text(encoding="utf-8").splitlines():
+        name, _, where = json.loads(line)["id"].partition(": ")
+        found[name] = {f"without {name.split()[1]}: {where}": None}
+    return found

@@ -1,0 +1,49 @@
+"""``hammer2-cluster findings``: what is wrong with the original, and what mends it."""
+
+import re
+from itertools import groupby
+
+import click
+
+from hammer2_cluster.decision.registry import Decision
+from hammer2_oracle.terminal.options import decision_option, json_option
+from hammer2_oracle.terminal.status import Status
+
+
+@click.command("findings")
+@click.argument("number", required=False, metavar="[F01]")
+@click.option("--again", is_flag=True, help="Search for it again, and say what is found.")
+@decision_option
+@json_option
+def findings(number: str | None, again: bool, decision: Decision, as_json: bool) -> Status:
+    """Show what is wrong with the original and what mends it, or one finding in full.
+
+    F... are those of the decision and the operations, P... those of the protocol of failures and
+    resynchronization, V... what breaks if the original's comments on these are read literally.
+
+    The overview has the matrix of properties: what holds in the original, what with all repairs, and the smallest
+    sets of repairs that are enough; and that of the protocol: what breaks without each ingredient. All of it was
+    found by machines; what is shown here is stored with the sources that it speaks of, and refused for others.
+    """
+    from hammer2_oracle.reports import findings as findings_report
+    from hammer2_oracle.reports import protocol as protocol_report
+    from hammer2_spec.findings import FINDINGS
+
+    if number is not None and (match := re.fullmatch(r"([a-z])0*([0-9]+)", number, re.ASCII | re.IGNORECASE)):
+        number = f"{match[1].upper()}{int(match[2]):02}"
+    if number is None:
+        if again:
+            raise click.UsageError("--again needs the number of a finding, such as F01")
+        return findings_report.overview(decision, as_json)
+    of_the_protocol = [] if number in FINDINGS else protocol_report.numbers()
+    if number not in FINDINGS and number not in of_the_protocol:
+        kinds = [[*kind] for _, kind in groupby(sorted([*FINDINGS, *of_the_protocol]), key=lambda it: it[0])]
+        expected = ", ".join(f"{kind[0]} to {kind[-1]}" for kind in kinds)
+        raise click.UsageError(f"no finding is called {number!r}, expected {expected}")
+    if again:
+        from hammer2_oracle.reports import reproduce
+
+        return reproduce.report(number, decision, as_json)
+    if number in FINDINGS:
+        return findings_report.one(number, decision, as_json)
+    return protocol_report.one(number, decision, as_json)

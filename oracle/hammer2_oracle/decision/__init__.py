@@ -1,0 +1,1 @@
+"""Records and explanations of hammer2_cluster_resolve."""

@@ -1,0 +1,1 @@
+"""Recording and replaying traces of the cluster operations."""

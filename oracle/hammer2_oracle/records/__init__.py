@@ -1,0 +1,1 @@
+"""Reading and checking record files of any kind."""

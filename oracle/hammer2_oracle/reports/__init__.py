@@ -1,0 +1,1 @@
+"""Text and JSON reports of the commands."""

@@ -1,0 +1,95 @@
+"""Finds a finding again, by the search that shows it: ``hammer2-cluster findings F12 --again``."""
+
+import json
+from typing import NamedTuple
+
+import click
+
+from hammer2_cluster.decision.registry import Decision
+from hammer2_oracle.operations.counterexamples import evidence
+from hammer2_oracle.reports import findings as findings_report
+from hammer2_oracle.reports import protocol as protocol_report
+from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.decision.matrix import FEW
+from hammer2_proofs.decision.property_proofs import Search
+from hammer2_proofs.explorer.progress import check
+from hammer2_proofs.explorer.report import traces
+from hammer2_proofs.explorer.search import search
+from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.protocol import findings as protocol_findings
+from hammer2_proofs.protocol.ablations import SEED_STEPS
+from hammer2_spec.findings import FINDINGS, Finding
+from hammer2_spec.semantics import RESOLVE_REPAIRS
+
+
+class Again(NamedTuple):
+    """What a search came to."""
+
+    size: str
+    """Of the smallest example: its slots or steps."""
+    seen: str
+    """What was gone through."""
+    breaks: str
+    """The sentence that the example breaks."""
+
+
+def find_again(number: str) -> Again:
+    """Find one again.
+
+    Raises:
+        click.ClickException: it is not found, or is another one than what is stored.
+    """
+    if number not in FINDINGS:
+        return _in_the_protocol(protocol_report.by_number(protocol_findings.load())[number])
+    if FINDINGS[number].repair in RESOLVE_REPAIRS:
+        return _in_the_decision(FINDINGS[number])
+    return _in_the_operations(FINDINGS[number])
+
+
+def _in_the_decision(finding: Finding) -> Again:
+    """The plainest example that a solver finds."""
+    shown = findings_report.broken_without(findings_report.current_matrix(), finding)[0]
+    if Search(shown.prop, shown.semantics).smallest(FEW) != shown.example:
+        raise click.ClickException(f"the smallest example against {shown.prop.name} is another one")
+    size = counted(len(shown.example.first.slots), "slot")
+    return Again(size, f"all clusters of up to {FEW} slots", shown.prop.sentence)
+
+
+def _in_the_operations(finding: Finding) -> Again:
+    """The smallest run that goes wrong."""
+    found = evidence(finding.repair)
+    if found is None:
+        raise click.ClickException(f"{finding.repair} is not needed any more")
+    size = counted(len(found.trace.steps), "step")
+    below = f" (the layer below: {', '.join(found.counterexample.answers)})" if found.counterexample.answers else ""
+    return Again(size, f"{len(PROGRAMS)} programs in {len(WORLDS)} worlds", found.counterexample.message + below)
+
+
+def _in_the_protocol(row: protocol_report.Row) -> Again:
+    """The shortest way to what is broken, or to where nothing leads on."""
+    stuck, of_the_seed = row["standing"] == protocol_findings.STUCK, row["without"] == ["seed"]
+    found = search(
+        protocol_findings.model_of(row),
+        symmetry=row["model"] == "protocol" and not stuck,
+        depth=SEED_STEPS if of_the_seed else None,
+        keep_going=of_the_seed,
+    )
+    sentences = [it.what for it in check(found)] if stuck else traces(found)
+    if row["sentence"] not in sentences:
+        raise click.ClickException(f"not broken any more: {row['sentence']}")
+    return Again(counted(len(row["steps"]), "step"), f"{found.states:,} states", row["sentence"])
+
+
+def report(number: str, decision: Decision, as_json: bool) -> Status:
+    """Find one again, and say what was found."""
+    found = find_again(number)
+    if as_json:
+        again = {"number": number, **found._asdict()}
+        click.echo(json.dumps({"command": "findings", "decision": decision.name, "again": again}))
+        return Status.AGREE
+    screen = Screen()
+    screen.line(f"{number} is found again: {found.size}, after a search through {found.seen}", "bold")
+    screen.line(f"broken: {found.breaks}")
+    return Status.AGREE

@@ -1,0 +1,1 @@
+"""Exit statuses, common options, progress and text output."""
