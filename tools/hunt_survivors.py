@@ -114,7 +114,7 @@ def bad_day(days: int, first: int) -> tuple[str, int]:
         still_going()
         return machine()
 
-    machine = importlib.import_module("tests.test_days").Days
+    machine = importlib.import_module("tests.stateful.test_cluster_machine").Days
     limits = settings(
         max_examples=days,
         stateful_step_count=STEPS,

@@ -95,8 +95,11 @@ FRONT_END = ("as_of", "front_end", "loading", "nodes", "patience", "straight", "
 PARTS_OF_THEIR_OWN = {"failures": FAILURES, "front-end": FRONT_END}
 """Each has its own tests, and no others."""
 LONG = (
-    "tests/test_service.py::test_a_hostile_day_ends_with_equal_nodes_and_everything_acknowledged",
-    *(f"tests/test_days.py::test_days_end_well_and_take_the_actions_of_the_protocol[{digit}" for digit in range(1, 10)),
+    "tests/cluster/test_service.py::test_a_hostile_day_ends_with_equal_nodes_and_everything_acknowledged",
+    *(
+        f"tests/stateful/test_cluster_machine.py::test_days_end_well_and_take_the_actions_of_the_protocol[{digit}"
+        for digit in range(1, 10)
+    ),
 )
 """How tests begin that take their time whatever they test: a hostile day, and all parts of the random ones but 0."""
 CPU_SECONDS, TIMES = 20, 10

@@ -80,7 +80,7 @@ STEPS: tuple[Step, ...] = (
     Step("schedules", ("python", "-m", "hammer2_proofs.schedules"), 120),
     Step(
         "tested-claims",
-        (*PYTEST, "-n", "auto", "-m", "claims and not hypothesis", "--ignore", "tests/test_service.py"),
+        (*PYTEST, "-n", "auto", "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"),
         120,
     ),
 )
@@ -120,8 +120,8 @@ NIGHTLY_STEPS: tuple[Step, ...] = (
     Step("survivors", ("python", "tools/hunt_survivors.py", "--seconds", "2", "--days", "50"), 3600),
     Step("operations-teeth", (*OPERATIONS, "properties", "--sample", "300"), 1500),
     Step("replay-teeth", (*OPERATIONS, "replay", "--sample", "300"), 1500),
-    Step("days", (*NIGHTLY, "-n", "auto", "tests/test_days.py"), 12000),
-    Step("hostile-day", (*NIGHTLY, "tests/test_service.py"), 900),
+    Step("days", (*NIGHTLY, "-n", "auto", "tests/stateful/test_cluster_machine.py"), 12000),
+    Step("hostile-day", (*NIGHTLY, "tests/cluster/test_service.py"), 900),
     Step("vectors-all-mutants", (*VECTORS, "--least", "75"), 1500),
     Step("failures-all-mutants", ("python", "tools/mutate_store.py", "--of", "failures"), 20000),
 )

@@ -18,8 +18,8 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import hammer2_conform as conform
-from tests.cluster_kit import Cluster
-from tests.sim_kit import devices_with
+from tests.support.cluster_kit import Cluster
+from tests.support.sim_kit import devices_with
 
 from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.device import DisconnectedError

@@ -1,0 +1,358 @@
+"""A resynchronization whose target crashes is taken up where it was, and what it leaves on the medium harms nobody."""
+
+import multiprocessing
+import random
+import signal
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from hypothesis import settings
+from tests.support.cluster_kit import Cluster, equal_nodes, nothing, tids_below
+from tests.support.sim_kit import by_seed
+from tests.support.store_kit import Tree, make, memory, problems, put, reopen, tree_of
+from tests.support.store_writer import resynchronize
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.device.crash import JournalingDevice, Sync, Write, apply, cut, random_losses, whole
+from hammer2_cluster.device.device import Device
+from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.filesystem.fsck import Kind
+from hammer2_cluster.replication import tree_diff
+from hammer2_cluster.replication.checkpoint import NAME
+from hammer2_cluster.replication.comparison import differences, files_on
+from hammer2_cluster.replication.failures import ROOT
+from hammer2_cluster.replication.resync import CHECKPOINT_EVERY
+from hammer2_cluster.store.blockref import Entry
+from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.inode_data import TABLE_AT
+from hammer2_cluster.store.layout import RESERVED_BYTES, UNIT_BYTES
+from hammer2_cluster.store.making import open_volume
+from hammer2_cluster.store.volume import Volume, entries_in
+from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED
+
+SIZE = 1 << 20
+FILES = {b"f%d" % n: bytes([n]) * (100_000 if n % 8 == 5 else 300) for n in range(14)}
+"""Those of 100,000 bytes have two blocks beside the inode."""
+BLOCKS = sum(3 if len(data) > 512 else 1 for data in FILES.values())
+EVERY = 4
+"""So many blocks are copied between two checkpoints."""
+AGAIN = EVERY + 1
+"""So many may be copied again after a crash: those since the last checkpoint, and the inode whose blocks they are."""
+THOROUGH = settings.default is not None and settings.default.max_examples > 1000
+
+
+class Media(NamedTuple):
+    """What three nodes have: the first two all FILES, the last one the version before, with another file."""
+
+    old: list[bytes]
+    """When all had that version."""
+    new: list[bytes]
+
+
+def on(images: Sequence[bytes | bytearray]) -> list[MemoryDevice]:
+    """Devices that hold this."""
+    return [MemoryDevice(len(image), image) for image in images]
+
+
+@pytest.fixture(scope="module")
+def media() -> Media:
+    return media_with(FILES)
+
+
+def media_with(files: Mapping[bytes, bytes]) -> Media:
+    """Those of nodes of which the last one has missed these files."""
+    devices = memory(3, SIZE)
+    store = make(devices, radixes=[12, 12, 10])
+    filesystem = store.mount()
+    put(store, filesystem, b"old", b"!" * 70_000)
+    store.run(filesystem.flush())
+    old = [bytes(device.content) for device in devices]
+    store = reopen([*devices[:2], None])
+    filesystem = store.mount()
+    store.run(filesystem.remove(b"old"))
+    for name, data in files.items():
+        put(store, filesystem, name, data)
+    store.run(filesystem.flush())
+    return Media(old, [*(bytes(device.content) for device in devices[:2]), old[2]])
+
+
+class Noted(list[Write | Sync]):
+    """The journal of a device, with how many blocks had been copied at each entry."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.copied: list[int] = []
+        self.cluster: Cluster | None = None
+
+    def append(self, entry: Write | Sync, /) -> None:
+        super().append(entry)
+        self.copied.append(0 if self.cluster is None else self.cluster.watchers[2].progress.copied)
+
+
+def resynchronized(
+    memories: Sequence[Device], journal: Noted | None = None, file: tuple[bytes, bytes] | None = None
+) -> Cluster:
+    """A cluster on these media, when all that it had to do is done. file: one that is put meanwhile, and its data."""
+    cluster = Cluster(watched=True, memories=memories, checkpoint_every=EVERY)
+    if journal is not None:
+        journal.cluster = cluster
+    cluster.sim.run(0, cluster.sessions[0].write(nothing) if file is None else cluster.put(0, *file))
+    cluster.sim.settle()
+    return cluster
+
+
+def tids_on(volume: Volume, entry: Entry) -> set[int]:
+    """Those on the medium, of block tables too."""
+    below = entries_in(entry.type, at_once(tree_diff.content_of(volume, entry)))
+    return {entry.mirror_tid}.union(*(tids_on(volume, one) for one in below))
+
+
+def is_whole(cluster: Cluster) -> bool:
+    """Whether the last node is in step, with all files and their tids, and no checkpoint is left."""
+    assert equal_nodes(cluster, (0, 1, 2))
+    root = cluster.failures.root(2)
+    assert tids_below(root) == tids_below(cluster.failures.root(0))
+    assert tree_diff.UNDER_WAY not in tids_on(root.volume, root.entry())
+    tops = at_once(tree_diff.elements_at(deref(root.volume.super_root), ()))
+    return cluster.control.state.nodes[2].eligible and cluster.failures.queue == {} and len(deref(tops)) == 1
+
+
+class Run(NamedTuple):
+    """A resynchronization of the last node from its beginning to its end, which can be cut short anywhere."""
+
+    before: bytes
+    """What the last node had."""
+    others: list[bytes]
+    """What the others have."""
+    journal: Noted
+    """What the last node did."""
+
+    def crashed(self, happened: int, seed: int) -> list[bytes]:
+        """All media when the last node has done so much, and has lost at random what was not durable."""
+        durable, exposed = cut(self.journal, happened)
+        image = bytearray(self.before)
+        apply(image, durable, [whole(write) for write in durable])
+        apply(image, exposed, next(random_losses(exposed, seed, 1)))
+        return [*self.others, bytes(image)]
+
+
+def run_of(images: Sequence[bytes], file: tuple[bytes, bytes] | None = None) -> Run:
+    """That on media like these. file: as in resynchronized."""
+    memories, journal = on(images), Noted()
+    devices: list[Device] = [*memories[:2], JournalingDevice(memories[2], images[2], journal)]
+    assert is_whole(resynchronized(devices, journal, file))
+    return Run(images[2], [bytes(memory.content) for memory in memories[:2]], journal)
+
+
+def version_on(image: bytes) -> Tree:
+    """The tree that the root of the PFS leads to."""
+    return tree_of(at_once(open_volume(MemoryDevice(SIZE, image))))
+
+
+@pytest.mark.claims("C92", "C97")
+def test_after_any_crash_of_the_target_little_is_copied_again_and_its_version_was_the_old_one_or_the_new(
+    media: Media,
+) -> None:
+    versions = [version_on(media.new[2]), version_on(media.new[0])]
+    seen, run = set(), run_of(media.new)
+    for happened, copied in enumerate([*run.journal.copied, BLOCKS]):
+        images = run.crashed(happened, seed=happened)
+        memories = on(images)
+        assert problems(memories) == [], happened
+        seen.add(found := versions.index(version_on(images[2])))
+        cluster = resynchronized(memories)
+        assert is_whole(cluster), happened
+        assert problems(memories) == [], happened
+        if found == 0:
+            assert copied + cluster.watchers[2].progress.copied <= BLOCKS + AGAIN, happened
+    assert seen == {0, 1}
+
+
+def test_a_session_that_begins_during_a_pass_with_checkpoints_does_not_end_the_resynchronization() -> None:
+    cluster, pick = Cluster(clients=2, tasks=3, checkpoint_every=1), by_seed(0)
+    cluster.sim.run(0, cluster.put(0, b"before", b"x"))
+    cluster.sim.settle()
+    cluster.failures.disconnected(2)
+    for n in range(3):
+        cluster.sim.run(0, cluster.put(0, b"%d" % n, b"x" * 70_000))
+    cluster.sim.settle()
+    cluster.mount_again(2)
+    cluster.sim.start("task 2", cluster.resync(2).run())
+    while not cluster.control.taken["SyncBegin"]:
+        cluster.sim.happen()
+    for c in (1, 0):
+        cluster.sim.run(c, cluster.put(c, b"%d" % c, b"x"), pick)
+    cluster.sim.settle()
+    assert cluster.sim.result("task 2").passes > 1
+    assert equal_nodes(cluster, (0, 1, 2))
+
+
+@pytest.mark.claims("C92", "C97")
+@pytest.mark.parametrize("seed", range(30 if THOROUGH else 3))
+def test_however_often_the_target_crashes_and_whatever_is_written_meanwhile_little_is_copied_again(seed: int) -> None:
+    chance, crashes = random.Random(seed), 5
+    files = {b"%d" % n: b"little" for n in range(200)}
+    images, copied = media_with(files).new, 0
+    for n in range(crashes):
+        run = run_of(images, (chance.choice([*files]), b"%d" % n))
+        happened = chance.randrange(len(run.journal))
+        images = run.crashed(happened, chance.getrandbits(32))
+        copied += run.journal.copied[happened]
+    memories = on(images)
+    cluster = resynchronized(memories)
+    assert is_whole(cluster)
+    assert problems(memories) == []
+    copied += cluster.watchers[2].progress.copied
+    assert copied <= len(files) + crashes * (AGAIN + 1)  # each time a file is written anew
+
+
+def half_way(cluster: Cluster, blocks: int = BLOCKS // 2) -> list[bytes]:
+    """What all media have when the last node has been given so many blocks."""
+    while cluster.watchers[2].progress.copied < blocks:
+        cluster.sim.happen()
+    images = []
+    for device in cluster.devices:
+        assert isinstance(device.below, MemoryDevice)
+        images.append(bytes(device.below.content))
+    return images
+
+
+def cut_short(media: Media) -> list[bytes]:
+    """The media when the resynchronization of the last node was half done."""
+    cluster = Cluster(watched=True, memories=on(media.new), checkpoint_every=EVERY)
+    cluster.sim.run(0, cluster.sessions[0].write(nothing))
+    return half_way(cluster)
+
+
+@pytest.mark.claims("C92")
+def test_a_new_medium_whose_node_crashes_while_it_is_filled_is_not_filled_from_the_beginning(media: Media) -> None:
+    cluster = Cluster(watched=True, memories=on(media.new), checkpoint_every=EVERY)
+    cluster.replace_medium(2)
+    cluster.sim.settle()
+    cluster.sim.run(0, cluster.sessions[0].write(nothing))  # records it
+    images = half_way(cluster)
+    store = reopen(on(images))
+    assert store.mount().left_out == ["", "", "has no 'ROOT'"], "what is there of it is no version"
+    assert store.snapshots() == []
+    cluster = resynchronized(on(images))
+    cluster.sim.run(0, cluster.sessions[0].write(nothing))  # as above, for nothing says that it is the same medium
+    cluster.sim.settle()
+    assert is_whole(cluster)
+    assert cluster.watchers[2].progress.copied <= BLOCKS - BLOCKS // 2 + AGAIN
+
+
+@pytest.mark.claims("C97")
+@pytest.mark.parametrize("blocks", range(1, 7))
+def test_a_file_of_the_latest_version_that_is_half_copied_does_not_pass_for_whole(media: Media, blocks: int) -> None:
+    cluster = Cluster(watched=True, memories=on(media.old), checkpoint_every=1)
+    cluster.failures.disconnected(2)
+    cluster.sim.run(0, cluster.put(0, b"file", b"!" * 300_000))  # an inode and five blocks
+    cluster.failures.returned(2)
+    assert is_whole(resynchronized(on(half_way(cluster, blocks))))
+
+
+@pytest.mark.claims("C92")
+def test_a_target_that_goes_away_and_comes_back_with_another_source_has_little_to_do_again(media: Media) -> None:
+    cluster = Cluster(watched=True, memories=on(media.new), checkpoint_every=EVERY)
+    cluster.sim.run(0, cluster.sessions[0].write(nothing))
+    half_way(cluster)
+    cluster.failures.disconnected(2)
+    cluster.failures.disconnected(0)
+    cluster.sim.settle()
+    cluster.failures.returned(2)
+    cluster.sim.settle()
+    assert cluster.control.state.nodes[2].eligible
+    assert cluster.watchers[2].progress.copied <= BLOCKS - BLOCKS // 2 + AGAIN
+    cluster.failures.returned(0)
+    cluster.sim.settle()
+    assert is_whole(cluster)
+
+
+def test_a_checkpoint_beside_a_version_that_has_been_written_since_is_of_no_use_and_no_harm(media: Media) -> None:
+    devices = on([*media.old[:2], cut_short(media)[2]])
+    cluster = Cluster(watched=True, memories=devices, checkpoint_every=EVERY)
+    cluster.sim.run(0, cluster.put(0, b"more", b"!" * 300))  # by all three: the new version is lost
+    cluster.sim.settle()
+    cluster.failures.disconnected(2)
+    cluster.sim.run(0, cluster.put(0, b"f1", b"!" * 300))
+    cluster.sim.settle()
+    cluster.failures.returned(2)
+    cluster.sim.settle()
+    assert (cluster.watchers[2].progress.copied, cluster.watchers[2].progress.skipped) == (1, 2)
+    assert is_whole(cluster)
+    assert problems(devices) == []
+
+
+def test_nodes_that_have_come_to_different_checkpoints_do_not_differ(media: Media) -> None:
+    cluster = Cluster(watched=True, memories=on(media.new), checkpoint_every=EVERY)
+    cluster.sim.run(0, cluster.sessions[0].write(nothing))
+    images = [half_way(cluster, blocks)[2] for blocks in (2 * EVERY, 4 * EVERY)]
+    assert all(NAME in image for image in images)
+    files = {n: at_once(files_on(device, NOTHING_CONFIRMED)) for n, device in enumerate(on(images))}
+    assert list(differences(files)) == []
+
+
+@pytest.mark.claims("C97")
+def test_blocks_of_a_checkpoint_that_went_bad_are_copied_again(media: Media) -> None:
+    images = cut_short(media)
+    written = [
+        at
+        for at in range(RESERVED_BYTES, SIZE, UNIT_BYTES)
+        if images[2][at : at + UNIT_BYTES] != media.new[2][at : at + UNIT_BYTES]
+    ]
+    written.remove(deref(at_once(open_volume(on(images)[2])).super_root).entry().offset)  # who loses it has no version
+    roots = [at for at in written if NAME in images[2][at : at + UNIT_BYTES]]
+    assert roots
+    seen = set()
+    for at in {*written[::4], *roots}:
+        image = bytearray(images[2])
+        image[at + TABLE_AT : at + UNIT_BYTES] = random.Random(at).randbytes(UNIT_BYTES - TABLE_AT)
+        devices = on([*images[:2], image])
+        seen |= {problem.kind for problem in problems(devices)}
+        cluster = resynchronized(devices)
+        cluster.failures.cannot_be_read(2, ROOT)  # as when fsck has found it
+        cluster.sim.settle()
+        assert is_whole(cluster), at
+        assert {problem.kind for problem in problems(devices)} <= {Kind.LEAK, Kind.COUNT}, at
+    assert Kind.CHECK in seen
+
+
+PROCESSES = multiprocessing.get_context("forkserver")
+MANY = 2 * CHECKPOINT_EVERY
+
+
+@pytest.mark.claims("C92")
+def test_a_resynchronization_that_is_killed_half_way_goes_on_from_there(tmp_path: Path) -> None:
+    devices = [FileDevice.make(tmp_path / f"{n}.img", 1 << 23) for n in range(3)]
+    make(devices)
+    store = reopen([*devices[:2], None])
+    filesystem = store.mount()
+    for n in range(MANY):
+        put(store, filesystem, b"%d" % n, b"little")
+    store.run(filesystem.flush())
+    for device in devices:
+        device.close()
+    copied = [resynchronizing(tmp_path, until) for until in (MANY * 3 // 4, MANY)]
+    assert copied[0] >= MANY * 3 // 4
+    assert sum(copied) <= MANY + CHECKPOINT_EVERY
+    devices = [FileDevice(tmp_path / f"{n}.img") for n in range(3)]
+    assert problems(devices) == []
+    assert reopen(devices).mount().left_out == ["", "", ""]
+
+
+def resynchronizing(directory: Path, until: int) -> int:
+    """How many blocks a process had copied when it was killed, which it is when it has copied so many, or has ended."""
+    ours, theirs = PROCESSES.Pipe(duplex=False)
+    process = PROCESSES.Process(target=resynchronize, args=(directory, theirs))
+    process.start()
+    theirs.close()
+    copied = told = 0
+    while 0 <= told < until:
+        copied, told = told, ours.recv()
+    process.kill()
+    process.join()
+    assert process.exitcode == -signal.SIGKILL
+    return max(copied, told)

@@ -1,0 +1,58 @@
+"""What another thread can do between two lines, where the simulation has no choice: done there on purpose."""
+
+from collections.abc import Callable
+
+import pytest
+from tests.support.cluster_kit import Cluster
+
+from hammer2_cluster.core.retry import Cancelled
+from hammer2_cluster.replication.resync import Interrupted, Resync
+from hammer2_cluster.store.volume import Volume
+
+TASK = "task 2"
+
+
+@pytest.fixture
+def cluster() -> Cluster:
+    """Node 2 has missed a write, and is mounted again."""
+    cluster = Cluster(tasks=3)
+    cluster.failures.disconnected(2)
+    cluster.sim.run(0, cluster.put(0, b"c", b"new"))
+    cluster.mount_again(2)
+    cluster.sim.settle()
+    return cluster
+
+
+def just_before(patch: pytest.MonkeyPatch, owner: type, method: str, happens: Callable[[], object]) -> None:
+    original = getattr(owner, method)
+
+    def late(*arguments: object) -> object:
+        happens()
+        return original(*arguments)
+
+    patch.setattr(owner, method, late)
+
+
+def test_a_pass_that_is_given_up_while_its_snapshot_is_taken_leaves_none(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    just_before(monkeypatch, Volume, "pin", lambda: cluster.sim.cancel(TASK))
+    with pytest.raises(Cancelled):
+        cluster.sim.run(TASK, cluster.resync(2).run())
+    assert not any(cluster.failures.root(n).volume.pins for n in range(3))
+
+
+def test_a_pass_whose_session_ends_when_it_has_just_seen_a_source_is_interrupted(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    at_each_look = [lambda: None, cluster.sessions[0].end]
+    just_before(monkeypatch, Resync, "_sources", lambda: at_each_look.pop(0)())  # noqa: PLW0108 - the next each time
+    with pytest.raises(Interrupted, match="there is no node to copy from"):
+        cluster.sim.run(TASK, cluster.resync(2).run())
+
+
+def test_a_node_whose_write_fails_when_the_session_has_just_ended_is_no_voter_either(cluster: Cluster) -> None:
+    cluster.sessions[0].end()
+    cluster.failures.write_failed(0, 1)
+    assert not cluster.failures.is_mounted(1)
+    assert not cluster.control.state.nodes[1].eligible

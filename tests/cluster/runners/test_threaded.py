@@ -1,0 +1,201 @@
+"""The threaded runner: the same bodies, a worker per node, and clients in threads of their own."""
+
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from typing import Any, cast
+
+import pytest
+from tests.support.sim_kit import FILES, devices_with, open_on, read_all
+from tests.support.store_kit import problems, tree_of
+
+from hammer2_cluster.core.retry import Cancelled
+from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import assemble
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.operations import life_cycle
+from hammer2_cluster.runners import threaded
+from hammer2_cluster.runners.node import Errand, Node
+from hammer2_cluster.runners.nodes import Gone
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.threaded import Threads
+from hammer2_spec.semantics import REPAIRED
+
+CLIENTS = 2
+
+
+class Running:
+    """Three nodes with threads, and two clients that have the filesystem mounted."""
+
+    def __init__(self) -> None:
+        self.threads = Threads(3)
+        self.devices = [
+            FaultyDevice(device, node) for device, node in zip(devices_with(3), self.threads.nodes, strict=True)
+        ]
+        self.chains = open_on(self.devices, self.threads.nodes)
+        straight = Straight(self.chains, REPAIRED)
+        root, _ = straight.run(assemble(straight, self.chains, LABEL))
+        self.ons = [self.threads.client(c, self.chains) for c in range(CLIENTS)]
+        self.filesystems = [
+            Filesystem(
+                on,
+                self.chains,
+                LABEL,
+                straight.run(life_cycle.copy(straight, root)),
+                [],
+            )
+            for on in self.ons
+        ]
+
+    def load(self, c: int, rounds: int) -> None:
+        """Put and read back."""
+        for n in range(rounds):
+            name, data = b"%d-%d" % (c, n % 5), b"%d" % n * 2000
+            self.threads.run(c, self.filesystems[c].put(name, [data], len(data)))
+            assert self.threads.run(c, read_all(self.filesystems[c], name)) == data
+
+    def load_all(self, rounds: int) -> None:
+        """All clients at once."""
+        failed: list[BaseException] = []
+
+        def work(c: int) -> None:
+            try:
+                self.load(c, rounds)
+            except BaseException as error:  # noqa: BLE001 - told below
+                failed.append(error)
+
+        clients = [threading.Thread(target=work, args=(c,)) for c in range(CLIENTS)]
+        for client in clients:
+            client.start()
+        for client in clients:
+            client.join(120)
+            assert not client.is_alive(), "a client is stuck"
+        assert not failed
+
+    def judge(self, nodes: tuple[int, ...]) -> None:
+        """What the nodes have is equal, and whole."""
+        self.threads.run(0, self.filesystems[0].flush())
+        self.threads.close()
+        volumes = [self.chains.volumes[n] for n in nodes]
+        assert len({tree_of(volume) for volume in volumes if volume is not None}) == 1
+        assert not problems([self.devices[n] for n in nodes])
+
+
+@pytest.fixture
+def running() -> Iterator[Running]:
+    before = sys.getswitchinterval()
+    sys.setswitchinterval(1e-5)
+    running = Running()
+    yield running
+    running.threads.close()
+    sys.setswitchinterval(before)
+
+
+@pytest.mark.claims("C07")
+def test_clients_in_threads_leave_equal_nodes(running: Running) -> None:
+    running.load_all(25)
+    for node in running.threads.nodes:
+        while node.owes:
+            pass
+    running.judge((0, 1, 2))
+
+
+@pytest.mark.claims("C07")
+def test_all_nodes_are_at_a_step_at_once_each_in_a_thread_of_its_own(running: Running) -> None:
+    on, all_there = running.ons[0], threading.Barrier(3)
+
+    async def meet(_: int) -> int:
+        all_there.wait(5)
+        return threading.get_ident()
+
+    async def ask() -> set[int]:
+        return {thread async for _, thread in on.ask(on.chains.kmalloc(), meet, slots=range(3), even_empty=True)}
+
+    assert len(running.threads.run(0, ask()) - {threading.get_ident()}) == 3
+
+
+def test_a_node_that_is_slow_is_waited_for_by_nobody(running: Running) -> None:
+    running.devices[1].faults.append(Fault(Kind.SLOW, ticks=20, times=5))
+    running.load_all(10)
+    while running.threads.nodes[1].owes:
+        pass
+    running.judge((0, 1, 2))
+
+
+@pytest.mark.claims("C02", "C80")
+def test_a_medium_that_never_answers_again_costs_one_node(running: Running) -> None:
+    running.devices[2].faults.append(Fault(Kind.HANG))
+    running.load_all(10)
+    assert running.threads.nodes[2].owes > 0
+    running.judge((0, 1))
+
+
+@pytest.mark.claims("C02", "C80", "C84")
+def test_a_disconnect_in_the_middle_of_the_load_stops_nobody(running: Running) -> None:
+    timer = threading.Timer(0.05, running.threads.disconnect, (0,))
+    timer.start()
+    running.load_all(15)
+    timer.join()
+    assert not running.threads.nodes[0].connected
+    running.judge((1, 2))
+
+
+def test_a_node_that_two_threads_give_up_at_once_is_lost_twice_for_everybody(
+    running: Running, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    is_first = [True]
+
+    def slowly(node: int, times_lost: int) -> Gone:
+        if is_first and is_first.pop():
+            time.sleep(0.2)
+        return Gone(node, times_lost)
+
+    monkeypatch.setattr(threaded, "Gone", slowly)
+    timers = [threading.Timer(delay, running.threads.disconnect, (0,)) for delay in (0, 0.1)]
+    for timer in timers:
+        timer.start()
+    for timer in timers:
+        timer.join()
+    running.threads.drain(0)
+    assert not running.ons[0].has_news_of(0)
+
+
+def test_who_waits_for_a_lost_quorum_can_be_called_back(running: Running) -> None:
+    for device in running.devices[1:]:
+        device.faults.append(Fault(Kind.HANG))
+    timer = threading.Timer(0.2, running.threads.cancel, (0,))
+    timer.start()
+    with pytest.raises(Cancelled):
+        running.threads.run(0, read_all(running.filesystems[0], b"a"))
+    assert FILES[b"a"]
+
+
+def test_a_cancel_that_comes_too_late_ends_nothing_else(running: Running) -> None:
+    assert running.threads.run(0, read_all(running.filesystems[0], b"a")) == FILES[b"a"]
+    running.threads.cancel(0)
+    assert running.threads.run(0, read_all(running.filesystems[0], b"a")) == FILES[b"a"]
+
+
+def test_who_begins_when_all_is_closed_waits_for_nothing(running: Running) -> None:
+    late = running.threads.client("late", cast("Any", running.chains))
+    running.threads.close()
+    with pytest.raises(Cancelled):
+        running.threads.run("late", late.wait(lambda: False, "what never happens"))
+
+
+def test_one_question_reaches_all_nodes_before_the_next_one_is_asked(
+    running: Running, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mutex, alone = running.threads.shared.mutex, []
+    accept = Node.accept
+
+    def watched(node: Node, errand: Errand) -> bool:
+        alone.append(cast("Any", mutex).locked())
+        return accept(node, errand)
+
+    monkeypatch.setattr(Node, "accept", watched)
+    assert running.threads.run(0, read_all(running.filesystems[0], b"b")) == FILES[b"b"]
+    assert alone
+    assert all(alone)

@@ -1,0 +1,529 @@
+"""A store in service: real threads on files, while whatever can fail does."""
+
+import threading
+import time
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any, cast
+
+import pytest
+from hypothesis import settings
+from tests.support.store_kit import Ids, flush_half_way, tree_of
+from tests.support.stress import HostileDay, nothing, read_all
+
+from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, fail_after
+from hammer2_cluster.device.device import Device, WriteError
+from hammer2_cluster.device.faults import FOR_EVER, Fault, FaultyDevice, Kind
+from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.filesystem.directory import FilesystemError, UnavailableError
+from hammer2_cluster.filesystem.pfs import Root
+from hammer2_cluster.local import Store
+from hammer2_cluster.replication import reclaim
+from hammer2_cluster.replication.control import STEPS
+from hammer2_cluster.replication.failures import Cause
+from hammer2_cluster.replication.resync import Resync
+from hammer2_cluster.service import Service
+from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.promises import write_promise
+from hammer2_cluster.store.volume_header import generations
+from hammer2_cluster.store.write_digest import NOTHING, SPOILED, Journal
+from hammer2_spec.protocol.state import Phase, Setup, State
+from hammer2_spec.vocabulary import PfsType
+
+NIGHTLY = settings.get_current_profile_name() == "nightly"
+GRACE = 20
+BIG = b"0123456789" * 9000
+
+
+def new_devices(masters: int = 3, slaves: int = 0) -> list[Device]:
+    devices: list[Device] = [MemoryDevice(1 << 21) for _ in range(masters + slaves)]
+    Store.make(devices, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, Ids())
+    return devices
+
+
+@contextmanager
+def serving(devices: list[Device], grace: int = GRACE, **faults: Fault) -> Iterator[Service]:
+    """faults: for nodes n0, n1, ..."""
+    struck = [[faults[f"n{n}"]] if f"n{n}" in faults else [] for n in range(len(devices))]
+    service = Service(devices, clients=2, grace=grace, faults=struck)
+    yield service
+    service.close()
+
+
+def device_of(service: Service, n: int) -> FaultyDevice:
+    return cast("FaultyDevice", service.devices[n])
+
+
+def put(service: Service, name: bytes, data: bytes, c: int = 0) -> None:
+    service.write(c, lambda: service.clients[c].filesystem.put(name, [data], len(data)))
+
+
+def get(service: Service, name: bytes, c: int = 0) -> bytes:
+    return service.read(c, lambda: read_all(service.clients[c].filesystem, name))
+
+
+@pytest.mark.claims("C02", "C05", "C07", "C85", "C97")
+@pytest.mark.timeout(1200)
+def test_a_hostile_day_ends_with_equal_nodes_and_everything_acknowledged(tmp_path: Path, run_seed: str) -> None:
+    day = HostileDay(tmp_path, 600 if NIGHTLY else 30, int(run_seed))
+    day.run()
+    assert day.done["written"] > day.seconds
+    assert {"Preempt", "SyncFinish", "WriteFail", "Reconnect"} <= {*day.service.control.taken}
+
+
+def test_what_one_client_has_written_another_one_reads() -> None:
+    with serving(new_devices()) as service:
+        put(service, b"c", BIG)
+        assert get(service, b"c", 1) == BIG
+        put(service, b"c", b"other", 1)
+        assert get(service, b"c") == b"other"
+        assert service.wait_for_nodes(20) == []
+
+
+@pytest.mark.claims("C31", "C32")
+def test_a_client_goes_on_reading_through_one_node_when_the_quorum_is_lost() -> None:
+    with serving(new_devices(3, 1)) as service:
+        put(service, b"c", BIG)
+        assert service.wait_for_nodes(20) == []
+        with service.as_of(0, prefer=3) as view:
+            for n in (0, 1):
+                service.failures.disconnected(n)
+            assert service.run(0, lambda: read_all(view, b"c")) == BIG
+            with pytest.raises(UnavailableError):
+                get(service, b"c")
+            with pytest.raises(UnavailableError):
+                service.run(0, lambda: view.remove(b"c"))
+            service.failures.disconnected(3)
+            with pytest.raises(UnavailableError):
+                service.run(0, lambda: read_all(view, b"c"))
+
+
+@pytest.mark.claims("C90", "C92")
+def test_a_slave_is_written_by_resynchronization_alone() -> None:
+    with serving(new_devices(3, 1)) as service:
+        put(service, b"c", BIG)
+        put(service, b"d", BIG)
+        assert service.wait_for_nodes(20) == []
+        assert service.control.taken["SyncFinish"] >= 1
+        assert service.watchers[3].progress.copied
+        volumes = service.chains.volumes
+    assert len({tree_of(volume) for volume in volumes if volume is not None}) == 1
+
+
+@pytest.mark.claims("C02", "C90", "C93")
+@pytest.mark.parametrize(("kind", "why"), [(Kind.HANG, "does not answer"), (Kind.READ_ERROR, "cannot be read")])
+def test_a_node_that_cannot_be_opened_takes_no_part_and_comes_back_by_itself_when_it_can(kind: Kind, why: str) -> None:
+    with serving(new_devices(), n1=Fault(kind)) as service:
+        assert why in service.trouble[1]
+        put(service, b"c", BIG)
+        assert get(service, b"c") == BIG
+        assert not service.in_step(1)
+        assert why in service.why(1)
+        device = service.devices[1]
+        assert device is not None
+        device.faults.clear()
+        service.failures.returned(1)
+        assert service.wait_for_nodes(20) == []
+        volumes = service.chains.volumes
+    assert len({tree_of(volume) for volume in volumes if volume is not None}) == 1
+
+
+def test_a_flush_that_one_node_has_confirmed_is_done_on_all_when_a_service_begins() -> None:
+    devices = new_devices()
+    store = Store.open(devices, Ids())
+    filesystem = store.mount()
+    store.run(filesystem.put(b"c", [BIG], len(BIG)))
+    roots = flush_half_way(store, filesystem)
+    at_once(store.chains.confirm(roots[0]))
+    with serving(devices) as service:
+        tids = {service.control.now.tids[node.durable_tid] for node in service.control.state.nodes}
+        assert tids == {filesystem.tid + 1}
+        service.failures.disconnected(0)
+        assert get(service, b"c") == BIG
+
+
+@pytest.mark.claims("C90", "C97")
+def test_what_only_a_node_has_that_could_not_be_opened_at_first_is_not_forgotten() -> None:
+    devices = new_devices()
+    store = Store.open([devices[0], devices[1], None], Ids())
+    filesystem = store.mount()
+    store.run(filesystem.put(b"c", [BIG], len(BIG)))
+    store.run(filesystem.flush())  # acknowledged by nodes 0 and 1
+    with serving(devices, n1=Fault(Kind.HANG)) as service:
+        device = service.devices[1]
+        assert device is not None
+        device.faults.clear()
+        service.failures.returned(1)
+        deadline = time.monotonic() + 30
+        while not service.failures.is_mounted(1):
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
+        service.failures.disconnected(0)
+        put(service, b"d", BIG)
+        assert get(service, b"c") == BIG, "node 2 alone has never heard of it"
+
+
+@pytest.mark.claims("C02", "C06", "C85")
+def test_a_node_that_hangs_in_the_middle_of_a_write_costs_only_itself() -> None:
+    with serving(new_devices()) as service:
+        put(service, b"c", BIG)
+        device = service.devices[2]
+        assert device is not None
+        device.faults.append(Fault(Kind.HANG, times=1))
+        put(service, b"d", BIG)
+        put(service, b"e", BIG)
+        assert service.failures.causes.get(2, Cause.STALL) is Cause.STALL
+        assert service.wait_for_nodes(20) == [], "the call that hung is forgotten with the memory of the node"
+        assert get(service, b"e") == BIG
+
+
+@pytest.mark.claims("C82", "C93")
+def test_a_full_node_waits_for_space_and_is_brought_into_step_when_there_is_some() -> None:
+    with serving(new_devices()) as service:
+        put(service, b"c", BIG)
+        device = service.devices[2]
+        assert device is not None
+        device.faults.append(Fault(Kind.FULL))
+        put(service, b"d", BIG)
+        deadline = time.monotonic() + 30
+        while not service.watchers[2].has_given_up:
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
+        assert "full" in service.watchers[2].trouble
+        assert not service.in_step(2)
+        device.faults.clear()
+        put(service, b"e", BIG)
+        assert service.wait_for_nodes(20) == []
+        assert get(service, b"d", 1) == BIG
+
+
+@pytest.mark.claims("C90")
+def test_a_node_that_was_given_up_is_tried_again_though_nobody_does_anything() -> None:
+    service = Service(new_devices(), grace=5)
+    put(service, b"c", BIG)
+    device = service.devices[1]
+    assert device is not None
+    device.connected = False
+    service.failures.disconnected(1, Cause.STALL)
+    deadline = time.monotonic() + 30
+    while not service.watchers[1].has_given_up:
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+    assert "disconnected" in service.why(1)
+    device.connected = True
+    assert service.wait_for_nodes(20) == []
+    service.close()
+
+
+def test_a_single_node_that_failed_once_is_in_step_when_it_is_written_again() -> None:
+    with serving(new_devices(1)) as service:
+        put(service, b"c", BIG)
+        device = service.devices[0]
+        assert device is not None
+        device.connected = False
+        with pytest.raises(UnavailableError):
+            get(service, b"nothing")
+        device.connected = True
+        put(service, b"c", BIG)
+        assert service.wait_for_nodes(20) == []
+
+
+def test_what_a_session_has_found_in_step_is_read_as_of_one_node_though_nobody_has_written() -> None:
+    devices = new_devices()
+    with serving(devices) as service:
+        put(service, b"c", BIG)
+    with serving(devices) as service, service.as_of(0) as view:
+        assert service.run(0, lambda: read_all(view, b"c")) == BIG
+
+
+def test_a_node_that_hangs_while_another_one_is_away_keeps_nobody_waiting_for_ever() -> None:
+    service = Service(new_devices(), grace=5)
+    put(service, b"c", BIG)
+    assert service.wait_for_nodes(20) == []
+    hung = service.devices[0]
+    assert hung is not None
+    hung.faults.append(Fault(Kind.HANG))
+    service.failures.disconnected(1)
+    with pytest.raises(UnavailableError):
+        service.write(0, lambda: service.clients[0].filesystem.put(b"d", [BIG], len(BIG)), FAIL)
+    hung.faults.clear()
+    service.failures.returned(1)
+    put(service, b"d", BIG)
+    assert service.wait_for_nodes(20) == []
+    service.close()
+
+
+def test_a_large_flush_takes_its_time_and_costs_nobody_anything() -> None:
+    devices: list[Device] = [MemoryDevice(1 << 24) for _ in range(3)]
+    Store.make(devices, [PfsType.MASTER] * 3, Ids())
+    service = Service(devices, grace=GRACE)
+    put(service, b"c", b"little")
+    for device in service.devices:
+        assert device is not None
+        device.faults.append(Fault(Kind.SLOW, ticks=1))
+    service.write(0, lambda: service.clients[0].filesystem.put(b"d", [bytes(6 << 20)], 6 << 20), FAIL)
+    assert service.control.taken["Disconnect"] == 0
+    service.close()
+
+
+def test_nodes_that_are_in_step_have_the_last_version_on_their_media() -> None:
+    devices = new_devices()
+    with serving(devices) as service:
+        slow = service.devices[2]
+        assert slow is not None
+        slow.faults.append(Fault(Kind.SLOW, ticks=2))
+        put(service, b"c", b"little")
+        assert service.wait_for_nodes(20) == []
+    assert len({at_once(generations(device)).newest.mirror_tid for device in devices}) == 1
+
+
+def test_a_medium_that_nobody_has_made_for_the_store_does_not_vote_and_is_not_filled() -> None:
+    """Somebody has to say that it is to be: `store replace`."""
+    devices = new_devices()
+    blank = devices[1] = MemoryDevice(1 << 21)
+    with serving(devices) as service:
+        put(service, b"c", BIG)
+        service.failures.returned(1)
+        deadline = time.monotonic() + 30
+        while not service.watchers[1].has_given_up:
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
+        put(service, b"d", BIG)
+        assert get(service, b"c", 1) == BIG
+        assert not service.in_step(1)
+        assert service.control.taken["Promise"] == 2
+    assert not any(blank.content)
+
+
+@pytest.mark.claims("C05", "C33")
+def test_without_a_quorum_a_client_fails_or_waits_as_it_has_chosen() -> None:
+    with serving(new_devices()) as service:
+        put(service, b"c", BIG)
+        for n in (0, 1):
+            service.failures.disconnected(n)
+        with pytest.raises(UnavailableError):
+            service.write(0, nothing, FAIL)
+        with pytest.raises(UnavailableError):
+            service.run(1, lambda: read_all(service.clients[1].filesystem, b"c"), FAIL)
+        service.failures.returned(0)
+        put(service, b"d", BIG)
+        assert get(service, b"c", 1) == BIG
+
+
+def test_actions_that_threads_take_at_the_same_time_are_all_taken(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(new_devices()) as service:
+        put(service, b"c", BIG)
+        assert service.wait_for_nodes(20) == []
+        begun, other_came = threading.Event(), threading.Event()
+        step = STEPS["Disconnect"]
+
+        def slowly(setup: Setup, state: State, n: int) -> State | None:
+            begun.set()
+            other_came.wait(0.2)
+            return step(setup, state, n)
+
+        monkeypatch.setitem(STEPS, "Disconnect", slowly)
+        one = threading.Thread(target=service.control.take, args=("Disconnect", 0))
+        one.start()
+        assert begun.wait(20)
+        service.control.take("GiveUp" if service.control.may("GiveUp", 0) else "CrashClient", 0)
+        other_came.set()
+        one.join(20)
+        assert not service.control.state.nodes[0].connected
+        assert service.control.state.clients[0].phase is Phase.IDLE
+
+
+def test_a_store_without_any_node_that_can_be_opened_is_refused() -> None:
+    with pytest.raises(UnavailableError, match="node 0: not there"):
+        Service([None, None], grace=GRACE)
+
+
+@pytest.mark.claims("C05")
+def test_who_was_idle_while_nodes_came_and_went_writes_at_once() -> None:
+    with serving(new_devices()) as service:
+        for c in (0, 1):
+            put(service, b"c", BIG, c)
+        for n in (0, 1):
+            service.failures.disconnected(n)
+            service.failures.returned(n)
+        service.write(1, nothing, fail_after(3000))
+        assert service.wait_for_nodes(20) == []
+        put(service, b"d", BIG, 0)
+        assert get(service, b"d", 1) == BIG
+
+
+@pytest.mark.claims("C05", "C85")
+def test_clients_that_write_all_the_time_take_turns_and_none_of_them_fails() -> None:
+    with serving(new_devices()) as service:
+        written, is_over = [0, 0, 0, 0], threading.Event()
+
+        def work(thread: int) -> None:
+            while not is_over.is_set():
+                put(service, b"%d" % thread, b"%d" % written[thread], thread % 2)
+                written[thread] += 1
+
+        threads = [threading.Thread(target=work, args=(n,)) for n in range(4)]  # two for each client
+        for thread in threads:
+            thread.start()
+        time.sleep(2)
+        is_over.set()
+        for thread in threads:
+            thread.join(20)
+        assert min(written) > 0
+        for n, count in enumerate(written):
+            assert get(service, b"%d" % n) == b"%d" % (count - 1), "nobody has ended before"
+
+
+def test_a_node_that_takes_too_long_with_the_last_step_of_the_opening_takes_no_part_until_it_is_mounted_anew() -> None:
+    devices = new_devices()
+    with serving(devices) as service:
+        assert service.clients[0].root.array[2].chain is not None
+        reads = device_of(service, 2).count.reads
+    with serving(devices, n2=Fault(Kind.SLOW, ticks=2 * GRACE, after=reads - 1)) as service:
+        assert service.trouble[2] == "does not answer"
+        assert service.clients[0].root.array[2].chain is None, "or it would be written through two memories"
+
+
+@pytest.mark.parametrize("is_there", [True, False])
+def test_what_nodes_have_promised_stays_promised_in_the_next_service(is_there: bool) -> None:
+    devices = new_devices()
+    at_once(write_promise(devices[1], 7))
+    with serving(devices, n1=Fault(Kind.READ_ERROR, times=0 if is_there else FOR_EVER)) as service:
+        if not is_there:
+            device_of(service, 1).faults.clear()
+            service.failures.returned(1)
+        behind = [1]
+        while behind:  # the next session is promised more than this node has promised
+            put(service, b"c", BIG)
+            behind = service.wait_for_nodes(1)
+        state, epochs, _ = service.control.now
+        assert epochs[state.clients[0].epoch] > 7
+
+
+def test_a_node_that_fails_a_client_in_the_middle_of_a_write_has_not_done_all_of_it() -> None:
+    with serving(new_devices()) as service:
+        journals = [cast("Journal", client.on.chains) for client in service.clients]
+        service.failures.chain_failed(0, service.failures.root(1))
+        assert [journal.digest(1) for journal in journals] == [SPOILED, NOTHING]
+
+
+def test_who_listens_to_a_listing_or_a_file_only_for_a_while_leaves_no_locks_behind() -> None:
+    with serving(new_devices()) as service:
+        put(service, b"c", BIG)
+        put(service, b"d", BIG)
+        filesystem = service.clients[0].filesystem
+
+        async def first(pieces: AsyncIterator[Any]) -> None:
+            async for _ in pieces:
+                return
+
+        service.read(0, lambda: first(filesystem.names()))
+        service.read(0, lambda: first(filesystem.read(b"c")))
+        service.write(0, lambda: first(filesystem.names()))
+        service.write(1, lambda: service.clients[1].filesystem.remove(b"c"), FAIL)
+        assert not service.failures.causes
+
+
+def test_a_service_takes_no_snapshots_and_says_so() -> None:
+    with serving(new_devices()) as service:
+        for change in (lambda: service.clients[0].filesystem.snapshot(b"s"), service.clients[0].filesystem.flush):
+            with pytest.raises(FilesystemError, match="takes no snapshots"):
+                service.write(0, change)
+        put(service, b"c", BIG)
+
+
+def test_a_service_that_is_closed_writes_nothing_more() -> None:
+    devices = new_devices()
+    with serving(devices) as service:
+        put(service, b"c", BIG)
+    for n in range(3):
+        with pytest.raises(WriteError):
+            at_once(device_of(service, n).write(0, bytes(1024)))
+
+
+def test_a_pass_that_is_given_up_while_its_source_begins_it_pins_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(new_devices(), grace=5) as service:
+        put(service, b"c", BIG)
+        assert service.wait_for_nodes(20) == []
+        attempt, moments = service.control.attempt, iter([0.6])  # longer than a pass waits for its source
+
+        def slowly(action: str, *indices: int, **when: Callable[[], bool]) -> bool:
+            done = attempt(action, *indices, **when)
+            if action == "SyncBegin":
+                time.sleep(next(moments, 0))
+            return done
+
+        monkeypatch.setattr(service.control, "attempt", slowly)
+        service.failures.disconnected(2)
+        put(service, b"d", BIG)
+        service.failures.returned(2)
+        assert service.wait_for_nodes(20) == []
+        time.sleep(0.8)
+        assert not any(volume.pins for volume in service.chains.volumes if volume is not None)
+
+
+def test_a_node_that_fails_to_make_room_lets_the_next_one_have_its_turn(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(new_devices()) as service:
+        put(service, b"c", BIG)
+        assert service.wait_for_nodes(20) == []
+        moments = iter([0.3])
+
+        async def snapshots_on(*_: object) -> list[Root]:
+            if pause := next(moments, 0):
+                time.sleep(pause)  # noqa: ASYNC251 - a node's thread is at it, and the other one comes to wait meanwhile
+                raise UnavailableError("its super-root cannot be read")
+            return []
+
+        monkeypatch.setattr(reclaim, "snapshots_on", snapshots_on)
+        ended: list[int] = []
+
+        async def make_room(resync: Resync) -> None:
+            for _ in range(2):  # as the synchronization thread does
+                with suppress(UnavailableError):
+                    await resync._make_room()  # noqa: SLF001 - only a full node comes to it
+            ended.append(resync.target)
+
+        threads = []
+        for n in (1, 2):
+            on = service.threads.client(f"room on node {n}", service.chains)
+            pmp = service.clients[0].filesystem.pmp
+            resync = Resync(on, n, pmp, service.chains, service.control, service.failures, 200)
+            threads.append(service.threads.serve(f"room on node {n}", make_room(resync)))
+            time.sleep(0.1)
+        for thread in threads:
+            thread.join(5)
+        assert sorted(ended) == [1, 2]
+
+
+def test_when_a_service_is_closed_nobody_waits_any_more() -> None:
+    before = threading.active_count()
+    with serving(new_devices()) as service:
+        put(service, b"c", BIG)
+        for n in range(3):
+            service.failures.disconnected(n)
+        ended: list[BaseException] = []
+
+        def work() -> None:
+            try:
+                service.write(0, nothing, WAIT)
+            except Cancelled as error:
+                ended.append(error)
+
+        thread = threading.Thread(target=work)
+        thread.start()
+        time.sleep(0.1)
+    thread.join(20)
+    assert len(ended) == 1
+    deadline = time.monotonic() + 20
+    while threading.active_count() > before:
+        assert time.monotonic() < deadline, threading.enumerate()
+        time.sleep(0.01)
+
+
+def test_a_negative_size_is_refused_and_the_file_stays() -> None:
+    with serving(new_devices(), grace=200) as service:
+        put(service, b"a", b"old")
+        with pytest.raises(ValueError, match="0 bytes or more, not -1"):
+            service.write(0, lambda: service.clients[0].filesystem.put(b"a", [], -1))
+        assert get(service, b"a") == b"old"

@@ -1,0 +1,314 @@
+"""hammer2-cluster store fail, reconnect, resync: a store goes on through failures, and gets over them."""
+
+import json
+import os
+import re
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.support.store_command_kit import COMMAND, good, refused, run
+from tests.support.store_kit import Ids, put
+from tests.support.terminal_kit import shown_on_a_terminal
+
+from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.local import Store
+from hammer2_oracle.store import failures
+from hammer2_oracle.store.failures import CAUSES, FILE, UNREADABLE
+
+SAYS = {
+    "disconnect": "node 1 takes no part: disconnected",
+    "stall": "node 1 takes no part: it does not answer",
+    "read": "node 1 takes no part: ",
+    "write": "node 1 was not written: ",
+    "full": "node 1 was not written: ",
+}
+
+
+@pytest.fixture
+def store(tmp_path: Path) -> Path:
+    directory = tmp_path / "store"
+    good("init", directory, "--size", "2M")
+    good("put", directory, "-", "before", stdin=b"as it was")
+    return directory
+
+
+def status(store: Path) -> dict[str, Any]:
+    result = run("status", store, "--json")
+    assert result.exit_code == 0
+    said: dict[str, Any] = json.loads(result.stdout)
+    return said
+
+
+def resync(store: Path) -> list[dict[str, Any]]:
+    nodes: list[dict[str, Any]] = json.loads(run("resync", store, "--json").stdout)["nodes"]
+    return nodes
+
+
+def is_sound(store: Path) -> bool:
+    report = json.loads(good("fsck", store, "--json"))
+    return all(not node["problems"] for node in report["nodes"])
+
+
+@pytest.mark.claims("C82", "C83", "C84", "C92")
+@pytest.mark.parametrize("how", SAYS)
+def test_a_store_goes_on_through_a_failure_says_what_it_went_without_and_gets_over_it(store: Path, how: str) -> None:
+    good("fail", store, "1", "--how", how)
+    result = run("put", store, "-", "during", stdin=b"written by two of three")
+    assert (result.exit_code, SAYS[how] in result.stderr) == (0, True), result.stderr
+    for name, content in (("before", b"as it was"), ("during", b"written by two of three")):
+        result = run("get", store, name)
+        assert (result.exit_code, result.stdout_bytes) == (0, content), result.stderr
+    said = status(store)
+    assert said["nodes"][1]["failing"] == how
+    assert [entry["node"] for entry in said["queue"]] == [1]
+    good("reconnect", store, "1")
+    result = run("resync", store)
+    assert result.exit_code == 0, result.output
+    assert "node 1: in step, 1 blocks copied, 0 removed, 1 skipped" in result.stdout
+    said = status(store)
+    assert said["queue"] == []
+    assert {node["tid"] for node in said["nodes"]} == {said["quorum"]["tid"]}
+    assert good("get", store, "during") == b"written by two of three"
+    assert is_sound(store)
+
+
+def test_why_a_node_has_missed_its_first_write_is_told_until_it_is_in_step_again(store: Path) -> None:
+    good("fail", store, "1", "--how", "write")
+    run("put", store, "-", "during", stdin=b"written by two of three")
+    good("reconnect", store, "1")
+    run("put", store, "-", "more", stdin=b"and more")
+    [entry] = status(store)["queue"]
+    assert (entry["node"], "write error" in entry["why"]) == (1, True), "it is behind, and that is why"
+    assert f"node 1 has missed a write: {entry['why']}" in run("status", store).stdout
+    good("fail", store, "2", "--how", "disconnect")
+    assert [waiting["node"] for waiting in status(store)["queue"]] == [1, 2], "without a quorum, too"
+    good("reconnect", store, "2")
+    (store / CAUSES).chmod(0o400)
+    assert status(store)["queue"] == [entry]
+    good("resync", store)
+    assert status(store)["queue"] == []
+    assert not (store / CAUSES).exists()
+
+
+def test_causes_that_cannot_be_read_are_not_known(store: Path) -> None:
+    good("fail", store, "1", "--how", "disconnect")
+    run("put", store, "-", "during", stdin=b"written by two of three")
+    assert [entry["why"] for entry in status(store)["queue"]] == ["disconnected"]
+    for text in ("", "[]", '{"one": "x"}'):
+        (store / CAUSES).write_text(text)
+        assert [entry["why"] for entry in status(store)["queue"]] == ["disconnected"], "as it is seen now"
+
+
+def test_a_failure_is_kept_until_the_node_is_reconnected(store: Path) -> None:
+    good("fail", store, "2", "--how", "stall")
+    for _ in range(2):
+        assert "node 2 takes no part" in run("get", store, "before").stderr
+    good("reconnect", store, "2")
+    good("get", store, "before")
+    assert not (store / FILE).exists()
+
+
+def test_without_a_quorum_nothing_is_written_and_one_line_says_so(store: Path) -> None:
+    good("fail", store, "0", "--how", "stall")
+    good("fail", store, "1", "--how", "disconnect")
+    result = run("put", store, "-", "more", stdin=b"x")
+    assert result.exit_code == 2
+    assert result.stderr.splitlines()[-1].endswith("no quorum; node 2: at tid 1"), "and who is there"
+    result = run("resync", store)
+    assert (result.exit_code, result.stdout) == (2, "")
+    assert result.stderr.endswith("too few masters are connected; node 0: it does not answer; node 1: disconnected\n")
+    good("reconnect", store, "0")
+    assert run("put", store, "-", "more", stdin=b"x").exit_code == 0
+
+
+def test_a_resynchronization_without_a_quorum_says_what_has_failed(store: Path) -> None:
+    for node in "01":
+        good("fail", store, node, "--how", "write")
+    assert "node 0: a write failed; node 1: a write failed" in refused("resync", store)
+
+
+def test_a_resynchronization_copies_what_changed_and_nothing_else(store: Path) -> None:
+    for n in range(6):
+        good("put", store, "-", f"file {n}", stdin=b"x" * 5000)
+    good("fail", store, "1", "--how", "disconnect")
+    run("put", store, "-", "file 3", stdin=b"y" * 5000)
+    run("rm", store, "file 4")
+    good("reconnect", store, "1")
+    copied = resync(store)
+    assert [node["in_step"] for node in copied] == [True] * 3
+    assert (copied[1]["copied"], copied[1]["removed"], copied[1]["skipped"]) == (2, 1, 5)
+    assert [node["copied"] for node in (copied[0], copied[2])] == [0, 0]
+    assert resync(store)[1]["copied"] == 0, "there is nothing left to do"
+
+
+def test_on_a_terminal_a_resynchronization_shows_how_far_it_is(store: Path) -> None:
+    good("fail", store, "1", "--how", "disconnect")
+    devices = [FileDevice(store / f"{n}.img") for n in (0, 2)]
+    both = Store.open([devices[0], None, devices[1]], Ids())
+    filesystem = both.mount()
+    for n in range(300):
+        put(both, filesystem, b"%d" % n, b"new")
+    both.run(filesystem.flush())
+    both.close()
+    good("reconnect", store, "1")
+    shown, printed = shown_on_a_terminal([str(COMMAND), "store", "resync", str(store)])
+    assert re.search(r"node 1: not in step: .*, [1-9]\d* blocks copied", shown)
+    assert "node 1: in step, 300 blocks copied" in printed
+
+
+def test_a_node_that_does_not_get_there_is_named_with_the_reason(store: Path) -> None:
+    good("fail", store, "1", "--how", "write")
+    run("put", store, "-", "more", stdin=b"x")
+    result = run("resync", store)
+    assert result.exit_code == 1
+    assert "node 1: not in step: " in result.stdout
+    assert "write error" in result.stdout
+
+
+def test_each_absence_of_a_node_begins_an_epoch_so_that_no_tid_is_used_twice(store: Path) -> None:
+    epochs = []
+    for away in ("0", "1", "2", "1"):
+        good("fail", store, away, "--how", "stall")
+        run("put", store, "-", "more", stdin=os.urandom(9))
+        epochs.append(status(store)["quorum"]["tid"] >> 32)
+        good("reconnect", store, away)
+        assert run("resync", store).exit_code == 0
+        epochs.append(status(store)["quorum"]["tid"] >> 32)
+    assert epochs == sorted(set(epochs))
+
+
+def test_two_masters_with_different_versions_are_queued_and_the_cure_is_named(tmp_path: Path) -> None:
+    store = tmp_path / "two"
+    good("init", store, "--masters", "2", "--size", "1M")
+    good("put", store, "-", "f", stdin=b"one")
+    before = (store / "1.img").read_bytes()
+    good("put", store, "-", "f", stdin=b"two")
+    (store / "1.img").write_bytes(before)  # as if only node 0 had come to its flush
+    assert refused("get", store, "f").endswith("; a resynchronization settles which version counts")
+    assert [entry["node"] for entry in status(store)["queue"]] == [1]
+    assert run("resync", store).exit_code == 0
+    assert good("get", store, "f") == b"two"
+
+
+def test_slaves_that_went_away_in_many_epochs_are_all_brought_into_step(tmp_path: Path) -> None:
+    store = tmp_path / "many"
+    good("init", store, "--masters", "1", "--slaves", "7", "--size", "1M")
+    for node in range(1, 8):
+        run("resync", store)
+        run("put", store, "-", "f", stdin=b"%d" % node)
+        good("fail", store, str(node), "--how", "disconnect")
+    run("put", store, "-", "f", stdin=b"last")
+    for node in range(1, 8):
+        good("reconnect", store, str(node))
+    assert run("resync", store).exit_code == 0
+
+
+def test_what_cannot_fail_is_refused(store: Path) -> None:
+    assert "there is no node 5" in refused("fail", store, "5", "--how", "stall")
+    assert "no images" in refused("reconnect", store.parent, "0")
+    assert run("fail", store, "1", "--how", "shout").exit_code == 2
+    (store / FILE).write_text('{"1": "shout"}')
+    assert FILE in refused("get", store, "before")
+    assert FILE in refused("fail", store, "1", "--how", "stall")
+
+
+def test_a_snapshot_without_a_node_begins_an_epoch_too(store: Path) -> None:
+    good("fail", store, "0", "--how", "disconnect")
+    run("snapshot", store, "frozen")
+    run("put", store, "-", "more", stdin=b"x")
+    assert status(store)["quorum"]["tid"] >> 32 == 2
+
+
+def spoil(store: Path, node: int, content: bytes) -> None:
+    """Flip a bit of a block on the image of a node."""
+    image = bytearray((store / f"{node}.img").read_bytes())
+    image[image.index(content)] ^= 1
+    (store / f"{node}.img").write_bytes(image)
+
+
+@pytest.mark.claims("C81", "C90", "C92")
+@pytest.mark.parametrize("reader", [["get"], ["fsck"]])
+def test_what_a_node_could_not_read_is_queued_and_copied_to_it_anew(store: Path, reader: list[str]) -> None:
+    blocks = [bytes([n]) * 65536 for n in range(1, 4)]
+    good("put", store, "-", "big", stdin=b"".join(blocks))
+    spoil(store, 0, blocks[0])
+    spoil(store, 1, blocks[1])
+    run(*reader, store, *["big"] * (reader == ["get"]))
+    queue = status(store)["queue"]
+    assert [entry["node"] for entry in queue] == [0, 1]
+    assert all("check code is wrong" in entry["why"] for entry in queue)
+    assert "node 1 could not read everything: " in run("status", store).stdout
+    good("fail", store, "2", "--how", "disconnect")
+    result = run("resync", store)
+    assert result.exit_code == 1, "a majority needs both"
+    assert "node 2: not in step: disconnected" in result.stdout
+    good("reconnect", store, "2")
+    good("resync", store)
+    assert is_sound(store)
+    assert status(store)["queue"] == []
+    assert not (store / UNREADABLE).exists()
+    assert good("get", store, "big") == b"".join(blocks)
+
+
+def test_a_new_medium_without_room_for_the_files_is_refused_and_the_old_one_stays(store: Path) -> None:
+    good("put", store, "-", "big", stdin=bytes(600_000))
+    before = (store / "2.img").read_bytes()
+    assert refused("replace", store, "2", "--size", "512K") == f"{store}: --size: the files have 600009 bytes"
+    assert (store / "2.img").read_bytes() == before
+
+
+def test_what_a_process_that_hangs_has_open_is_done_without_if_its_node_is_disconnected(store: Path) -> None:
+    good("put", store, "-", "c", stdin=b"content")
+    with closing(FileDevice(store / "1.img")):
+        assert "1.img: in use by another process" in refused("get", store, "c")
+        good("fail", store, "1", "--how", "disconnect")
+        assert run("get", store, "c").stdout == "content"
+
+
+@pytest.mark.claims("C80", "C82")
+def test_a_node_without_room_for_what_the_others_wrote_is_called_full(store: Path) -> None:
+    good("replace", store, "2", "--size", "512K")
+    result = run("put", store, "-", "big", stdin=bytes(500_000))
+    assert result.stderr == "hammer2-cluster: node 2 was not written: no room for 65536 bytes\n"
+    assert status(store)["queue"] == [{"node": 2, "point": "/", "why": "no room for 65536 bytes"}]
+
+
+def test_nodes_that_are_told_to_fail_at_once_all_do(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def slowly(directory: Path) -> dict[int, failures.How]:
+        said = kept(directory)
+        time.sleep(0.02)
+        return said
+
+    kept = failures.kept
+    monkeypatch.setattr(failures, "kept", slowly)
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda node: failures.change(store, node, failures.How.WRITE), range(8)))
+    assert [*kept(store)] == [*range(8)]
+
+
+@pytest.mark.claims("C81", "C97")
+def test_a_medium_is_replaced_though_another_one_has_a_bad_block(store: Path) -> None:
+    content = bytes(range(256)) * 100
+    good("put", store, "-", "big", stdin=content)
+    spoil(store, 0, content)
+    good("replace", store, "1")
+    assert is_sound(store)
+    assert good("get", store, "big") == content
+
+
+@pytest.mark.claims("C81", "C90")
+def test_two_masters_with_a_bad_block_each_mend_each_other(tmp_path: Path) -> None:
+    store = tmp_path / "store"
+    good("init", store, "--masters", "2", "--size", "2M")
+    files = {name: name.encode() * 30_000 for name in "ab"}
+    for node, (name, content) in enumerate(files.items()):
+        good("put", store, "-", name, stdin=content)
+        spoil(store, node, content)
+    run("fsck", store)
+    good("resync", store)
+    assert is_sound(store)
+    assert {name: good("get", store, name) for name in files} == files

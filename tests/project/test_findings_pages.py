@@ -1,0 +1,108 @@
+"""The pages of the findings: they are what the machines stored, and each finding is found again."""
+
+import click
+import pytest
+from click.testing import CliRunner
+from tests.support.paths import ROOT
+
+import needs
+from findings import PAGES, closes, excerpt, pages, protocol_rows, titles, who_needs
+from findings import needs as stored_needs
+from hammer2_oracle.reports import findings as findings_report
+from hammer2_oracle.reports import reproduce
+from hammer2_oracle.reports.findings import EFFORT, efforts
+from hammer2_oracle.reports.reproduce import find_again
+from hammer2_proofs.protocol.findings import digest
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.literal_findings import LITERAL_FINDINGS
+from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
+
+
+def test_the_pages_are_current(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(ROOT)
+    there = {path.name: path.read_text(encoding="utf-8") for path in PAGES.iterdir()}
+    assert there == pages(), "python tools/findings.py"
+
+
+def test_every_page_has_all_parts() -> None:
+    for number, text in ((name.removesuffix(".md"), text) for name, text in pages().items() if name != "README.md"):
+        found = [line.removeprefix("## ") for line in text.splitlines() if line.startswith("## ")]
+        assert found[:2] == ["What is promised", "What goes wrong"], number
+        assert any(it.startswith(("The smallest counterexample", "Without it", "The shortest way")) for it in found)
+        assert "The repair" in found, number
+        assert ("Which properties need it" in found) == (not number.startswith("V")), "a V is such a property"
+        assert found[-1] == "How it is found", number
+        assert f"$ hammer2-cluster findings {number} --again\n" in text
+
+
+def test_every_sentence_that_the_original_breaks_is_told_in_words() -> None:
+    broken = {row["sentence"] for number, row in protocol_rows().items() if number not in PROTOCOL_FINDINGS}
+    assert broken == {*LITERAL_FINDINGS}
+
+
+def test_what_fails_without_a_repair_is_known_of_each_and_has_what_its_page_draws() -> None:
+    assert list(stored_needs()) == needs.numbers(), "python tools/needs.py"
+    for number, kept in stored_needs().items():
+        assert any(efforts()[number]["breaks"].startswith(name) for name in kept["fail"]) or number in PROTOCOL_FINDINGS
+        if number in PROTOCOL_FINDINGS:
+            assert protocol_rows()[number]["sentence"].rpartition(": ")[2] in kept["fail"]
+            assert kept["sources"] == digest(), f"python tools/needs.py {' '.join(PROTOCOL_FINDINGS)}"
+
+
+@pytest.mark.parametrize("number", ["F31", "P22", "P26"])
+def test_what_fails_without_a_repair_is_found_again(number: str) -> None:
+    assert needs.search_needs(number) == stored_needs()[number]
+
+
+@pytest.mark.parametrize(("changes", "status"), [({}, 0), ({"fail": ["something else"]}, 1)])
+def test_what_is_found_otherwise_than_it_is_stored_is_told_and_not_stored(
+    monkeypatch: pytest.MonkeyPatch, changes: dict[str, list[str]], status: int
+) -> None:
+    before = needs.STORED.read_text()
+    monkeypatch.setattr(needs, "search_needs", lambda number: stored_needs()[number] | changes)
+    assert CliRunner().invoke(needs.main, ["F31", "--check"]).exit_code == status
+    assert needs.STORED.read_text() == before
+
+
+def test_a_way_of_the_original_is_closed_by_what_it_lacks_and_by_nothing_else() -> None:
+    row = protocol_rows()["V01"]
+    assert {"P05", "P06"} <= {*who_needs(row["sentence"])}
+    assert closes(row, "flush_before_ack")
+    assert not closes(row, "exclusive_pass")
+
+
+def test_every_finding_was_found_again() -> None:
+    assert list(efforts()) == list(titles()), f"python tools/findings.py --measure writes {EFFORT}"
+
+
+@pytest.mark.parametrize("number", ["F05", "F20", "P08", "P16", "P24", "V05"])
+def test_it_is_found_again_where_the_page_says(number: str) -> None:
+    kept, found = dict(efforts()[number]), find_again(number)._asdict()
+    assert kept.pop("cpu_seconds") > 0
+    assert found == kept
+
+
+def test_what_is_needed_no_more_is_not_measured(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reproduce, "evidence", lambda _: None)
+    with pytest.raises(click.ClickException, match="believed_writes is not needed any more"):
+        find_again("F20")
+
+
+def test_another_example_than_the_stored_one_is_not_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
+    stored = findings_report.broken_without(findings_report.current_matrix(), FINDINGS["F05"])
+    other = stored[0]._replace(example=stored[-1].example)
+    assert other != stored[0]
+    monkeypatch.setattr(findings_report, "broken_without", lambda *_: [other])
+    with pytest.raises(click.ClickException, match="is another one"):
+        find_again("F05")
+
+
+def test_lines_of_the_original_have_the_numbers_that_the_comments_cite() -> None:
+    assert list(excerpt("408, 419-420")) == [
+        "```c",
+        " 408          KKASSERT(pmp != NULL || cluster->nchains == 0);",
+        "     ...",
+        " 419                  switch (cluster->pmp->pfs_types[i]) {",
+        " 420                  case HAMMER2_PFSTYPE_MASTER:",
+        "```",
+    ]

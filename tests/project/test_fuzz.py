@@ -1,0 +1,311 @@
+"""`make fuzz`: rounds of property-based tests, each from a seed of its own; one that failed can be repeated."""
+
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+from hypothesis import settings
+from tests.support.paths import TESTS
+
+import fuzz
+
+SCRIPT = fuzz.__file__
+PROPERTY = """
+from hypothesis import given, strategies
+
+WRONG = 43
+NUMBERS = strategies.integers(0, 100)
+
+@given(NUMBERS)
+def test_numbers_are_right(number):
+    assert number != WRONG
+"""
+MACHINE = """
+import pytest
+from hypothesis import settings, strategies
+from hypothesis.stateful import RuleBasedStateMachine, rule, run_state_machine_as_test
+
+WRONG = 3
+NUMBERS = strategies.integers(0, 9)
+
+class Machine(RuleBasedStateMachine):
+    @rule(number=NUMBERS)
+    def step(self, number):
+        assert number != WRONG
+
+@pytest.mark.hypothesis
+def test_machine():
+    run_state_machine_as_test(Machine, settings=settings(max_examples=20, stateful_step_count=5))
+"""
+SLOW = """
+import os, pathlib, time
+from hypothesis import given, strategies
+
+@given(strategies.integers(0, 100))
+def test_takes_long(number):
+    pathlib.Path("process").write_text(str(os.getpid()))
+    time.sleep(1)
+"""
+INTERRUPTED = """
+import time
+from contextlib import suppress
+from hypothesis import given, strategies
+
+@given(strategies.integers(0, 100))
+def test_comes_to_an_end(number):
+    ended = False
+    try:
+        with suppress(KeyboardInterrupt if number % 2 else ValueError):
+            time.sleep(60)
+            ended = True
+    finally:
+        assert ended
+"""
+FAILS_AND_HANGS = """
+import time
+from hypothesis import given, strategies
+
+FAILED = []
+
+@given(strategies.integers(0, 100))
+def test_takes_long_to_make_small(number):
+    if FAILED:
+        time.sleep(60)
+    FAILED.append(number)
+    assert not FAILED
+"""
+
+
+def run_script(kept: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, SCRIPT, "--kept", str(kept), *arguments]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def recorded(kept: Path) -> list[fuzz.Campaign]:
+    return [msgspec.json.decode(line, type=fuzz.Campaign) for line in kept.read_bytes().splitlines()]
+
+
+@pytest.fixture
+def suite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return a test file in a place of its own whose property fails for one number in a hundred."""
+    (tmp_path / ".venv").symlink_to(Path(sys.executable).parent.parent)
+    monkeypatch.chdir(tmp_path)
+    path = tmp_path / "tests" / "test_numbers.py"
+    path.parent.mkdir()
+    (path.parent / "conftest.py").write_text((TESTS / "conftest.py").read_text())
+    path.write_text(PROPERTY)
+    return path
+
+
+def test_a_failure_is_found_again_by_the_printed_command_and_by_the_next_campaign(suite: Path, tmp_path: Path) -> None:
+    kept = tmp_path / "kept" / "campaigns.jsonl"
+    finished = run_script(kept, "--seed", "5", "-n0", str(suite))
+    assert finished.returncode == 1, finished.stdout
+    assert "assert 43 != 43" in finished.stdout
+    *_, last = finished.stdout.splitlines()
+    assert last.startswith("Reproduce with: ")
+    command = last.partition(": ")[2]
+    (tmp_path / ".hypothesis" / "examples").rename(tmp_path / "elsewhere")
+    again = subprocess.run(shlex.split(command), capture_output=True, text=True, check=False)
+    assert again.returncode == 1
+    assert "number=43" in again.stdout, "the seed is enough where no example is saved"
+
+    finished = run_script(kept, "--seed", "6", "-n0", str(suite))
+    assert finished.returncode == 1, finished.stdout
+    assert f"failed in an earlier campaign: {command}" in finished.stdout
+    assert fuzz.REPLAYED in finished.stdout
+    first, second = recorded(kept)
+    assert (first.seed, first.arguments, first.failed) == (5, ["-n0", str(suite)], 1)
+    assert (first.outcome, first.failing) == ("failed", [command])
+    assert (second.outcome, second.rounds, second.failing) == ("failed", 0, [command])
+    assert fuzz.failing_before(kept) == [command]
+
+
+def test_a_failure_is_mended_when_the_saved_example_passes_and_not_when_something_else_is_drawn(suite: Path) -> None:
+    suite.write_text(MACHINE)
+    command = f"{sys.executable} -m pytest {suite} --hypothesis-profile=fuzz --hypothesis-seed=5"
+    assert fuzz.again(command, campaign(), 60) == fuzz.FAILS
+    saved = Path(".hypothesis/examples").rename("saved")
+    for before, after, came in (
+        ("", "", fuzz.MENDED),
+        ("(0, 9)", "(4, 9)", fuzz.CHANGED),  # what draws
+        ("def step", "def another_step", fuzz.CHANGED),  # the test itself, by which Hypothesis looks its examples up
+    ):
+        shutil.copytree(saved, ".hypothesis/examples", dirs_exist_ok=True)
+        suite.write_text(MACHINE.replace("WRONG = 3", "WRONG = -1").replace(before, after))
+        assert fuzz.again(command, campaign(), 60) == came
+
+
+def test_what_is_mended_or_can_not_be_replayed_is_not_repeated_again(tmp_path: Path) -> None:
+    kept = tmp_path / "campaigns.jsonl"
+    came = [fuzz.FAILS, fuzz.MENDED, fuzz.CHANGED, fuzz.UNFINISHED]
+    earlier, later = campaign(), campaign()
+    earlier.failing = [*came, "another"]
+    later.repeated = dict(zip(came, came, strict=True))
+    kept.write_bytes(b"".join(msgspec.json.encode(record) + b"\n" for record in (earlier, later)))
+    assert fuzz.failing_before(kept) == [fuzz.FAILS, fuzz.UNFINISHED, "another"]
+
+
+def test_the_time_is_kept_to_and_what_could_not_be_repeated_in_it_stays_on_the_list(
+    suite: Path, tmp_path: Path
+) -> None:
+    kept = tmp_path / "campaigns.jsonl"
+    suite.write_text(SLOW)
+    earlier = campaign()
+    earlier.failing = [f"{sys.executable} -m pytest {suite}"]
+    kept.write_bytes(msgspec.json.encode(earlier) + b"\n")
+    finished = run_script(kept, "--minutes", "0.05", "--seed", "5", "-n0", str(suite))
+    assert finished.returncode == 3, finished.stdout
+    _, record = recorded(kept)
+    assert (record.outcome, record.rounds, record.passed) == ("undecided", 0, 0)
+    assert record.repeated == dict.fromkeys(earlier.failing, fuzz.UNFINISHED)
+    assert 3 <= record.seconds < 3 + 2 * fuzz.GRACE_SECONDS
+    assert fuzz.failing_before(kept) == earlier.failing
+
+
+@pytest.mark.parametrize("seed", ["5", "6", "7"])
+def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_nothing_has_passed(
+    suite: Path, tmp_path: Path, seed: str
+) -> None:
+    kept = tmp_path / "campaigns.jsonl"
+    suite.write_text(INTERRUPTED)
+    finished = run_script(kept, "--minutes", "0.04", "--seed", seed, "-n0", str(suite))
+    assert finished.returncode == 3, finished.stdout
+    assert not [*Path(".hypothesis").rglob("examples/*/*")]
+    [record] = recorded(kept)
+    assert (record.outcome, record.rounds, record.passed, record.failing) == ("undecided", 0, 0, [])
+    assert finished.stdout.splitlines()[-1] == "fuzz: undecided; tests passed: 0, whole rounds: 0"
+
+
+def test_what_had_failed_when_the_time_was_up_is_reported(suite: Path, tmp_path: Path) -> None:
+    kept = tmp_path / "campaigns.jsonl"
+    suite.write_text(FAILS_AND_HANGS)
+    finished = run_script(kept, "--minutes", "0.04", "--seed", "5", "-n0", str(suite))
+    assert finished.returncode == 1, finished.stdout
+    [record] = recorded(kept)
+    [command] = record.failing
+    assert finished.stdout.splitlines()[-1] == f"Reproduce with: {command}"
+    assert "test_numbers.py::test_takes_long_to_make_small --hypothesis-seed=5 --hypothesis-profile=fuzz" in command
+
+
+def test_each_round_has_an_order_of_its_own_so_that_every_test_gets_its_turn(suite: Path) -> None:
+    suite.write_text("".join(f"def test_{number}(): pass\n" for number in range(9)))
+
+    def order(seed: int, profile: str) -> list[str]:
+        options = [f"--hypothesis-seed={seed}", f"--hypothesis-profile={profile}"]
+        command = [sys.executable, "-m", "pytest", "--collect-only", "-q", *options, str(suite)]
+        printed = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+        return [line for line in printed.splitlines() if "::" in line]
+
+    first, second = order(5, "fuzz"), order(6, "fuzz")
+    assert first != second
+    assert sorted(first) == sorted(second) == order(5, "test")
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_stopped_from_outside_it_ends_its_tests_and_leaves_a_record(
+    suite: Path, tmp_path: Path, number: signal.Signals
+) -> None:
+    kept, running = tmp_path / "campaigns.jsonl", tmp_path / "process"
+    suite.write_text(SLOW)
+    command = [sys.executable, SCRIPT, "--kept", str(kept), "--seed", "5", "-n0", str(suite)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        while not (running.exists() and running.read_text()):
+            assert process.poll() is None
+            time.sleep(0.05)
+        process.send_signal(number)
+        printed, _ = process.communicate()
+    assert process.returncode == 3, printed
+    with pytest.raises(ProcessLookupError):
+        os.kill(int(running.read_text()), 0)
+    [record] = recorded(kept)
+    assert (record.seed, record.outcome, record.rounds, record.failing) == (5, "stopped", 0, [])
+
+
+def test_no_property_to_test_is_no_success(suite: Path, tmp_path: Path) -> None:
+    suite.write_text("def test_nothing_random():\n    pass\n")
+    finished = run_script(tmp_path / "kept", "-n0", str(suite))
+    assert finished.returncode == 2
+    assert finished.stderr == "fuzz: no property-based test was selected\n"
+
+
+def test_a_mistyped_option_is_no_finding(suite: Path, tmp_path: Path) -> None:
+    finished = run_script(tmp_path / "kept", "-n0", str(suite), "--sed=3")
+    assert (finished.returncode, "--sed" in finished.stderr) == (2, True)
+    assert not recorded(tmp_path / "kept")
+
+
+def test_records_of_something_else_are_refused_and_not_written_to(suite: Path, tmp_path: Path) -> None:
+    kept = tmp_path / "kept"
+    kept.write_text('{"seed": "five"}\n')
+    finished = run_script(kept, "-n0", str(suite))
+    assert finished.returncode == 2
+    assert finished.stderr.splitlines()[-1] == f"Error: {kept}:1: Expected `int`, got `str` - at `$.seed`"
+    assert kept.read_text() == '{"seed": "five"}\n'
+
+
+Endings = list[int | KeyboardInterrupt | None]
+
+
+@pytest.fixture
+def statuses(monkeypatch: pytest.MonkeyPatch) -> Iterator[Endings]:
+    """Let rounds end with these statuses, each taking 25 seconds; what is left over was not run."""
+    endings: Endings = []
+    now = 0
+
+    def pretend(command: list[str], campaign: fuzz.Campaign, _seconds: float) -> fuzz.Ending:
+        nonlocal now
+        assert f"--hypothesis-seed={campaign.seed + campaign.rounds}" in command
+        now += 25
+        ending = endings.pop(0)
+        if isinstance(ending, KeyboardInterrupt):
+            raise ending
+        campaign.passed += 10
+        return fuzz.Ending(ending, [], replayed=False)
+
+    monkeypatch.setattr(fuzz, "run", pretend)
+    monkeypatch.setattr(fuzz, "time", SimpleNamespace(monotonic=lambda: now))
+    yield endings
+    assert endings == []
+
+
+def campaign() -> fuzz.Campaign:
+    return fuzz.Campaign(7, [], datetime.now(UTC))
+
+
+def test_rounds_follow_each_other_until_the_time_is_up(statuses: Endings, capsys: pytest.CaptureFixture[str]) -> None:
+    statuses += [0, 0, None]
+    assert fuzz.fuzz(1, campaign()) == 0
+    assert capsys.readouterr().out.splitlines() == [
+        "round 1, seed 7",
+        "round 2, seed 8",
+        "round 3, seed 9",
+        "fuzz: tests passed: 30, whole rounds: 2, seeds from 7",
+    ]
+
+
+def test_an_interrupt_says_how_far_it_got(statuses: Endings, capsys: pytest.CaptureFixture[str]) -> None:
+    statuses += [0, 0, KeyboardInterrupt()]
+    stopped = campaign()
+    assert fuzz.fuzz(60, stopped) == 3
+    assert (stopped.outcome, stopped.rounds) == ("stopped", 2)
+    assert capsys.readouterr().out.splitlines()[-1] == "fuzz: stopped; tests passed: 20, whole rounds: 2"
+
+
+def test_a_round_draws_more_examples_than_the_tests_of_every_day() -> None:
+    assert settings.get_profile("fuzz").max_examples > 10 * settings.get_profile("default").max_examples
+
+
+def test_nobody_imports_conftest_and_with_it_another_profile_than_the_one_asked_for() -> None:
+    tests = TESTS.glob("*.py")
+    assert not [path.name for path in tests if "from tests" + ".conftest" in path.read_text()]

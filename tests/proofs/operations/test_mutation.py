@@ -1,0 +1,98 @@
+"""The judges of the operations: which code each answers for, and that a wrong version is noticed."""
+
+import ast
+import lzma
+from functools import cache
+
+import pytest
+from tests.support.paths import ROOT
+
+import traces_by_reading
+from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.record import OPERATIONS
+from hammer2_oracle.operations.replay import check_trace
+from hammer2_oracle.vectors.branches import Replayed
+from hammer2_proofs.mutation.mutants import Mutant
+from hammer2_proofs.operations.misuses import MISUSES, Misused
+from hammer2_proofs.operations.mutation import (
+    Outcome,
+    belongs_to,
+    cases_for,
+    code_of,
+    coverage_of,
+    fate_of,
+    mutants,
+    ways_through,
+)
+from hammer2_proofs.operations.probes import modules, run_instead
+from hammer2_proofs.operations.specialised import Code
+from hammer2_proofs.support.isolation import apart
+from hammer2_spec.semantics import REPAIRED, SEED
+
+GOLDEN = ROOT / "data" / "golden" / "traces-public.jsonl.xz"
+
+
+@pytest.fixture(scope="module")
+def seed_code() -> Code:
+    return code_of(SEED, list(OPERATIONS))
+
+
+def few_traces() -> Replayed:
+    with lzma.open(GOLDEN) as file:
+        return Replayed([decode(line) for line in file.read().splitlines()[::8]], SEED)
+
+
+def test_what_is_left_under_the_seed_replays_as_the_whole_does(seed_code: Code) -> None:
+    judge = few_traces()
+
+    def work() -> list[int]:
+        for name, module in modules().items():
+            body = [f for n, f in seed_code.functions[name].items() if "." not in n]
+            run_instead(module, ast.Module([*body], []))
+        return [case for case in range(judge.count()) if judge.wrong_in(case) is not None]
+
+    assert apart(work) == []
+
+
+@cache
+def every_mutant() -> list[Mutant]:
+    return mutants()
+
+
+def test_code_that_only_a_repair_selects_is_not_left_under_the_seed(seed_code: Code) -> None:
+    repaired = code_of(REPAIRED, list(OPERATIONS))
+    assert "believed" in repaired.functions["standing"]
+    assert "believed" not in seed_code.functions["standing"]
+    assert ways_through(seed_code) - ways_through(repaired)
+    of_believed = [mutant for mutant in every_mutant() if mutant.function == "believed"]
+    assert of_believed
+    assert not any(belongs_to(mutant, seed_code) for mutant in of_believed)
+    assert sum(belongs_to(mutant, repaired) for mutant in of_believed) > len(of_believed) * 0.9
+
+
+def test_what_the_text_of_the_seed_says_of_calls_that_nobody_recorded_holds() -> None:
+    traces = traces_by_reading.traces()
+    assert len(traces) > 25
+    assert [trace.id for trace in traces if check_trace(trace) is not None] == []
+
+
+def mutant(description: str) -> Mutant:
+    return next(mutant for mutant in every_mutant() if mutant.description.endswith(description))
+
+
+def test_a_wrong_version_is_killed_by_a_case_that_comes_by_and_the_original_stays() -> None:
+    judge = few_traces()
+    coverage = coverage_of(judge)
+    wrong = mutant("`cluster.refs += 1` became `cluster.refs -= 1`")
+    cases = cases_for(wrong, coverage)
+    assert 0 < len(cases) < judge.count()
+    fate = fate_of(judge, wrong, cases)
+    assert (fate.outcome, fate.operation) == (Outcome.KILLED, "ref")
+    assert fate_of(judge, wrong, []).outcome is Outcome.ALIVE
+    assert all(judge.wrong_in(case) is None for case in cases)
+
+
+@pytest.mark.parametrize("misused", MISUSES, ids=lambda misused: str(misused.sentence))
+def test_a_call_that_breaks_a_contract_ends_as_the_original_does(misused: Misused) -> None:
+    assert misused.wrong_in() is None
+    assert misused._replace(outcome="something else").wrong_in() is not None

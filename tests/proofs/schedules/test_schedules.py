@@ -1,0 +1,452 @@
+"""Every schedule of the code up to bounds: mistakes are found, pruning loses nothing, the protocol has every state."""
+
+import json
+import re
+import subprocess
+import types
+from collections.abc import Generator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import CliRunner
+from tests.support.paths import ROOT
+from tests.support.scripted_schedules import STORIES
+
+from hammer2_cluster.replication.failures import Failures
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_proofs.schedules import ablation, soundness, walks
+from hammer2_proofs.schedules import search as searching
+from hammer2_proofs.schedules.__main__ import main
+from hammer2_proofs.schedules.ablation import REASONS, bite, canaries
+from hammer2_proofs.schedules.abstraction import never_taken, visited
+from hammer2_proofs.schedules.counterexample import run, shortened
+from hammer2_proofs.schedules.fingerprint import Canon, fingerprint
+from hammer2_proofs.schedules.frames import live_after
+from hammer2_proofs.schedules.injected_bugs import HALVES, PLANTS, without_halves
+from hammer2_proofs.schedules.judge import Violation
+from hammer2_proofs.schedules.mounting import mount
+from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, GUIDED, STANDARD, WALKS
+from hammer2_proofs.schedules.search import Counterexample, search, search_all
+from hammer2_proofs.schedules.world import ANY, FAULTS, Move, Scenario, World
+from hammer2_spec.protocol.state import INGREDIENTS
+
+TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), masters=2)
+
+
+@pytest.mark.parametrize("name", PLANTS)
+def test_a_planted_mistake_is_found_and_named(name: str) -> None:
+    plant = PLANTS[name]
+    with plant.planted():
+        found = search(plant.scenario, seconds=60)
+    assert found.counterexample is not None
+    assert plant.shows
+    assert plant.shows in found.counterexample.what
+
+
+def test_what_only_a_replaced_file_shows_is_not_found_where_bytes_are_written() -> None:
+    plant = PLANTS["copies-without-blocks"]
+    with plant.planted():
+        assert search(replace(plant.scenario, programs=(("write",),))).counterexample is None
+
+
+@pytest.mark.parametrize("changes", [{"told_apart": 0}, {"programs": (("replace",),)}])
+def test_every_kind_of_write_is_judged_alike(changes: dict[str, Any]) -> None:
+    plant = PLANTS["early-acknowledgement"]
+    with plant.planted():
+        found = search(replace(plant.scenario, **changes)).counterexample
+    assert found is not None
+    assert found.what == plant.shows
+
+
+def test_without_them_the_same_search_ends_well() -> None:
+    found = search(PLANTS["flush-on-a-write-disabled-node"].scenario, seconds=2)
+    assert found.counterexample is None
+
+
+def test_steps_that_break_nothing_are_left_out_of_a_counterexample() -> None:
+    plant = PLANTS["copies-nothing"]
+    with plant.planted():
+        found = search(plant.scenario).counterexample
+        assert found is not None
+        assert len(shortened(plant.scenario, found).moves) < len(found.moves)
+
+
+def test_a_counterexample_is_as_short_as_can_be() -> None:
+    plant = PLANTS["failed-flush-counts"]
+    with plant.planted():
+        found = search(plant.scenario).counterexample
+        assert found is not None
+        short = shortened(plant.scenario, found)
+        for n in range(len(short.moves)):
+            other = run(plant.scenario, short.moves[:n] + short.moves[n + 1 :])
+            assert other is None or len(other.moves) >= len(short.moves)
+
+
+def test_the_printed_command_makes_a_counterexample_again(tmp_path: Path) -> None:
+    report = tmp_path / "report.json"
+    told = CliRunner().invoke(main, ["--plant", "flush-on-a-write-disabled-node", "--json", str(report)])
+    assert told.exit_code == 1
+    [command] = re.findall("(?m)^Reproduce with: (.*)$", told.output)
+    assert json.loads(report.read_text())[0]["counterexample"]["reproduce"] == command
+    again = subprocess.run(["/bin/sh", "-c", command], capture_output=True, text=True, check=False)
+    assert again.returncode == 1, again.stderr
+    assert again.stdout in told.output
+    drawn = again.stdout.splitlines()
+    assert drawn[1].split() == ["step", "node", "0", "node", "1", "node", "2", "client", "0"]
+    assert "SYNC ERROR" in again.stdout
+    assert drawn[-1] == f"Reproduce with: {command}"
+
+
+BROKEN_ONCE = {
+    "what nodes had found that went away after their answers was believed, and a lookup returned a cluster of nobody": (
+        Scenario("", (("read",),), faults=2, kinds=("gone",)),
+        "0 1 2 0 1 2 2 0 gone:0 answer:0/0 1 gone:1 answer:1/0",
+    ),
+    "a client that could go on did, when a step that nobody waited for had ended": (
+        Scenario("", (("write", "record"), ("write", "read")), faults=3, watched=True),
+        """
+        0 1 0 1 gone:2 answer:2/0 answer:2/1 answer:2/sync0 answer:2/sync1 answer:2/sync2 0 0 0 1 1 late:1
+        0 1 0 1 0 1 0 0 0 0 cancel:1 0 1 1 1
+        """,
+    ),
+    "a refused write stayed in the memory of a node that had promised to a session which came to nothing": (
+        Scenario("", (("write", "record"), ("write", "read")), faults=4, kinds=(*ANY, "new-medium"), watched=True),
+        """
+        1 0 1 2 2 0 0 0 2 2 new-medium:0 answer:0/0 answer:0/1 answer:0/sync0 answer:0/0 answer:0/1 answer:0/sync0
+        answer:0/sync1 answer:0/sync1 answer:0/sync2 answer:0/sync2 1 1 gone:0 answer:0/0 answer:0/1 answer:0/sync0
+        answer:0/sync1 answer:0/sync2 1 late:2 1 2 1 cancel:0 1 1 2 2 2 2 1 2 1 1 1 2 2 2 1 2 1 2 1 late:2 2 1 late:2
+        answer:2/0 answer:2/0 answer:2/1 1 answer:2/1 answer:2/sync0 answer:2/sync0 answer:2/sync1 answer:2/sync1
+        answer:2/sync2 answer:2/sync2 1 1 1 2 2 2 2 1 2
+        """,
+    ),
+    "half of a copy passed for the old version, when the source had that after a session without the new one": (
+        Scenario(
+            "", (("write", "record"), ("write", "read")), faults=3, kinds=("write-error", "new-medium"), watched=True
+        ),
+        """
+        0 1 write-error:1 answer:1/0 answer:1/1 answer:1/sync0 answer:1/sync1 answer:1/0 answer:1/1 answer:1/sync0
+        answer:1/sync1 answer:1/sync2 answer:1/sync2 0 1 1 2 2 0 0 0 1 1 1 2 2 2 2 0 0 2 0 2 2 0 2 0 2 write-error:2
+        answer:2/0 answer:2/1 answer:2/sync0 answer:2/sync1 answer:2/sync2 answer:2/0 answer:2/1 answer:2/sync0
+        answer:2/sync1 answer:2/sync2 0 1 0 1 0 1 client:sync1 0 0 1 0 1 new-medium:0 answer:0/0 answer:0/1
+        answer:0/sync0 answer:0/0 answer:0/1 answer:0/sync0 answer:0/sync1 answer:0/sync1 answer:0/sync2
+        answer:0/sync2 2 2 2 0 2 0 1 2 2 client:sync1 2 2 1 1 1
+        """,
+    ),
+    "that a medium was new counted as recorded, though it could not be read where the record belongs": (
+        Scenario("", (("record",),), faults=2, kinds=("new-medium", "read-error"), watched=True),
+        """
+        0 1 0 1 2 new-medium:0 answer:0/0 answer:0/sync0 answer:0/0 answer:0/sync0 answer:0/sync1 answer:0/sync1
+        answer:0/sync2 answer:0/sync2 0 1 1 1 2 0 0 0 1 1 1 2 2 read-error:2 1 2 1 2 1
+        """,
+    ),
+    "of a medium that was replaced before it was filled the record stayed, and its successor passed for an old one": (
+        Scenario("", (("record",),), faults=2, kinds=("new-medium",), watched=True),
+        """
+        0 1 0 1 2 new-medium:0 answer:0/0 answer:0/sync0 answer:0/0 answer:0/sync0 answer:0/sync1 answer:0/sync1
+        answer:0/sync2 answer:0/sync2 0 1 1 1 2 0 0 0 1 1 1 2 2 2 1 2 1 2 1 2 1 2 2 1 1 2 2 1 2 1 2 client:sync0 1 1 0
+        1 0 1 0 0 1 0 1 0 0 new-medium:0 answer:0/0 answer:0/sync0
+        """,
+    ),
+    "a medium was recorded that had been replaced while the record waited for its turn": (
+        Scenario("", (("write", "record"),), faults=2, kinds=("new-medium",), watched=True),
+        """
+        0 1 0 1 2 2 0 0 0 1 1 1 0 1 0 1 0 1 1 0 1 0 1 0 new-medium:0 answer:0/0 answer:0/sync0 answer:0/0
+        answer:0/sync0 answer:0/sync1 answer:0/sync1 answer:0/sync2 answer:0/sync2 0 1 2 2 2 2 2 2 2 2 2 2 2 2 2
+        new-medium:0 answer:0/0 answer:0/sync0 answer:0/0 answer:0/sync0 answer:0/sync1 answer:0/sync1 answer:0/sync2
+        answer:0/sync2 0 1 1 answer:2/0 answer:2/sync0 answer:2/sync1 answer:2/sync2 2 0 0 0 1 1 1 2 2 2 1 2 1 2 1 2 1
+        2 2 1 1 2 2 1 2 1
+        """,
+    ),
+    "a session flushed while its failed change still held a lock": (
+        Scenario("", (("write",),), faults=2, kinds=("no-room",), watched=True),
+        "0 1 0 1 2 2 0 0 0 1 1 1 0 1 0 1 no-room:1 2 2 2 2 2 2 2 no-room:2 1 2 1",
+    ),
+    "a step that came too late ended the synchronization thread that had sent it": (
+        Scenario("", (("write",),), faults=1, watched=True),
+        """
+        0 1 0 1 2 2 0 0 0 1 1 1 0 1 0 1 0 1 1 0 1 0 1 0 1 2 2 2 2 2 2 2 2 2 2 2 2 2 2
+        client:sync0 1 client:sync1 0 client:sync2 late:0 0
+        """,
+    ),
+    "a session whose commit was cancelled stayed in the middle of its write, and a pass waited for the end of that": (
+        Scenario("", (("write",), ("write",)), faults=2, watched=True, in_flight=True),
+        """
+        2 1 answer:2/0 answer:1/0 0 1 0 answer:0/0 2 answer:2/0 gone:1 back:1 answer:1/sync1 0 answer:1/0
+        answer:0/0 answer:1/sync2 answer:0/sync1 answer:1/0 answer:1/1 0 answer:1/sync0 answer:1/sync0
+        answer:1/1 answer:1/sync1 2 1 answer:2/0 answer:1/0 2 answer:1/sync2 answer:2/0 0 0 answer:1/1
+        answer:0/0 0 2 answer:2/0 answer:0/sync1 1 answer:1/sync1 answer:0/0 answer:0/0 0 2 answer:2/0
+        answer:0/0 0 2 2 0 answer:0/0 answer:2/0 2 answer:2/0 0 2 0 answer:0/0 2 cancel:0 answer:2/0 tick 0
+        1 2 answer:0/1 0 1 2 answer:0/0 answer:2/0 answer:0/1 answer:1/1 answer:1/1 answer:2/1 answer:2/1
+        answer:0/sync0 answer:0/0 0 answer:0/0 answer:0/1 0 answer:0/1 answer:0/sync0 answer:2/sync0
+        answer:0/sync1 answer:0/sync1 answer:2/sync1 answer:0/sync2 answer:2/0 2 answer:2/0 answer:2/1 2
+        answer:2/1 answer:2/sync0 answer:2/sync1 answer:0/sync2 answer:2/sync2 answer:2/sync2 tick
+        """,
+    ),
+}
+
+
+@pytest.mark.parametrize("name", BROKEN_ONCE)
+def test_what_exploration_has_found_stays_mended(name: str) -> None:
+    scenario, steps = BROKEN_ONCE[name]
+    assert run(scenario, [Move.read(step) for step in steps.split()]) is None
+
+
+@pytest.mark.parametrize("scenario", soundness.SMALL[:3], ids=lambda it: it.name)
+def test_pruned_and_unpruned_searches_meet_the_same(scenario: Scenario) -> None:
+    comparison = soundness.compare(scenario)
+    assert comparison.agree
+    assert comparison.pruned.schedules < comparison.unpruned.schedules
+
+
+def test_silent_steps_in_any_order_end_the_same() -> None:
+    assert soundness.reduction_agrees(soundness.REDUCED[0])
+
+
+def test_a_reduction_that_loses_something_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+    every = World.moves
+
+    def hasty(world: World) -> list[Move]:
+        """As if nobody could tell how long a node was away."""
+        moves = every(world)
+        return [move for move in moves if move.what == "back" and world.scenario.reduced] or moves
+
+    without_delays = replace(soundness.COMES_BACK, delays=0)  # it shows there as well
+    assert soundness.reduction_agrees(without_delays)
+    monkeypatch.setattr(World, "moves", hasty)
+    assert not soundness.reduction_agrees(without_delays)
+
+
+def test_a_step_that_is_taken_at_once_and_is_seen_beyond_its_node_is_a_violation(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(FrontEnd, "ignores", lambda *_: True)
+    found = search(Scenario("", (("write",),), masters=2))
+    assert found.counterexample is not None
+    assert found.counterexample.what == "a step that may be taken before all others is seen beyond its node"
+
+
+def test_without_an_ingredient_of_the_protocol_the_code_breaks_a_promise() -> None:
+    tooth = bite("flush_before_ack", 5)
+    assert (tooth.verdict, tooth.scenario) == ("found", "fault")
+    assert "what was acknowledged" in tooth.what
+
+
+@pytest.mark.parametrize("repair", STORIES)
+def test_a_story_ends_badly_without_its_repair_and_well_with_it(repair: str) -> None:
+    story = STORIES[repair]
+    assert story.told() is None
+    with without_halves(repair):
+        assert story.told() is None, "the guard is enough"
+        assert story.told(without=repair) is not None
+    assert (story.told(without=repair) is None) == (repair in HALVES), "what the code does besides is enough too"
+
+
+def test_what_a_fault_itself_breaks_is_a_counterexample_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    def disconnected(*_: object) -> None:
+        raise LookupError("no such node")
+
+    monkeypatch.setattr(Failures, "disconnected", disconnected)
+    found = search(Scenario("", (("write",),), faults=1, kinds=("gone",), delays=0)).counterexample
+    assert found is not None
+    assert (found.moves[-1].what, found.what) == ("gone", "LookupError: no such node")
+
+
+def test_what_is_wrong_only_when_a_run_is_over_is_a_counterexample_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    def end(_: World) -> None:
+        raise Violation("something is left")
+
+    monkeypatch.setattr(World, "end", end)
+    found = search(soundness.SMALL[0]).counterexample
+    assert found is not None
+    assert found.what == "something is left"
+
+
+def test_with_all_repairs_the_hunt_for_them_finds_nothing_and_it_must_find_what_is_planted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(ablation, "SCENARIOS", ())
+    monkeypatch.setattr(ablation, "ROUND", 20)
+    assert not [*canaries(1, 0)]
+    monkeypatch.setattr(walks, "WALKS", [PLANTS["early-acknowledgement"].scenario])
+    monkeypatch.setattr(ablation, "walk", lambda *_: None)
+    monkeypatch.setattr(ablation, "ROUND", 0)
+    why = "a write is acknowledged when one node has flushed it"
+    assert [*canaries(1, 0)] == [f"not found by walks: {why}", f"not found by guided runs: {why}"]
+    assert REASONS.keys() <= {*INGREDIENTS}
+
+
+def test_a_fault_that_would_find_nothing_to_strike_is_not_tried(monkeypatch: pytest.MonkeyPatch) -> None:
+    scenario = Scenario("", (("write",),), faults=1, kinds=("write-error", "sync-error", "full"), masters=2)
+    found = search(scenario)
+    monkeypatch.setattr(searching, "is_vacuous", lambda *_: False)
+    every = search(scenario)
+    assert (found.states, found.ends, found.faults, found.taken) == (
+        every.states,
+        every.ends,
+        every.faults,
+        every.taken,
+    )
+    assert found.schedules < every.schedules
+
+
+def test_what_only_a_later_call_of_a_step_shows_is_found_where_every_call_fails() -> None:
+    plant = PLANTS["half-a-flush-counts"]
+    with plant.planted():
+        assert search(replace(plant.scenario, every_call=False)).counterexample is None
+        found = search(plant.scenario).counterexample
+        assert found is not None
+        assert run(plant.scenario, [Move.read(str(move)) for move in found.moves]) == found
+
+
+def test_a_step_with_more_calls_than_are_made_to_fail_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("hammer2_proofs.schedules.world.MOST_CALLS", 2)
+    found = search(EVERY["every-call-fails"]).counterexample
+    assert found is not None
+    assert found.what == "a step makes more calls of its device than are made to fail"
+
+
+def test_several_scenarios_at_once_are_the_same_as_one_after_the_other() -> None:
+    some = soundness.SMALL[:3]
+    one, other = list(search_all(some, seconds=60)), list(search_all(some, seconds=60, jobs=2))
+    assert [(it.scenario, it.schedules, it.states, it.ends) for it in one] == [
+        (it.scenario, it.schedules, it.states, it.ends) for it in other
+    ]
+
+
+def test_a_run_without_an_end_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(searching, "NO_END", 10)
+    found = search(PLANTS["early-acknowledgement"].scenario).counterexample
+    assert found is not None
+    assert (len(found.moves), found.what) == (10, "a run without an end"), "the eleventh is like the tenth"
+    assert run(PLANTS["early-acknowledgement"].scenario, found.moves) == found
+
+
+def test_a_run_that_goes_on_and_on_with_one_step_is_told_up_to_that() -> None:
+    """Without it nobody ever has the version that a synchronization thread looks for."""
+    scenario = Scenario("", (("write", "write"),), faults=1, watched=True, delays=0, without="restamp")
+    steps = """
+    0 1 0 answer:0/0 answer:0/sync0 answer:0/0 answer:0/sync0 answer:0/sync1 answer:0/sync1 answer:0/sync2
+    answer:0/sync2 write-error:1 2 2 answer:2/0 answer:2/sync0 answer:2/sync1 answer:2/sync2 answer:2/0 answer:2/sync0
+    answer:2/sync1 answer:2/sync2 0 1
+    """
+    moves = tuple(Move.read(step) for step in steps.split())
+    assert run(scenario, moves) == Counterexample(moves, "a run without an end")
+
+
+def test_a_fingerprint_that_leaves_out_what_coroutines_hold_is_caught() -> None:
+    assert not soundness.compare(soundness.SMALL[0], soundness.PLANTED["what coroutines hold"]).agree
+
+
+def test_equal_runs_have_equal_fingerprints_wherever_their_objects_are() -> None:
+    first, other = World(TWO_CLIENTS), World(TWO_CLIENTS)
+    assert first.sim.nodes[0] is not other.sim.nodes[0]
+    assert fingerprint(first) == fingerprint(other)
+    first.make(Move("step", 0))
+    assert fingerprint(first) != fingerprint(other)
+    first.close()
+    other.close()
+
+
+def test_a_world_that_is_copied_is_one_that_was_mounted(monkeypatch: pytest.MonkeyPatch) -> None:
+    copied = World(TWO_CLIENTS)
+    monkeypatch.setattr("hammer2_proofs.schedules.world.mounted", mount)
+    fresh = World(TWO_CLIENTS)
+    assert fingerprint(copied) == fingerprint(fresh)
+    copied.close()
+    fresh.close()
+
+
+def test_an_object_of_a_kind_that_nobody_has_thought_of_is_refused() -> None:
+    with pytest.raises(TypeError, match="nobody has thought of objects of"):
+        Canon()(memoryview(b""))
+
+
+@types.coroutine
+def pause() -> Generator[None, object, object]:
+    return (yield)
+
+
+def test_a_local_counts_as_long_as_it_may_be_read() -> None:
+    async def body(on: object) -> list[object]:
+        seen = [on]
+        for dead in range(3):
+            later = await pause()
+            del dead
+            seen.append(later)
+        return seen
+
+    coroutine = body(None)
+    assert isinstance(coroutine, types.CoroutineType)
+    coroutine.send(None)
+    assert coroutine.cr_frame is not None
+    alive = live_after(coroutine.cr_code, coroutine.cr_frame.f_lasti)
+    coroutine.close()
+    assert "seen" in alive
+    assert not {"on", "later"} & alive
+
+
+def test_the_code_visits_only_states_of_the_protocol_and_what_it_never_does_is_told() -> None:
+    found = search(TWO_CLIENTS)
+    beside = visited(found)
+    assert found.complete
+    assert (beside.outside, beside.undecided) == (0, "")
+    assert 10 < beside.code < beside.explored
+    assert {"Read", "BeginReplacement", "Disconnect"} <= {*never_taken([found])}
+    assert not {"Begin", "Acknowledge"} & {*never_taken([found])}
+
+
+def test_states_outside_the_protocol_would_be_seen() -> None:
+    found = search(TWO_CLIENTS)
+    state = next(iter(found.abstract))
+    found.abstract.add(state._replace(known=1, nodes=(state.nodes[0]._replace(durable_content=3), *state.nodes[1:])))
+    assert visited(found).outside == 1
+
+
+@pytest.mark.parametrize(
+    "move",
+    [Move("step", 2), Move("tick"), Move("client", client="sync1"), Move("answer", 1, 0), *map(Move, FAULTS[:2])],
+)
+def test_a_move_is_written_as_it_is_read(move: Move) -> None:
+    assert Move.read(str(move)) == move
+
+
+def test_bad_usage_is_told_in_a_line() -> None:
+    for words, why in (
+        (["nothing"], "there is no scenario 'nothing'"),
+        (["one-write", "--steps", "0 fly:1"], "'fly:1' is no step"),
+    ):
+        result = CliRunner().invoke(main, words)
+        assert result.exit_code == 2
+        assert why in result.output
+
+
+@pytest.mark.parametrize(
+    ("steps", "status", "said"),
+    [
+        ("0 1", 0, "these steps break nothing"),
+        ("0 9 1", 3, "step 2 (9) cannot be made"),
+        ("0 1 sync-error:2", 3, "step 3 (sync-error:2) cannot be made"),  # a promise that comes late syncs nothing
+    ],
+)
+def test_steps_that_do_not_fit_the_code_do_not_pass_for_a_mended_run(steps: str, status: int, said: str) -> None:
+    result = CliRunner().invoke(main, ["one-write", "--steps", steps])
+    assert (result.exit_code, said in result.output) == (status, True), result.output
+
+
+def test_what_the_night_explores_to_its_end_can_be_listed() -> None:
+    listed = CliRunner().invoke(main, ["--complete", "--list"]).output.splitlines()
+    assert listed == [f"{it.name}: {it.bounds}" for it in COMPLETE]
+
+
+def test_scenarios_have_names_of_their_own() -> None:
+    assert len(EVERY) == len(STANDARD) + len(COMPLETE) + len(DEEP) + len(WALKS) + len(GUIDED)
+    for plant in PLANTS.values():
+        assert EVERY.get(plant.scenario.name, plant.scenario) == plant.scenario
+
+
+def test_the_page_says_what_is_explored_every_day() -> None:
+    page = ROOT / "docs" / "explanation" / "schedules.md"
+    table = ["| scenario | bounds |", "|---|---|", *(f"| {it.name} | {it.bounds} |" for it in STANDARD), ""]
+    assert "\n".join(table) in page.read_text(encoding="utf-8")

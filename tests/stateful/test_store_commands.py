@@ -1,0 +1,290 @@
+"""Random lives of a store on files: commands, services in between, failures, new images and old ones put back."""
+
+import shutil
+import tempfile
+from collections import Counter
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from click.testing import Result
+from hypothesis import settings
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
+from tests.support.sim_kit import read_all
+from tests.support.store_command_kit import good, run
+
+from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError
+from hammer2_cluster.replication.sessions import Unwritten
+from hammer2_cluster.service import Service
+from hammer2_oracle.store.directory import members_in
+from hammer2_oracle.store.failures import How
+
+NAMES = st.sampled_from([b"a", b"b", b"c"])
+LABELS = st.sampled_from([b"daily", b"weekly"])
+Content = bytes | None
+"""Of a file; None if there is none."""
+
+
+class Frozen(NamedTuple):
+    """What is known of a snapshot."""
+
+    files: dict[bytes, set[Content]]
+    """What each may contain."""
+    is_certain: bool
+    """Whether it was acknowledged, and everybody who has it has kept it since."""
+
+
+SAID: Counter[tuple[str, int]] = Counter()
+"""How often each command came to which exit status."""
+
+
+def said_by(command: str, store: Path, *arguments: str | bytes, stdin: bytes = b"") -> Result:
+    """What a command has to say."""
+    said = run(command, store, *arguments, stdin=stdin)
+    SAID[command, said.exit_code] += 1
+    assert said.exit_code in (0, 1, 2), said.output
+    return said
+
+
+class Lives(RuleBasedStateMachine):
+    """What was acknowledged stays, and what was deleted stays away, whoever works with the store."""
+
+    @initialize(masters=st.sampled_from([2, 3, 5]), slaves=st.sampled_from([0, 1]))
+    def begin(self, masters: int, slaves: int) -> None:
+        self.place = tempfile.TemporaryDirectory()
+        self.store, self.old = Path(self.place.name) / "store", Path(self.place.name) / "old"
+        good("init", self.store, "--masters", str(masters), "--slaves", str(slaves), "--size", "1M")
+        self.masters, self.nodes, self.count = masters, masters + slaves, 0
+        self.failing: set[int] = set()
+        self.replaced: set[int] = set()
+        """Nodes of whose image there is an old copy."""
+        self.stale: set[int] = set()
+        """Nodes whose image is an old one."""
+        self.files: dict[bytes, set[Content]] = {}
+        self.snapshots: dict[bytes, Frozen] = {}
+        for name in (b"a", b"b"):
+            self.write(name, 700)
+
+    # ---- files
+
+    def change(self, name: bytes, content: Content, command: str, *arguments: str | bytes) -> None:
+        before = self.files.get(name, {None})
+        said = said_by(command, self.store, *arguments, stdin=content or b"")
+        if said.exit_code == 0:
+            self.files[name] = {content}
+        elif "perhaps" in said.stderr:
+            self.files[name] = {*before, content}
+        elif command == "rm" and "there is no" in said.stderr:
+            self.found(self.files, name, None)
+
+    @rule(name=NAMES, size=st.sampled_from([None, 5, 700, 70000]))
+    def write(self, name: bytes, size: int | None) -> None:
+        """A new file, or none."""
+        if size is None:
+            self.change(name, None, "rm", name)
+        else:
+            self.change(name, self.new_content(size), "put", "-", name)
+
+    def new_content(self, size: int) -> bytes:
+        self.count += 1
+        return (b"%d." % self.count * size)[:size]
+
+    def found(self, files: dict[bytes, set[Content]], name: bytes, content: Content) -> None:
+        """What is found once stays, until it is changed."""
+        assert content in files.get(name, {None}), f"{name!r} is {content and content[:20]!r}"
+        files[name] = {content}
+
+    @rule(name=NAMES, label=st.one_of(st.none(), LABELS))
+    def read(self, name: bytes, label: bytes | None) -> None:
+        """A file, or what a snapshot has of it."""
+        if label is None:
+            self.get(name)
+        else:
+            self.look_back(label, name)
+
+    def get(self, name: bytes) -> None:
+        said = said_by("get", self.store, name)
+        if not self.is_found(name, said):
+            assert self.failing or self.is_behind(), said.stderr
+
+    def is_found(self, name: bytes, said: Result) -> bool:
+        """Whether a file could be looked at; what is found is right."""
+        if said.exit_code == 0:
+            self.found(self.files, name, said.stdout_bytes)
+        elif "there is no" in said.stderr:
+            self.found(self.files, name, None)
+        else:
+            return False
+        return True
+
+    def is_behind(self) -> bool:
+        """Whether a node has something to catch up with, and may be missed."""
+        return said_by("resync", self.store).exit_code != 0
+
+    # ---- snapshots
+
+    @rule(label=LABELS, is_over=st.booleans())
+    def snapshot(self, label: bytes, is_over: bool) -> None:
+        """Make one, or take it away."""
+        if is_over:
+            self.thaw(label)
+        else:
+            self.freeze(label)
+
+    def freeze(self, label: bytes) -> None:
+        said = said_by("snapshot", self.store, label)
+        files = {name: {*contents} for name, contents in self.files.items()}
+        if said.exit_code == 0:
+            assert label not in self.snapshots or not self.snapshots[label].is_certain
+            self.snapshots[label] = Frozen(files, True)
+        elif "perhaps" in said.stderr:
+            self.snapshots[label] = Frozen(files, False)
+
+    def thaw(self, label: bytes) -> None:
+        said = said_by("snapshot", self.store, label, "--delete")
+        if said.exit_code == 0:
+            self.snapshots.pop(label, None)
+        elif "perhaps" in said.stderr and label in self.snapshots:
+            self.snapshots[label] = self.snapshots[label]._replace(is_certain=False)
+        elif "there is no" in said.stderr:
+            assert label not in self.snapshots or not self.snapshots[label].is_certain
+
+    def look_back(self, label: bytes, name: bytes) -> None:
+        said = said_by("get", self.store, name, "--snapshot", label)
+        known = self.snapshots.get(label)
+        if said.exit_code == 0 or "there is no '" in said.stderr:
+            assert known is not None, f"{label!r} was deleted, or never made"
+            self.found(known.files, name, said.stdout_bytes if said.exit_code == 0 else None)
+        elif "there is no snapshot" in said.stderr:
+            assert known is None or not known.is_certain
+
+    # ---- nodes
+
+    @rule(nodes=st.sets(st.integers(0, 5), max_size=2), how=st.sampled_from([how.value for how in How]))
+    def strike(self, nodes: set[int], how: str) -> None:
+        """Let these nodes fail, and the others be well."""
+        while self.failing:
+            self.reconnect()
+        for n in {n % self.nodes for n in nodes}:
+            self.failing.add(n)
+            good("fail", self.store, str(n), "--how", how)
+
+    def reconnect(self) -> None:
+        good("reconnect", self.store, str(self.failing.pop()))
+
+    @rule()
+    def resynchronize(self) -> None:
+        said = said_by("resync", self.store)
+        if "snapshots removed" in said.stdout:
+            self.snapshots_may_be_gone()
+
+    def snapshots_may_be_gone(self) -> None:
+        for label, known in self.snapshots.items():
+            self.snapshots[label] = known._replace(is_certain=False)
+
+    @rule(n=st.integers(0, 5))
+    def replace(self, n: int) -> None:
+        """A new image; of the old ones there are copies, all of one moment."""
+        n %= self.nodes
+        if not self.replaced:
+            shutil.copytree(self.store, self.old, dirs_exist_ok=True)
+        said = said_by("replace", self.store, str(n))
+        if said.exit_code != 2 or "cannot be replaced" not in said.stderr:
+            self.replaced.add(n)
+            self.failing.discard(n)
+            self.stale.discard(n)
+            self.snapshots_may_be_gone()
+
+    @precondition(lambda self: self.replaced and not self.stale | self.failing)
+    @rule(for_good=st.booleans())
+    def put_back(self, for_good: bool) -> None:
+        """Somebody takes an old image for the right one: that costs a medium. Or several, and takes them away again."""
+        if self.is_behind():
+            return
+        right = Path(self.place.name) / "right"
+        shutil.copytree(self.store, right)
+        images = [f"{n}.img" for n in sorted(self.replaced)[: 1 if for_good else self.masters - 1]]
+        for image in images:
+            shutil.copy(self.old / image, self.store)
+        if for_good:
+            self.stale.add(min(self.replaced))
+        else:
+            for name in (b"a", b"b", b"c"):
+                self.is_found(name, said_by("get", self.store, name))
+            for image in images:
+                shutil.copy(right / image, self.store)
+        shutil.rmtree(right)
+        self.replaced.clear()
+
+    # ---- services
+
+    @rule(names=st.lists(NAMES, min_size=1, max_size=3), lost=st.integers(0, 9))
+    def serve(self, names: list[bytes], lost: int) -> None:
+        """Threads write and read; a node may be lost in the middle."""
+        with members_in(self.store, must_write=True) as members:
+            devices = [None if why else device for device, why in zip(members.devices, members.trouble, strict=True)]
+            try:
+                service = Service(devices, trouble=members.trouble, grace=20)
+            except FilesystemError:
+                return
+            try:
+                for turn, name in enumerate(names):
+                    if turn == 1 and lost < self.nodes:
+                        service.failures.disconnected(lost)
+                    self.put_by(service, name, self.new_content(700))
+                    self.get_by(service, name)
+            finally:
+                service.close()
+
+    def put_by(self, service: Service, name: bytes, content: bytes) -> None:
+        before = self.files.get(name, {None})
+        put = partial(service.clients[0].filesystem.put, name, [content], len(content))
+        try:
+            service.write(0, put)
+            self.files[name] = {content}
+        except Unwritten:
+            self.files[name] = {*before, content}
+        except FilesystemError:
+            pass
+
+    def get_by(self, service: Service, name: bytes) -> None:
+        try:
+            found = service.read(0, lambda: read_all(service.clients[0].filesystem, name))
+        except NotFoundError:
+            found = None
+        except UnavailableError:
+            return
+        self.found(self.files, name, found)
+
+    # ---- the end
+
+    def teardown(self) -> None:
+        """When failures have stopped, everything is there and every node in step."""
+        if not hasattr(self, "place"):
+            return
+        with self.place:
+            while self.failing:
+                self.reconnect()
+            for n in list(self.stale):
+                self.replace(n)
+            said = [said_by("resync", self.store) for _ in range(3)]
+            assert said[-1].exit_code == 0, said[-1].output
+            for name in (b"a", b"b", b"c"):
+                self.get(name)
+            for label, known in self.snapshots.items():
+                for name in known.files if known.is_certain else ():
+                    self.look_back(label, name)
+            assert said_by("fsck", self.store).exit_code == 0, said_by("fsck", self.store).output
+
+
+@pytest.mark.hypothesis
+@pytest.mark.claims("C80", "C94", "C97")
+def test_whoever_works_with_a_store_what_was_acknowledged_stays_and_what_was_deleted_stays_away() -> None:
+    runs = 100 if settings.get_current_profile_name() in ("fuzz", "nightly") else 20
+    run_state_machine_as_test(Lives, settings=settings(max_examples=runs, stateful_step_count=30))
+    print(
+        f"{runs} lives: {', '.join(f'{command} {status} {count}' for (command, status), count in sorted(SAID.items()))}"
+    )
+    assert {"put", "get", "rm", "snapshot", "replace", "resync"} <= {command for command, status in SAID if status == 0}

@@ -1,0 +1,7 @@
+"""Directories of the checkout."""
+
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parents[1]
+ROOT = TESTS.parent
+PORTS = TESTS / "ports"

@@ -1,0 +1,201 @@
+"""What the tests of the asynchronous front end share: a small cluster in simulation, on devices in memory."""
+
+import random
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
+from typing import Any
+
+from tests.support.store_kit import make, memory, put
+
+from hammer2_cluster.device.device import Device
+from hammer2_cluster.device.faults import FaultyDevice
+from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import assemble, find_root, root_chain
+from hammer2_cluster.local import LABEL
+from hammer2_cluster.operations import life_cycle
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.node import QUEUE_LIMIT, Node
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.simulated import Event, Pick, Simulation
+from hammer2_cluster.store import lock_order
+from hammer2_cluster.store.chain import StoredChain
+from hammer2_cluster.store.chains import StoredChains, at_once
+from hammer2_cluster.store.making import open_volume
+from hammer2_cluster.store.volume_header import confirmed_tid, generations
+from hammer2_proofs.schedules.judge import unaccounted
+from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.vocabulary import PfsType
+
+FILES = {b"a": b"alpha", b"b": b"beta" * 300}
+
+
+@cache
+def _images(masters: int, slaves: int, files: tuple[tuple[bytes, bytes], ...]) -> list[bytes]:
+    """What so many nodes with these files have on their media."""
+    memories = memory(masters + slaves, 1 << 20)
+    store = make(memories, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves)
+    filesystem = store.mount()
+    for name, data in files:
+        put(store, filesystem, name, data)
+    store.run(filesystem.flush())
+    return [bytes(device.content) for device in memories]
+
+
+def devices_with(masters: int, files: dict[bytes, bytes] | None = None, slaves: int = 0) -> list[MemoryDevice]:
+    """So many nodes with these files; slaves have none yet."""
+    images = _images(masters, slaves, tuple((FILES if files is None else files).items()))
+    return [MemoryDevice(len(image), bytearray(image)) for image in images]
+
+
+class BusyDevice(MemoryDevice):
+    """As threads have it, its node does nothing else during a call, and the others may go on meanwhile."""
+
+    def __init__(self, below: MemoryDevice) -> None:
+        super().__init__(below.size, below.content)
+        self.meanwhile: Callable[[str], object] = lambda _call: None
+
+    async def read(self, offset: int, length: int) -> bytes:
+        self.meanwhile("read")
+        return await super().read(offset, length)
+
+    async def write(self, offset: int, data: bytes | bytearray) -> None:
+        self.meanwhile("write")
+        await super().write(offset, data)
+
+    async def sync(self) -> None:
+        self.meanwhile("sync")
+        await super().sync()
+
+
+def others_now_and_then(sim: Simulation, chance: random.Random) -> Callable[[str], None]:
+    """What happens while a device is busy: mostly nothing, and most often something during a sync."""
+    often = {"read": 0.03, "write": 0.1, "sync": 0.5}
+
+    def happen(call: str) -> None:
+        if chance.random() >= often[call]:
+            return
+        for _ in range(chance.choice([1, 5, 30])):
+            events = [event for event in sim.events() if sim.is_free_for(event)]
+            if not events:
+                return
+            sim.take(chance.choice(events))
+
+    return happen
+
+
+def open_on(devices: Sequence[Device], nodes: Sequence[Node]) -> StoredChains:
+    """The volumes on devices, whatever happens on them waiting as the nodes do; the lock order is checked."""
+    confirmed = confirmed_tid(at_once(generations(device)) for device in devices)
+    volumes = [
+        at_once(open_volume(device, n, "", node, confirmed))
+        for n, (device, node) in enumerate(zip(devices, nodes, strict=True))
+    ]
+    for volume in volumes:
+        lock_order.watch(volume)
+    return StoredChains(volumes)
+
+
+class World:
+    """Nodes with a few files, and clients that have the filesystem mounted."""
+
+    def __init__(
+        self,
+        count: int = 3,
+        *,
+        clients: int = 1,
+        files: dict[bytes, bytes] | None = None,
+        limit: int = QUEUE_LIMIT,
+        instant: bool = False,
+    ) -> None:
+        self.sim = Simulation(count, limit, instant)
+        memories = devices_with(count, files)
+        self.devices = [FaultyDevice(device, node) for device, node in zip(memories, self.sim.nodes, strict=True)]
+        self.chains = open_on(self.devices, self.sim.nodes)
+        self.volumes = [volume for volume in self.chains.volumes if volume is not None]
+        self.straight = Straight(self.chains, REPAIRED)
+        self.root, _ = self.straight.run(assemble(self.straight, self.chains, LABEL))
+        self.ons = [self.sim.client(c, self.chains, REPAIRED) for c in range(clients)]
+        self.roots = [self.straight.run(life_cycle.copy(self.straight, self.root)) for _ in self.ons]
+        for on, root in zip(self.ons, self.roots, strict=True):
+            on.keep(root)
+        self.filesystems = [
+            Filesystem(on, self.chains, LABEL, root, []) for on, root in zip(self.ons, self.roots, strict=True)
+        ]
+
+    @property
+    def on(self) -> FrontEnd:
+        return self.ons[0]
+
+    @property
+    def filesystem(self) -> Filesystem:
+        return self.filesystems[0]
+
+    def come_back(self, n: int) -> None:
+        """A node that was disconnected is there again, as of what it has on its medium."""
+        volume = at_once(open_volume(self.devices[n], n, "", self.sim.nodes[n]))
+        self.volumes[n] = self.chains.volumes[n] = volume
+        root = self.straight.run(find_root(self.straight, self.chains, volume, LABEL))
+        assert root is not None
+        assert self.root.pmp is not None
+        chain = self.straight.run(root_chain(self.chains, volume, root, self.root.pmp))
+        self.root.array[n].chain = chain
+        self.sim.shared.root_of = {n: chain}.get
+        self.sim.reconnect(n)
+
+    def chains_in_memory(self) -> Iterator[StoredChain]:
+        """Every chain of every node."""
+        for volume in self.volumes:
+            yield from volume.vchain.subtree()
+
+    def what_is_held(self, nodes: Sequence[int] | None = None) -> list[str]:
+        """Locks and references that clients have left behind at these nodes, all if None."""
+        there = self.volumes if nodes is None else [self.volumes[n] for n in nodes]
+        return [*unaccounted(there, [], [self.root, *self.roots])]
+
+
+def by_seed(seed: int) -> Pick:
+    """Choices at random."""
+    chance = random.Random(seed)
+    return chance.choice
+
+
+def others_first(n: int) -> Pick:
+    """Whatever happens at a node, or comes from it, happens when nothing else can."""
+    return lambda events: next((event for event in events if event.what == "client" or event.node != n), events[0])
+
+
+def every_run(
+    world: Callable[[], World], run: Callable[[World, Pick], Any], most: int, *, reduced: bool = False
+) -> Iterator[Any]:
+    """What every single schedule of a run comes to, by re-execution. Fails if there are more than ``most``.
+
+    reduced: silent steps are taken at once.
+    """
+    script: list[int] = []
+    for _ in range(most):
+        widths: list[int] = []
+        there = world()
+
+        def pick(
+            events: Sequence[Event], script: list[int] = script, widths: list[int] = widths, there: World = there
+        ) -> Event:
+            for event in events if reduced else ():
+                if there.sim.is_silent(event):
+                    return event
+            n = len(widths)
+            widths.append(len(events))
+            return events[script[n] if n < len(script) else 0]
+
+        yield run(there, pick)
+        taken = script + [0] * (len(widths) - len(script))
+        while taken and taken[-1] + 1 >= widths[len(taken) - 1]:
+            taken.pop()
+        if not taken:
+            return
+        script = [*taken[:-1], taken[-1] + 1]
+    raise AssertionError(f"more than {most} schedules")
+
+
+async def read_all(filesystem: Filesystem, name: bytes) -> bytes:
+    return b"".join([piece async for piece in filesystem.read(name)])

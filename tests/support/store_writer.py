@@ -1,0 +1,43 @@
+"""Processes that work on a store, and say how far they have come: they are there to be killed."""
+
+import itertools
+import random
+import signal
+from multiprocessing.connection import Connection
+from pathlib import Path
+
+from tests.support.store_kit import reopen
+
+from hammer2_cluster.core.retry import Patience
+from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.service import Service
+
+NAMES = 12
+
+
+def file_of(run: int, n: int) -> tuple[bytes, bytes]:
+    """What a run puts as its n-th file: name and content."""
+    chance = random.Random(f"{run} {n}")
+    return b"f%d" % chance.randrange(NAMES), chance.randbytes(chance.choice([0, 100, 600, 5000, 70_000]))
+
+
+def write_files(directory: Path, run: int, tell: "Connection[int, None]") -> None:
+    """Put files for ever; tell before and after each how many were begun or done: 0, 1, 1, 2, 2, ..."""
+    store = reopen([FileDevice(directory / f"{n}.img") for n in range(3)])
+    filesystem = store.mount()
+    for n in itertools.count():
+        tell.send(n)
+        name, data = file_of(run, n)
+        tell.send(n + 1)
+        store.run(filesystem.put(name, [data], len(data)))
+        store.run(filesystem.flush())
+
+
+def resynchronize(directory: Path, tell: "Connection[int, None]") -> None:
+    """Bring all nodes into step; tell again and again how many blocks the last one was given, and -1 at the end."""
+    service = Service([FileDevice(directory / f"{n}.img") for n in range(3)])
+    service.run(0, service.clients[0].session.open, Patience(again=False, ticks=20 * service.grace))
+    service.wait_for_nodes(60, lambda: tell.send(service.watchers[2].progress.copied))
+    tell.send(service.watchers[2].progress.copied)
+    tell.send(-1)
+    signal.pause()
