@@ -9,7 +9,7 @@ unexport PYTHONDONTWRITEBYTECODE
 enough := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo yes
 found = $(or $(shell $(PYTHON) -c 'import platform; print("Python " + platform.python_version())' 2>/dev/null),not there)
 
-.PHONY: help environment verify verify-deep verify-nightly test lint format fuzz bench lock clean
+.PHONY: help environment verify verify-deep verify-nightly test test-slow lint format regenerate fuzz bench lock clean
 
 help:
 	@sed -n 's/^## \{0,1\}//p' Makefile
@@ -26,20 +26,34 @@ verify-deep: environment
 verify-nightly: environment
 	@$(PY) tools/verify.py --nightly $(ARGS)
 
-## make test             the tests
+## make test             the quick tests
 test: environment
-	@$(PY) -m pytest -n auto --dist worksteal $(ARGS)
+	@$(PY) -m pytest -n auto --dist worksteal -m "not slow" $(ARGS)
 
-## make lint             ruff and mypy --strict over everything
+## make test-slow        the other tests; ARGS='-m ""' runs both sets
+test-slow: environment
+	@$(PY) -m pytest -n auto --dist worksteal -m slow $(ARGS)
+
+## make lint             ruff on all code; import-linter and mypy --strict on the source
 lint: environment
 	@$(PY) -m ruff check .
 	@$(PY) -m ruff format --check .
+	@.venv/bin/lint-imports --no-cache
 	@$(PY) -m mypy
 
 ## make format           let ruff put the layout right
 format: environment
 	@$(PY) -m ruff check --fix --quiet . || true
 	@$(PY) -m ruff format .
+
+## make regenerate       renew the generated pages, the schemas and the quick stored results
+regenerate: environment
+	$(PY) -m hammer2_oracle.schemas docs/reference
+	$(PY) tools/contracts.py --write
+	$(PY) tools/store_findings.py
+	$(PY) tools/properties.py
+	$(PY) tools/findings.py
+	$(PY) tools/claims.py
 
 ## make fuzz             random testing for 10 minutes, every round from a new printed seed; what failed before comes first
 fuzz: environment
@@ -49,9 +63,9 @@ fuzz: environment
 bench: environment
 	@$(PY) -m bench $(ARGS)
 
-## make lock             resolve the dependencies in pyproject.toml anew
+## make lock             lock the dependencies in pyproject.toml (ARGS=--upgrade for the newest versions)
 lock: environment
-	@$(PY) -m uv --quiet pip compile --universal --generate-hashes --python-version 3.11 --no-header --upgrade \
+	@$(PY) -m uv --quiet pip compile --universal --generate-hashes --python-version 3.11 --no-header $(ARGS) \
 		--group dev --output-file requirements-dev.lock pyproject.toml
 
 ## make clean            remove .venv and everything else that can be made again

@@ -17,8 +17,9 @@ from hammer2_oracle.conform import campaigns
 from hammer2_oracle.conform.examination import BATCH, Examination
 from hammer2_oracle.conform.judging import Standing
 from hammer2_oracle.conform.messages import ASKED, PROTOCOL, Answered, Introduction, RunResolve, Started, question
+from hammer2_oracle.conform.operation_case import Performance
 from hammer2_oracle.conform.operation_questions import DRAWERS, good_days
-from hammer2_oracle.conform.operations import Performance, judge_performance
+from hammer2_oracle.conform.operations import judge_performance
 from hammer2_oracle.conform.report import Report
 from hammer2_oracle.conform.run import Plan, examine
 from hammer2_spec.semantics import REPAIRED

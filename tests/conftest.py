@@ -8,6 +8,7 @@ import shlex
 import signal
 import subprocess
 import sys
+import time
 from collections import Counter
 from collections.abc import Generator
 from pathlib import Path
@@ -18,7 +19,7 @@ from hypothesis import HealthCheck, core, settings
 from hypothesis.database import DirectoryBasedExampleDatabase, choices_to_bytes
 from hypothesis.internal import observability
 
-from hammer2_oracle.claims import ledger
+from hammer2_oracle.claims import evidence, ledger
 
 
 class Examples(DirectoryBasedExampleDatabase):
@@ -103,7 +104,7 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-SOURCES = pytest.StashKey[str]()
+STARTED = time.time()
 OUTCOMES: dict[str, str] = {}
 REPLAYED = "An example that had failed was drawn again."
 """Read by `make fuzz`, which takes a failure for mended only then."""
@@ -149,11 +150,6 @@ def pytest_report_header(config: pytest.Config) -> str:
     return f"seed: {seed_of(config)} (another one: --hypothesis-seed=N)"
 
 
-@pytest.hookimpl(trylast=True)
-def pytest_sessionstart(session: pytest.Session) -> None:
-    session.config.stash[SOURCES] = "" if is_worker(session.config) else ledger.digest()
-
-
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Let the reports of tests that check claims be told from others, in whatever process they run.
 
@@ -196,10 +192,13 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
-    """Keep what came of the tests that check claims, for the ledger."""
-    sources = session.config.stash[SOURCES]
-    if OUTCOMES and sources and ledger.digest() == sources:
-        ledger.keep(ledger.TESTED, OUTCOMES, sources)
+    """Store the results of the tests that check claims, unless a source file changed during the run."""
+    if (
+        OUTCOMES
+        and not is_worker(session.config)
+        and all(it.stat().st_mtime < STARTED for it in evidence.every_source())
+    ):
+        ledger.keep(ledger.TESTED, OUTCOMES, ledger.digest())
 
 
 def is_worker(config: pytest.Config) -> bool:

@@ -5,7 +5,6 @@ found and how long it took. Which properties fail without a repair is in data/fi
 """
 
 import json
-import re
 import shlex
 import subprocess
 import sys
@@ -38,7 +37,6 @@ from needs import Needs
 
 ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
-ORIGINAL: Final = ROOT / "data" / "seed" / "hammer2_cluster.c.txt"
 WIDTH: Final = 110
 HEAD: Final = """# What is wrong with the original
 
@@ -64,7 +62,7 @@ NOTATION: Final = {
 TAIL: Final = """
 ## Looked at, and no finding
 
-- Parent locks exclusively what was locked shared (L1232-1233). The child "remains locked", more strictly; nobody
+- Parent locks exclusively what was locked shared (L1232-1233). The child stays locked, more strictly; nobody
   waits for himself, since it is let go before. That no client locks exclusively what it holds shared is a rule of the
   [model](../../../impl/hammer2_cluster/model.py), and so is that only what is locked exclusively is modified.
 - Parent tries again for as long as the child is moved meanwhile (L1229-1238): whoever moves it gets on.
@@ -85,21 +83,6 @@ TAIL: Final = """
 
 
 # ---------------------------------------------------------------- the parts of a page
-
-
-def excerpt(lines: str) -> Iterator[str]:
-    """Lines of the original, "434-446, 475", in a block of code with their numbers."""
-    source = dict(
-        re.findall(r"^ *(\d+) ?(.*)$", ORIGINAL.read_text(encoding="utf-8").replace("\xa0", " "), re.MULTILINE)
-    )
-    yield "```c"
-    for n, part in enumerate(lines.split(", ")):
-        first, _, last = part.partition("-")
-        if n:
-            yield "     ..."
-        for number in range(int(first), int(last or first) + 1):
-            yield f"{number:>4}  {source[str(number)]}".rstrip()
-    yield "```"
 
 
 def wrapped(text: str) -> Iterator[str]:
@@ -129,7 +112,7 @@ def broken(finding: Finding | LiteralFinding) -> Iterator[str]:
         yield from wrapped(f"- **{name}** ({where}) {claim.promise}")
     yield "\n## What goes wrong\n"
     yield from [*wrapped(finding.story), ""]
-    yield from excerpt(finding.lines)
+    yield f"See lines {finding.lines} of [the original](../../explanation/trusted-base.md#the-original)."
 
 
 def mended(finding: Finding, mender: str) -> Iterator[str]:

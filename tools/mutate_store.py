@@ -36,62 +36,71 @@ from hammer2_proofs.mutation.survivors import KEPT, keep
 ROOT = Path(__file__).parents[1]
 CLUSTER = ROOT / "impl" / "hammer2_cluster"
 NEAREST = {
-    "device": ("device", "device_waiting"),
-    "parts": ("store_parts", "media_layout"),
-    "chains": ("chain_layer", "stored_beside_model"),
+    "device": ("cluster/device/test_device.py", "cluster/device/test_device_waiting.py"),
+    "parts": ("cluster/store/test_parts.py", "cluster/store/test_media_layout.py"),
+    "chains": ("cluster/core/test_chain_layer.py", "stateful/test_stored_beside_model.py"),
     "failures": (
-        "days",
-        "difference",
-        "failures",
-        "journal",
-        "promises",
-        "races",
-        "replacements",
-        "resync",
-        "room",
-        "service",
-        "sessions",
-        "patience",
-        "stragglers",
-        "store_failures",
-        "checkpoint",
+        "stateful/test_cluster_machine.py",
+        "cluster/replication/test_tree_diff.py",
+        "cluster/replication/test_failures.py",
+        "cluster/store/test_write_digest.py",
+        "cluster/store/test_promises.py",
+        "cluster/replication/test_races.py",
+        "cluster/replication/test_replacements.py",
+        "cluster/replication/test_resync.py",
+        "cluster/replication/test_reclaim.py",
+        "cluster/test_service.py",
+        "cluster/replication/test_sessions.py",
+        "cluster/replication/test_retry.py",
+        "cluster/replication/test_stragglers.py",
+        "oracle/store/test_failures.py",
+        "cluster/replication/test_checkpoint.py",
     ),
     "front-end": (
-        "front_end",
-        "lock_order",
-        "threaded",
-        "patience",
-        "failures",
-        "resync",
-        "sessions",
-        "checkpoint",
+        "cluster/runners/test_front_end.py",
+        "cluster/store/test_lock_order.py",
+        "cluster/runners/test_threaded.py",
+        "cluster/replication/test_retry.py",
+        "cluster/replication/test_failures.py",
+        "cluster/replication/test_resync.py",
+        "cluster/replication/test_sessions.py",
+        "cluster/replication/test_checkpoint.py",
     ),
     "files": (
-        "store_members",
-        "store_fsck",
-        "store_model",
-        "store_trouble",
-        "store_damage",
-        "store_command",
-        "store_crash",
+        "cluster/store/test_members.py",
+        "cluster/filesystem/test_fsck.py",
+        "stateful/test_store_model.py",
+        "oracle/store/test_damaged_images.py",
+        "cluster/filesystem/test_damage.py",
+        "oracle/store/test_command.py",
+        "cluster/filesystem/test_crash.py",
     ),
 }
 """Which tests look at what, the quick ones first."""
 PARTS = ("block_table", "blockref", "check_codes", "freemap", "inode_data", "layout", "locks", "volume_header")
 FILES = ("directory", "file_data", "filesystem", "fsck", "local", "making", "members", "pfs")
 FAILURES = (
-    "failures",
-    "synchronization",
-    "resync",
-    "difference",
-    "checkpoint",
-    "room",
-    "sessions",
-    "journal",
-    "promises",
-    "replacements",
+    "replication.failures",
+    "replication.resync_worker",
+    "replication.resync",
+    "replication.tree_diff",
+    "replication.checkpoint",
+    "replication.reclaim",
+    "replication.sessions",
+    "store.write_digest",
+    "store.promises",
+    "replication.replacements",
 )
-FRONT_END = ("as_of", "front_end", "loading", "nodes", "patience", "straight", "threaded", "waiting")
+FRONT_END = (
+    "operations.as_of",
+    "runners.front_end",
+    "runners.loading",
+    "runners.nodes",
+    "core.retry",
+    "runners.sequential",
+    "runners.threaded",
+    "core.waiting",
+)
 PARTS_OF_THEIR_OWN = {"failures": FAILURES, "front-end": FRONT_END}
 """Each has its own tests, and no others."""
 LONG = (
@@ -112,7 +121,14 @@ OURS = ("hammer2_", "tests")
 
 def modules() -> list[str]:
     """What can be mutated: every module of the store and the devices."""
-    paths = sorted([*CLUSTER.glob("store/*.py"), *CLUSTER.glob("device/*.py")])
+    paths = sorted(
+        [
+            *CLUSTER.glob("store/*.py"),
+            *CLUSTER.glob("device/*.py"),
+            *CLUSTER.glob("filesystem/*.py"),
+            CLUSTER / "local.py",
+        ]
+    )
     return [".".join(path.relative_to(ROOT / "impl").with_suffix("").parts) for path in paths if path.stem[0] != "_"]
 
 
@@ -157,11 +173,11 @@ def tests_for(module: str, most: int) -> list[str]:
     """The tests of so many groups, the nearest ones first."""
     *_, package, name = module.split(".")
     if part := part_of(module):
-        return [f"tests/test_{name}.py" for name in NEAREST[part]]
+        return [f"tests/{name}" for name in NEAREST[part]]
     nearest = "parts" if name in PARTS else "files" if name in FILES else "chains"
     store = [group for group in NEAREST if group not in PARTS_OF_THEIR_OWN]
     groups = sorted(store, key=lambda group: group != ("device" if package == "device" else nearest))
-    return [f"tests/test_{name}.py" for group in groups[:most] for name in NEAREST[group]]
+    return [f"tests/{name}" for group in groups[:most] for name in NEAREST[group]]
 
 
 def part_of(module: str) -> str:

@@ -1,7 +1,7 @@
 """Searches which sentences fail without each repair of the operations and of the protocol: ``python tools/needs.py``.
 
 It goes on where the search for one counterexample stops, for some CPU-minutes; data/findings/needs.json keeps what it
-finds, or with --check is compared with that. For the decision the matrix says it: ``python -m hammer2_proofs.decision.matrix``.
+finds, or with --check is compared with that. The stored matrix has the same for the decision.
 With numbers of findings, such as P24, it searches for these alone.
 """
 

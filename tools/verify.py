@@ -86,8 +86,12 @@ STEPS: tuple[Step, ...] = (
 )
 
 STORE_TESTS = [
-    f"tests/test_{name}.py"
-    for name in ("store_crash", "store_damage", "store_kills", "store_lives", "store_model", "stored_beside_model")
+    "tests/cluster/filesystem/test_crash.py",
+    "tests/cluster/filesystem/test_damage.py",
+    "tests/oracle/store/test_kills.py",
+    "tests/stateful/test_store_commands.py",
+    "tests/stateful/test_store_model.py",
+    "tests/stateful/test_stored_beside_model.py",
 ]
 """Crashes, kills, corruption and state machines: under this profile more of everything."""
 

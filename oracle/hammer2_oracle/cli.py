@@ -10,12 +10,12 @@ import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from importlib import import_module
-from typing import IO, Any, Final
+from typing import Final
 
 import click
 
 from hammer2_cluster.core.program import pasted
-from hammer2_oracle.terminal.options import complain
+from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.status import Status
 
 COMMANDS: Final = {
@@ -32,24 +32,6 @@ COMMANDS: Final = {
     "store": "Run a real cluster on file-backed nodes.",
 }
 """Each is a function of the same name in a module of the same name under hammer2_oracle.commands."""
-
-
-class Ending(click.ClickException):
-    """A command ends early, with one line that says why."""
-
-    def __init__(self, status: Status, message: str) -> None:
-        super().__init__(message)
-        self.status = status
-
-    @property
-    def exit_code(self) -> int:  # type: ignore[override]  # click has a plain attribute there
-        """What click leaves with."""
-        return self.status
-
-    def show(self, file: IO[Any] | None = None) -> None:
-        """Print the line."""
-        del file
-        complain(self.message)
 
 
 class CommandLine(click.Group):
@@ -141,4 +123,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    import_module("hammer2_oracle.cli").main()  # the module that commands import, and not a second one
+    main()

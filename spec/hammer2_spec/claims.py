@@ -1,7 +1,7 @@
 """Every sentence of the seed that promises behaviour, numbered, in our own words.
 
-Line numbers are those printed in data/seed/hammer2_cluster.c.txt. A derived claim is one that no comment makes in so
-many words, but that the code or the ordinary meaning of the interface implies.
+Line numbers refer to DragonFly's sys/vfs/hammer2/hammer2_cluster.c of 2015-03-30 (git blob 53cdad1d). A derived claim
+is not stated in a comment, but follows from the code or the ordinary meaning of the interface.
 """
 
 from typing import NamedTuple
@@ -29,7 +29,7 @@ CLAIMS: dict[str, Claim] = {
     "C02": Claim(
         "The module as a whole",
         "48-51",
-        "The cluster operates properly even if some nodes are broken, including locks that are never granted.",
+        "Broken nodes, including one that never grants a lock, do not stop the cluster from working.",
     ),
     "C03": Claim(
         "The module as a whole",
@@ -110,9 +110,8 @@ CLAIMS: dict[str, Claim] = {
     "C17": Claim(
         "Accessors",
         "1254-1276",
-        "rdata: the focus's data, waiting for at least one of the I/Os that locking has started; wdata: "
-        "the same, only in a modified cluster, without waiting; only universal data (no block tables) may"
-        " be read this way.",
+        "rdata returns the data of the focus after a read that locking started has completed. wdata returns "
+        "it without waiting, and only for a modified cluster. Neither may be used to read block tables.",
     ),
     "C20": Claim(
         "Life cycle",
@@ -136,8 +135,7 @@ CLAIMS: dict[str, Claim] = {
     "C23": Claim(
         "Life cycle",
         "295-297",
-        "A read in progress is detached from the cluster once the first has returned; the rest finish on "
-        "their own and are ignored.",
+        "The first read to complete ends the wait. The other reads finish independently and are ignored.",
     ),
     "C24": Claim(
         "Life cycle",
@@ -193,8 +191,8 @@ CLAIMS: dict[str, Claim] = {
     "C37": Claim(
         "Locking and resolving",
         "505-514",
-        "A directly mounted soft master always wins. There should be only one: an assumption on the input"
-        " that a user can violate.",
+        "A mounted soft master takes precedence over every other member. The original assumes at most one, "
+        "which a user can violate.",
     ),
     "C38": Claim(
         "Locking and resolving",
@@ -330,9 +328,8 @@ CLAIMS: dict[str, Claim] = {
     "C81": Claim(
         "Node failures",
         "1388-1393",
-        "Read failure or unexpected chain: the chain and its parent chain at the failing nodes are "
-        "flagged failed and removed from the cluster; the node stays active; the highest common point is "
-        "queued for resynchronization.",
+        "When a node cannot read a chain or returns the wrong one, that chain and its parent are marked as "
+        "failed and leave the cluster. The node stays active, and their topmost common element awaits resync.",
     ),
     "C82": Claim(
         "Node failures",
@@ -360,8 +357,7 @@ CLAIMS: dict[str, Claim] = {
     "C86": Claim(
         "Node failures",
         "1409-1414",
-        "A flush on a write-disabled node writes nothing: mirror_tid does not move there; its dirty "
-        "metadata is thrown away.",
+        "Flushing does not write to a write-disabled node or advance its mirror_tid, and discards its dirty metadata.",
     ),
     "C87": Claim(
         "Node failures",
@@ -371,13 +367,13 @@ CLAIMS: dict[str, Claim] = {
     "C90": Claim(
         "Resynchronization",
         "1425-1427",
-        "Any out-of-sync or failed node starts its own resynchronization when the failure is detected.",
+        "As soon as a node is known to have failed or fallen behind, a resync starts for that node.",
     ),
     "C91": Claim(
         "Resynchronization",
         "1429-1431",
-        "Work is queued at the highest point where the failed node's parent is still valid; if there is "
-        "none, an incremental scan from the root.",
+        "Resync starts from the topmost element whose parent on the failed node is valid. Without such an "
+        "element it scans incrementally from the root.",
     ),
     "C92": Claim(
         "Resynchronization",
@@ -399,8 +395,8 @@ CLAIMS: dict[str, Claim] = {
     "C95": Claim(
         "Resynchronization",
         "1440-1443",
-        "Each pass virtually snapshots the PFS on the good nodes and synchronizes the target against that"
-        " snapshot: a consistent topology, and no interference with the front end.",
+        "A resync pass copies from a frozen view of the healthy nodes, so it sees a consistent tree and does "
+        "not disturb the front end.",
     ),
     "C96": Claim(
         "Resynchronization",

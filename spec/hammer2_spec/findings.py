@@ -190,7 +190,7 @@ FINDINGS: dict[str, Finding] = {
         ),
         story=(
             "Five assertions demand that all members find the same. A node failure is exactly that they do not: the "
-            "text below says that an unexpected or missing chain is flagged failed and removed from the cluster."
+            "text below says that an unexpected or missing chain is marked as failed and leaves the cluster."
         ),
         mended=(
             "What a majority of the masters found is the result; members that found something else are removed from "
@@ -531,7 +531,7 @@ FINDINGS: dict[str, Finding] = {
         lines="1344-1346, 1370-1371",
         claims=("C71", "C72"),
         story=(
-            "The comment speaks of issuing I/O or of creating a zero-fill element. The code only reads: of a block "
+            "The comment promises either a read or a block filled with zeros. The code only reads: of a block "
             "that was allocated and never written, whatever the medium held there before."
         ),
         mended="Zeroes are delivered, at once and without I/O.",

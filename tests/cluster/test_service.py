@@ -9,8 +9,6 @@ from typing import Any, cast
 
 import pytest
 from hypothesis import settings
-from tests.support.store_kit import Ids, flush_half_way, tree_of
-from tests.support.stress import HostileDay, nothing, read_all
 
 from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, fail_after
 from hammer2_cluster.device.device import Device, WriteError
@@ -30,6 +28,8 @@ from hammer2_cluster.store.volume_header import generations
 from hammer2_cluster.store.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
+from tests.support.store_kit import Ids, flush_half_way, tree_of
+from tests.support.stress import HostileDay, nothing, read_all
 
 NIGHTLY = settings.get_current_profile_name() == "nightly"
 GRACE = 20

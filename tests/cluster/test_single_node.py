@@ -3,12 +3,12 @@
 import threading
 
 import pytest
-from tests.support.sim_kit import FILES, devices_with
-from tests.support.store_kit import content_of, put
 
 from hammer2_cluster.local import Store
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Node
+from tests.support.sim_kit import FILES, devices_with
+from tests.support.store_kit import content_of, put
 
 
 @pytest.mark.claims("C08")

@@ -13,11 +13,11 @@ from pathlib import Path
 import click
 import pytest
 from click.testing import CliRunner, Result
-from tests.support.paths import ROOT
 
 from hammer2_oracle import cli, commands
 from hammer2_oracle.cli import COMMANDS, main
 from hammer2_oracle.terminal.status import Status, worst
+from tests.support.paths import ROOT
 
 COMMAND = Path(sys.executable).with_name("hammer2-cluster")
 GOLDEN = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"

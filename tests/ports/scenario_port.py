@@ -18,8 +18,6 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import hammer2_conform as conform
-from tests.support.cluster_kit import Cluster
-from tests.support.sim_kit import devices_with
 
 from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.device import DisconnectedError
@@ -30,6 +28,8 @@ from hammer2_cluster.replication.resync import is_out_of_step
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.store.chains import at_once
 from hammer2_spec.protocol.state import syncing
+from tests.support.cluster_kit import Cluster
+from tests.support.sim_kit import devices_with
 
 BY_ITSELF = "itself" in sys.argv[1:]
 LEFT_OUT = [word for word in sys.argv[1:] if word != "itself"]
@@ -92,7 +92,7 @@ class Driven:
             control.setup = control.setup._replace(**dict.fromkeys(LEFT_OUT, False))
             control._judged = False  # noqa: SLF001 - the oracle is to find it
 
-    def _perform(self, operation: Callable[[], Coroutine[Any, Any, Any]], c: int = 0) -> Any:  # noqa: ANN401 - what it returns
+    def _perform(self, operation: Callable[[], Coroutine[Any, Any, Any]], c: int = 0) -> Any:
         cluster = self.cluster
         try:
             return cluster.sim.run(c, cluster.ons[c].perform(operation, UnavailableError, FAST))

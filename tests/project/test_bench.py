@@ -7,9 +7,10 @@ import sys
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner, Result
+
 from bench import Figure, cost_of, exploration
 from bench.__main__ import main, modules
-from click.testing import CliRunner, Result
 
 
 @pytest.fixture

@@ -5,8 +5,6 @@ import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from tests.support.paths import ROOT
-
 from hammer2_proofs.decision import (
     completeness,
     counting,
@@ -42,6 +40,7 @@ from hammer2_spec.protocol.model import (
     TWO_CLIENTS,
 )
 from hammer2_spec.semantics import REPAIRED
+from tests.support.paths import ROOT
 from verify import DEEP_STEPS, NIGHTLY_STEPS, STEPS
 
 COMMANDS = {

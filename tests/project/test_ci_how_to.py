@@ -11,17 +11,17 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from tests.support.paths import ROOT
 
 from hammer2_oracle.protocol.record import Cluster, Event, ProtocolTrace
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vectors.manifest import manifest, text_of
 from hammer2_oracle.vectors.sets import Part
 from hammer2_spec.semantics import SEED
+from tests.support.paths import ROOT
 
 HOW_TO = ROOT / "docs" / "how-to" / "examine-in-ci.md"
 PORT = ROOT / "tests" / "ports" / "port.py"
-RIGHT = (ROOT / "impl" / "hammer2_cluster" / "resolve.py").read_text()
+RIGHT = (ROOT / "impl" / "hammer2_cluster" / "decision" / "resolve.py").read_text()
 SHORT = {"--slots 3": "--slots 1", "--lives 20000": "--lives 20"}
 
 

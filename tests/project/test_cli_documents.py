@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from tests.support.paths import ROOT
 
 from hammer2_oracle.cli import main
+from tests.support.paths import ROOT
 
 HOW_TO = ROOT / "docs" / "how-to"
 BLOCK = re.compile(r"(?m)^    \$ .*\n(?:(?:    .*)?\n)*?(?=^\S|\Z)")

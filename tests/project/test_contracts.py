@@ -16,11 +16,11 @@ import pytest
 import z3
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.support.paths import ROOT
 
 import symbolic_clusters
 import verify
 from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, snapshot, topology
+from tests.support.paths import ROOT
 
 LIST = ROOT / "proofs" / "hammer2_proofs" / "results" / "contracts.toml"
 OPERATIONS: dict[str, Callable[..., Any]] = {

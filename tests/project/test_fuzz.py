@@ -15,9 +15,9 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 from hypothesis import settings
-from tests.support.paths import TESTS
 
 import fuzz
+from tests.support.paths import TESTS
 
 SCRIPT = fuzz.__file__
 PROPERTY = """
@@ -307,5 +307,5 @@ def test_a_round_draws_more_examples_than_the_tests_of_every_day() -> None:
 
 
 def test_nobody_imports_conftest_and_with_it_another_profile_than_the_one_asked_for() -> None:
-    tests = TESTS.glob("*.py")
+    tests = TESTS.rglob("*.py")
     assert not [path.name for path in tests if "from tests" + ".conftest" in path.read_text()]

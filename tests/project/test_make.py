@@ -10,9 +10,9 @@ from itertools import takewhile
 from pathlib import Path
 
 import pytest
-from tests.support.paths import ROOT
 
 import environment
+from tests.support.paths import ROOT
 
 TARGETS = ["verify", "verify-deep", "verify-nightly", "test", "lint", "format", "fuzz", "bench", "lock"]
 

@@ -4,6 +4,7 @@ import subprocess
 import sys
 
 import pytest
+
 from tests.support.paths import ROOT
 
 TOOLS = ROOT / "tools"

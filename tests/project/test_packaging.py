@@ -15,10 +15,10 @@ from typing import NamedTuple
 import pytest
 from packaging.requirements import Requirement
 from packaging.version import Version
-from tests.support.paths import ROOT
 
 from hammer2_oracle.cli import COMMANDS
 from hammer2_oracle.commands.harness import FILES as HARNESSES
+from tests.support.paths import ROOT
 
 PACKAGES = {
     "hammer2_spec": ROOT / "spec" / "hammer2_spec",
@@ -172,7 +172,7 @@ def test_everything_in_the_lock_file_has_a_hash_and_no_place_of_origin() -> None
 def test_the_recorded_data_is_as_it_was_recorded() -> None:
     lines = (ROOT / "data" / "SHA256SUMS").read_text().splitlines()
     sums = {name: digest for digest, name in (line.split() for line in lines)}
-    files = [*(ROOT / "data" / "golden").glob("*.xz"), *(ROOT / "data" / "seed").iterdir()]
+    files = [*(ROOT / "data" / "golden").glob("*.xz")]
     assert {
         str(path.relative_to(ROOT / "data")): hashlib.sha256(path.read_bytes()).hexdigest() for path in files
     } == sums

@@ -7,10 +7,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.support.paths import ROOT, TESTS
 
-HERE = TESTS
-ROOT = HERE.parent
+from tests.support.paths import ROOT
+
 SUITE = """
 import pytest
 from hypothesis import given, strategies

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from tests.support.paths import ROOT
 
+from tests.support.paths import ROOT
 from verify import STEPS
 
 
@@ -60,7 +60,6 @@ PLANTS = {
             "stored = m.load()",
             "stored['rows'] = stored['rows'][3:4]",
             "m.load = lambda: stored",
-            "m.is_current = lambda _: True",
             "m.PROPERTIES = m.PROPERTIES[3:4]",
         ),
         "a_majority_of_sound_masters_at_one_tid_is_enough: ",
@@ -87,7 +86,7 @@ PLANTS = {
         "impl/hammer2_cluster/operations/accessors.py",
         "chain.flags &= ~flags",
         "chain.flags &= ~flags | 1 << 10",
-        ["tools/contracts.py", "accessors.clr_chainflags"],
+        ["tools/contracts.py", "operations.accessors.clr_chainflags"],
         "refuted",
     ),
     "calibration": Plant(

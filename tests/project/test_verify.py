@@ -288,7 +288,7 @@ def test_a_claim_that_loses_its_checks_turns_it_red(tmp_path: Path) -> None:
         return done.returncode, done.stdout
 
     assert whole_run()[0] == PASSED
-    for file in (tmp_path / "tests").glob("test_*.py"):
+    for file in (tmp_path / "tests").rglob("test_*.py"):
         file.write_text(file.read_text(encoding="utf-8").replace('"C84"', '"C82"'), encoding="utf-8")
     status, screen = whole_run()
     assert status == FAILED

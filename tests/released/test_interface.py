@@ -63,6 +63,7 @@ def test_released_flags_exist():
         (lambda a, *, b=1: (a, b), False),
         (lambda a, b=1, *, c: (a, b, c), False),
     ],
+    ids=["optional added", "now required", "renamed", "now keyword-only", "required added"],
 )
 def test_an_incompatible_signature_is_detected(function, compatible):
     assert accepts(function, [("a", True, True), ("b", True, False)]) == compatible

@@ -6,11 +6,11 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
-from tests.support.paths import ROOT
 
 from hammer2_cluster.core.objects import Blockref, Chain, Cluster
 from hammer2_spec import cluster_rules
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ChainFlag, ClusterFlag, Error
+from tests.support.paths import ROOT
 
 RULES: dict[str, Callable[[Cluster], bool]] = {
     name: rule
@@ -50,7 +50,7 @@ PLANTS: dict[str, tuple[State, State]] = {
 }
 
 
-def a_chain(n: int, **special: Any) -> Chain:  # noqa: ANN401 - its fields
+def a_chain(n: int, **special: Any) -> Chain:
     plain = {"flags": ChainFlag.MODIFIED, "refs": 1, "locks": 1, "data": bytearray(1024)}
     return Chain(n, Blockref(BrefType.INODE), **{"bytes": 1024, **plain, **special})
 
@@ -85,7 +85,7 @@ def test_one_change_breaks_a_rule_and_no_other(rule: str) -> None:
 
 @pytest.mark.parametrize("rule", RULES)
 def test_every_rule_is_asked_by_a_contract_or_by_the_judge(rule: str) -> None:
-    asking = [*(ROOT / "impl/hammer2_cluster").glob("*.py"), *(ROOT / "proofs/hammer2_proofs/operations").glob("*.py")]
+    asking = [*(ROOT / "impl/hammer2_cluster").rglob("*.py"), *(ROOT / "proofs/hammer2_proofs/operations").glob("*.py")]
     assert any(re.search(rf"\brules\.{rule}\b", path.read_text()) for path in asking)
 
 

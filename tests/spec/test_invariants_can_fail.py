@@ -34,7 +34,7 @@ ONE, TWO = first_of(1), first_of(2)
 """The first tids of two epochs."""
 
 
-def cluster(nodes: Changes | None = None, clients: Changes | None = None, **rest: Any) -> State:  # noqa: ANN401  # fields
+def cluster(nodes: Changes | None = None, clients: Changes | None = None, **rest: Any) -> State:  # fields
     """Three masters, a slave and the session of client 0, at rest, but for these changes."""
 
     def changed(records: Iterable[Any], changes: Changes | None) -> tuple[Any, ...]:
@@ -44,12 +44,12 @@ def cluster(nodes: Changes | None = None, clients: Changes | None = None, **rest
     return State(changed([Node()] * 4, nodes), changed(at_rest, clients), **{"soft": (Soft(),), **rest})
 
 
-def node(i: int, **changes: Any) -> State:  # noqa: ANN401  # fields
+def node(i: int, **changes: Any) -> State:  # fields
     """One node is otherwise."""
     return cluster({i: changes})
 
 
-def client(c: int, **changes: Any) -> State:  # noqa: ANN401  # fields
+def client(c: int, **changes: Any) -> State:  # fields
     """One client is otherwise."""
     return cluster(clients={c: changes})
 
@@ -260,7 +260,7 @@ HAS = {"tid": 1, "durable_tid": 1}
 DATA = {"content": 1, "durable_content": 1}
 
 
-def target(elements: Changes | None = None, **rest: Any) -> Tree:  # noqa: ANN401  # fields
+def target(elements: Changes | None = None, **rest: Any) -> Tree:  # fields
     """A tree at rest, but for these changes."""
     return Tree(tuple(Element()._replace(**(elements or {}).get(e, {})) for e in range(TREE.setup.elements)), **rest)
 

@@ -4,10 +4,10 @@ import re
 from enum import IntEnum
 
 import pytest
-from tests.support.paths import ROOT
 
 from hammer2_spec import vocabulary
 from hammer2_spec.vocabulary import ClusterFlag, enc_check, names_of
+from tests.support.paths import ROOT
 
 FORMAT = ROOT / "data" / "golden" / "FORMAT.md"
 TABLE = dict(re.findall(r"^\| (\S[^|]*?) \| (.*) \|$", FORMAT.read_text().partition("## 3.")[2], re.MULTILINE))

@@ -18,9 +18,6 @@ from hypothesis.stateful import (
     rule,
     run_state_machine_as_test,
 )
-from tests.support.cluster_kit import FAST, Cluster, equal_nodes, nothing, tids_below
-from tests.support.sim_kit import FILES, BusyDevice, by_seed, devices_with, others_now_and_then
-from tests.support.store_kit import problems
 
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.device.faults import Fault, Kind
@@ -30,6 +27,9 @@ from hammer2_cluster.replication.resync import is_out_of_step
 from hammer2_cluster.replication.sessions import LOST, Unwritten
 from hammer2_cluster.runners.node import QUEUE_LIMIT
 from hammer2_cluster.runners.simulated import Event
+from tests.support.cluster_kit import FAST, Cluster, equal_nodes, nothing, tids_below
+from tests.support.sim_kit import FILES, BusyDevice, by_seed, devices_with, others_now_and_then
+from tests.support.store_kit import problems
 
 NAMES = st.sampled_from([b"a", b"b", b"c", b"0", b"7"])
 WAYS = st.sampled_from(["put", "write", "remove"])

@@ -12,14 +12,14 @@ from click.testing import Result
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
-from tests.support.sim_kit import read_all
-from tests.support.store_command_kit import good, run
 
 from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.service import Service
 from hammer2_oracle.store.directory import members_in
 from hammer2_oracle.store.failures import How
+from tests.support.sim_kit import read_all
+from tests.support.store_command_kit import good, run
 
 NAMES = st.sampled_from([b"a", b"b", b"c"])
 LABELS = st.sampled_from([b"daily", b"weekly"])

@@ -14,7 +14,6 @@ from hypothesis.stateful import (
     rule,
     run_state_machine_as_test,
 )
-from tests.support.store_kit import content_of, make, memory, problems, put, read, reopen, tree_of
 
 from hammer2_cluster.core.objects import Blockref, ClusterItem
 from hammer2_cluster.core.outcomes import deref
@@ -33,6 +32,7 @@ from hammer2_cluster.store.making import format_volume, open_volume
 from hammer2_cluster.store.modification import modify, setflush
 from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, ChainFlag, Delete, Lookup, PfsType, Resolve
+from tests.support.store_kit import content_of, make, memory, problems, put, read, reopen, tree_of
 
 KEYS = st.one_of(st.integers(0, 120), st.integers(0, 2**64 - 1), st.sampled_from([0, KEY_MAX, KEY_MAX - 1, 1 << 63]))
 COUNTS = st.sampled_from([1, 9, 30, 100])

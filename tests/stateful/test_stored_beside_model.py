@@ -14,8 +14,6 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from hypothesis.stateful import run_state_machine_as_test as run_machine
-from tests.cluster.core.test_chain_layer import GoodDay
-from tests.support.store_kit import make, memory, problems
 
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Blockref, Chain, ClusterItem, Iocb
@@ -33,6 +31,8 @@ from hammer2_spec.vocabulary import (
     Modify,
     Resolve,
 )
+from tests.cluster.core.test_chain_layer import GoodDay
+from tests.support.store_kit import make, memory, problems
 
 pytestmark = pytest.mark.hypothesis
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000

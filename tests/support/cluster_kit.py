@@ -3,9 +3,6 @@
 from collections.abc import Coroutine, Hashable, Sequence
 from typing import Any, cast
 
-from tests.support.sim_kit import devices_with, open_on, read_all
-from tests.support.store_kit import tree_of
-
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Patience
@@ -34,6 +31,8 @@ from hammer2_cluster.store.write_digest import Journal
 from hammer2_proofs.schedules.judge import unaccounted
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import BrefType
+from tests.support.sim_kit import devices_with, open_on, read_all
+from tests.support.store_kit import tree_of
 
 GRACE = 50
 FAST = Patience(again=False, ticks=200)

@@ -5,8 +5,6 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from typing import Any
 
-from tests.support.store_kit import make, memory, put
-
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.memory import MemoryDevice
@@ -26,6 +24,7 @@ from hammer2_cluster.store.volume_header import confirmed_tid, generations
 from hammer2_proofs.schedules.judge import unaccounted
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
+from tests.support.store_kit import make, memory, put
 
 FILES = {b"a": b"alpha", b"b": b"beta" * 300}
 

@@ -6,11 +6,10 @@ import signal
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from tests.support.store_kit import reopen
-
 from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.service import Service
+from tests.support.store_kit import reopen
 
 NAMES = 12
 

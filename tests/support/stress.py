@@ -10,8 +10,6 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any
 
-from tests.support.store_kit import Ids, problems, reopen, tree_of
-
 from hammer2_cluster.core.retry import fail_after
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, Kind
@@ -24,6 +22,7 @@ from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.runners.threaded import TICK_SECONDS
 from hammer2_cluster.service import Service
 from hammer2_spec.vocabulary import PfsType
+from tests.support.store_kit import Ids, problems, reopen, tree_of
 
 MASTERS, SLAVES, CLIENTS = 3, 1, 2
 NODES = MASTERS + SLAVES

@@ -12,7 +12,7 @@ NAME: Final = "hammer2-cluster"
 def program() -> str:
     """The command line as it was started: its bare name where PATH leads to it, else a path that leads to it from here.
 
-    Where something else was started (``python -m hammer2_proofs.decision.enumeration``), the one that is installed beside Python.
+    Where something else was started (``python -m ...``), the one that is installed beside Python.
     """
     started = sys.argv[0]
     return from_here(started if Path(started).name == NAME else str(Path(sys.executable).with_name(NAME)))

@@ -1,6 +1,6 @@
 """What a failure does to its node (L1374-1418).
 
-A read failure or an unexpected chain costs a node that one element: it leaves the clusters concerned, and the highest
+An unreadable or wrong chain costs a node that one element: it leaves the clusters concerned, and the highest
 point that covers all such elements is queued for resynchronization. Whatever makes a node miss a write disables it as a
 whole: it is flushed no more, what is dirty in its memory is thrown away, and its media, mirror_tid included, stay as
 they are; it is mounted anew as of its media, and its root is queued.

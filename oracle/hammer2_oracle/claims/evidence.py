@@ -1,40 +1,40 @@
-"""What came of the steps of ``make verify``, ``verify-deep`` and ``verify-nightly``: a record for each.
+"""Stored results of verification steps, each keyed on a hash of the step's inputs.
 
-A record speaks of the sources that its step depends on: the modules of this project that its command imports, and the
-data that they or the command name. While these stay as they are it is evidence, whatever else changes. Those of the
-last runs are in build/; ``--keep`` writes them where git has them, for steps that take long.
+The inputs are the modules that the step's command imports and the data files that they name. The results of the latest
+runs are in build/; ``--keep`` stores those of long-running steps in the repository.
 """
 
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cache
-from hashlib import sha256
 from pathlib import Path
 from typing import Final, NamedTuple
 
-ROOT: Final = Path(__file__).resolve().parents[2]
+from hammer2_cluster._compat import ALIASES
+from hammer2_proofs.support import paths
+from hammer2_proofs.support.source_hash import Syntax, module_name, source_hash, syntax_of
+
+ROOT: Final = paths.ROOT
 HOMES: Final = ("spec", "impl", "proofs", "oracle", "tools")
 """Where modules are."""
-SOURCES: Final = (*HOMES, "tests", "data", "pyproject.toml")
+SOURCES: Final = (*HOMES, "tests", "data")
 LAST: Final = Path("build/evidence")
 KEPT: Final = Path("data/evidence")
-IMPORTS: Final = re.compile(r"^ *(?:from ([\w.]+) )?import (\([^)]*\)|.*)", re.MULTILINE)
-UNNAMED: Final = re.compile(r"""import_module\(|glob\("[^"]*\.py"\)""")
-"""How a module gets at others that its text does not name."""
+DYNAMIC: Final = frozenset({"import_module", "walk_packages"})
+"""Functions that load modules which no import statement names."""
 NOTICED: Final = re.compile(r" *noticed by ([^:]+): (.+)")
 """How a step tells which checks notice a mutant."""
 
 
 class Record(NamedTuple):
-    """What came of a step."""
+    """Result of one verification step."""
 
     step: str
     command: Sequence[str]
     date: str
     """When it ended, UTC."""
     sources: str
-    """The hash of what it speaks of."""
+    """Hash of the step's inputs."""
     outcome: str
     said: str
     cpu_seconds: float
@@ -43,7 +43,7 @@ class Record(NamedTuple):
 
     @property
     def is_current(self) -> bool:
-        """Whether it speaks of the sources as they are."""
+        """Whether the recorded hash matches the current sources."""
         return self.sources == sources_of(self.command)
 
 
@@ -55,20 +55,20 @@ def note(line: str, noticed: dict[str, list[str]]) -> None:
 
 
 def write(record: Record, directory: Path) -> None:
-    """Keep what came of a step there, instead of what was known of it."""
+    """Store a record, replacing the step's previous one."""
     path = ROOT / directory / f"{record.step}.json"
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(json.dumps(record._asdict(), indent=1) + "\n", encoding="utf-8")
 
 
 def read(directory: Path) -> Iterator[Record]:
-    """What is kept there."""
+    """Yield the records in a directory."""
     for path in sorted((ROOT / directory).glob("*.json")):
         yield Record(**json.loads(path.read_text(encoding="utf-8")))
 
 
 def latest() -> dict[str, tuple[Record, bool]]:
-    """Of each step the last record that speaks of the sources as they are, else the last; and whether it does."""
+    """Return each step's newest record, preferring current ones, and whether it is current."""
     found: dict[str, tuple[Record, bool]] = {}
     for record in (*read(LAST), *read(KEPT)):
         one = record, record.is_current
@@ -76,78 +76,66 @@ def latest() -> dict[str, tuple[Record, bool]]:
     return found
 
 
-# ---------------------------------------------------------------- what a step speaks of
-
-
 def digest(files: Iterable[Path]) -> str:
-    """A hash of files and their names."""
-    found = sha256()
-    for file in files:
-        found.update(f"{file.relative_to(ROOT)}\0".encode())
-        found.update(file.read_bytes())
-    return found.hexdigest()
+    """Hash files, except the alias tables, which hold nothing but locations."""
+    return source_hash(file for file in files if file.name != "_aliases.py")
 
 
 def every_source() -> list[Path]:
-    """Whatever a test or a step may depend on."""
-    parts = [ROOT / name for name in SOURCES]
-    return [
-        file for part in parts for file in ([part] if part.is_file() else sorted(filter(_is_source, part.rglob("*"))))
-    ]
+    """Return every file that a test or a step can depend on."""
+    return [file for name in SOURCES for file in sorted(filter(_is_source, (ROOT / name).rglob("*")))]
 
 
 def _is_source(path: Path) -> bool:
-    made = "__pycache__" in path.parts or path.name.endswith((".pyc", ".nbi", ".nbc"))
-    return path.is_file() and not made and not path.is_relative_to(ROOT / KEPT)
+    ignored = "__pycache__" in path.parts or path.name.startswith(".") or path.suffix == ".md"
+    return not ignored and path.is_file() and path.parent.name != KEPT.name
 
 
 def sources_of(command: Sequence[str]) -> str:
-    """The hash of what a command speaks of."""
+    """Hash the inputs of a command."""
     return digest(files_of(command))
 
 
 def files_of(command: Sequence[str]) -> list[Path]:
-    """The files that a command depends on: all sources where that cannot be told from its text and theirs."""
+    """Return the inputs of a command, or all sources if they cannot be determined."""
     every = every_source()
     match command:
-        case ("hammer2-cluster", name, *_):  # the command line itself only looks it up
+        case ("hammer2-cluster", name, *_):
             first = f"hammer2_oracle.commands.{name}"
         case ("python", "-m", name, *_):
             first = name
+        case ("python", script, *_):
+            first = Path(script).stem
         case _:
             return every
-    modules = _imported_from(first)
-    text = "\n".join([*command, *(file.read_text(encoding="utf-8") for file in modules)])
-    if not modules or UNNAMED.search(text):
+    modules = {module_name(it): it for it in every if it.suffix == ".py" and not it.is_relative_to(ROOT / "tests")}
+    imported = _imported_from(first, modules)
+    if not imported:
         return every
-    named = set(re.findall(r"[\w.-]+", text))
-    return [file for file in every if file in modules or (file.suffix != ".py" and file.name in named)]
+    strings = set(command).union(*(syntax.strings for syntax in imported.values()))
+    named = {text.rpartition("/")[2] for text in strings}
+    return [file for file in every if file in imported or (file.suffix != ".py" and file.name in named)]
 
 
-def _imported_from(first: str) -> set[Path]:
-    found: set[Path] = set()
-    looked_up: set[str] = set()
+def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax] | None:
+    """Return the modules that a module can load, or None if it can load any."""
+    found: dict[Path, Syntax] = {}
+    seen: set[str] = set()
     waiting = {first, f"{first}.__main__"}
-    while waiting:
+    while waiting := waiting - seen:
         name = waiting.pop()
-        looked_up.add(name)
-        for file in _modules(name):
-            found.add(file)
-            waiting |= {name.rpartition(".")[0], *_imports(file.read_text(encoding="utf-8"))} - looked_up
+        seen.add(name)
+        if name == "pytest":
+            return None
+        waiting |= {name.rpartition(".")[0], ALIASES.get(name, name)}
+        if name not in modules:
+            continue
+        syntax = found[modules[name]] = syntax_of(modules[name].read_bytes())
+        waiting |= {dotted for dotted, _ in syntax.imports}
+        if syntax.names & DYNAMIC and name != "hammer2_cluster._compat":  # aliases are resolved above
+            prefixes = tuple(text for text in syntax.strings if text.startswith("hammer2_"))
+            loadable = {it for it in modules if it.startswith(prefixes)}
+            if not loadable:
+                return None
+            waiting |= loadable
     return found
-
-
-def _modules(module: str) -> Iterator[Path]:
-    for home in HOMES if module else ():
-        path = ROOT.joinpath(home, *module.split("."))
-        yield from filter(Path.is_file, (path / "__init__.py", path.with_suffix(".py")))
-
-
-@cache
-def _imports(text: str) -> frozenset[str]:
-    """The names of all that a module imports, at whatever depth; some are of no module."""
-    found: set[str] = set()
-    for module, names in IMPORTS.findall(text):
-        prefix = f"{module}." if module else ""
-        found |= {module, *(f"{prefix}{name}" for name in re.findall(r"[\w.]+", names))}
-    return frozenset(found)

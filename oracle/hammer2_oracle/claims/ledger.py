@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_oracle.claims import evidence
 from hammer2_oracle.claims.evidence import Record
+from hammer2_proofs.support import paths
 from hammer2_spec import cluster_rules
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import FINDINGS
@@ -26,7 +27,7 @@ from hammer2_spec.properties import PROPERTIES, sentence_of
 from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 
-ROOT: Final = Path(__file__).resolve().parents[2]
+ROOT: Final = paths.ROOT
 CONTRACTS: Final = Path("proofs/hammer2_proofs/results/contracts.toml")
 OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "modifying", "snapshot", "topology")
 """The modules of the 33 operations."""
@@ -112,14 +113,14 @@ def _of_the_operations() -> Iterator[tuple[tuple[str, ...], Check]]:
         if finding.repair not in RESOLVE_REPAIRS:  # the runs that found it end well with all repairs
             check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
             yield finding.claims, check
-    used = _used("impl/hammer2_cluster/*.py", "rules") | _used("proofs/hammer2_proofs/operations/*.py", "rules")
+    used = _used("impl/hammer2_cluster/**/*.py", "rules") | _used("proofs/hammer2_proofs/operations/*.py", "rules")
     for function in (it for it in _functions(cluster_rules) if it.__name__ in used):
         yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "operations")
     stored = tomllib.loads((ROOT / CONTRACTS).read_text())
     for module in OPERATIONS:
-        tree_of = ast.parse((ROOT / f"impl/hammer2_cluster/{module}.py").read_text())
+        tree_of = ast.parse((ROOT / f"impl/hammer2_cluster/operations/{module}.py").read_text())
         for node in tree_of.body:
-            contract = stored.get(f"{module}.{getattr(node, 'name', '')}")
+            contract = stored.get(f"operations.{module}.{getattr(node, 'name', '')}")
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and contract is not None:
                 means, by = Means.EXPLORATION, "operations"
                 if "checked_by" not in contract:
@@ -155,11 +156,11 @@ def _of_the_schedules() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 
 def _of_tests() -> Iterator[tuple[tuple[str, ...], Check]]:
-    for path in sorted((ROOT / "tests").glob("test_*.py")):
+    for path in sorted((ROOT / "tests").rglob("test_*.py")):
         text = path.read_text()
         for node in ast.parse(text).body if MARK in text else ():
             if isinstance(node, ast.FunctionDef) and (claims := _marked(node)):
-                yield claims, Check(Means.TEST, node.name, "", f"tests/{path.name}")
+                yield claims, Check(Means.TEST, node.name, "", str(path.relative_to(ROOT)))
 
 
 def _marked(node: ast.FunctionDef) -> tuple[str, ...]:

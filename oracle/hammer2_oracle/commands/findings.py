@@ -23,12 +23,13 @@ def findings(number: str | None, again: bool, decision: Decision, as_json: bool)
 
     The overview has the matrix of properties: what holds in the original, what with all repairs, and the smallest
     sets of repairs that are enough; and that of the protocol: what breaks without each ingredient. All of it was
-    found by machines; what is shown here is stored with the sources that it speaks of, and refused for others.
+    found by machines; a stored result that is out of date is shown with a warning.
     """
     from hammer2_oracle.reports import findings as findings_report
     from hammer2_oracle.reports import protocol as protocol_report
     from hammer2_spec.findings import FINDINGS
 
+    findings_report.warn_if_out_of_date()
     if number is not None and (match := re.fullmatch(r"([a-z])0*([0-9]+)", number, re.ASCII | re.IGNORECASE)):
         number = f"{match[1].upper()}{int(match[2]):02}"
     if number is None:

@@ -7,6 +7,7 @@ from typing import ParamSpec
 
 import click
 
+from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.status import Status
 
 P = ParamSpec("P")
@@ -34,7 +35,6 @@ def a_store_command(function: Callable[P, Status]) -> Callable[P, Status]:
 
     @wraps(function)
     def run(*args: P.args, **kwargs: P.kwargs) -> Status:
-        from hammer2_oracle.cli import Ending
         from hammer2_oracle.store.directory import StoreError
 
         try:

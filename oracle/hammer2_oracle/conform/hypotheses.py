@@ -6,7 +6,7 @@ import msgspec
 from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.messages import ASKED, AskedCall, Done
-from hammer2_oracle.conform.operations import MOST_LOST, NOTHING, Performance, world_of
+from hammer2_oracle.conform.operation_case import MOST_LOST, NOTHING, Performance, world_of
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged, Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay

@@ -11,16 +11,9 @@ from hammer2_oracle.conform.examination import Examination
 from hammer2_oracle.conform.hypotheses import Said, Watched, as_said, likeness, right_for, said_by
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.messages import AskedCall, Done, GivenWorld, OperationQuestion
+from hammer2_oracle.conform.operation_case import OK, Performance
 from hammer2_oracle.conform.operation_questions import good_days
-from hammer2_oracle.conform.operations import (
-    OK,
-    Below,
-    OperationJudgement,
-    OperationReply,
-    Performance,
-    judged,
-    performances,
-)
+from hammer2_oracle.conform.operations import Below, OperationJudgement, OperationReply, judged, performances
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.counterexamples import STORED
 from hammer2_oracle.operations.kind import decode

@@ -9,7 +9,8 @@ from typing import Final, TypeAlias
 import msgspec
 
 from hammer2_oracle.conform.examination import Examination
-from hammer2_oracle.conform.operations import OperationJudgement, Performance, judge_performance, performances
+from hammer2_oracle.conform.operation_case import Performance
+from hammer2_oracle.conform.operations import OperationJudgement, judge_performance, performances
 from hammer2_oracle.operations.recorder import record_case
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Case, cases

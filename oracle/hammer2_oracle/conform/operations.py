@@ -9,31 +9,16 @@ import msgspec
 from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.examination import Examination, Failed, Skipped
+from hammer2_oracle.conform.hypotheses import as_said, like
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import Standing
 from hammer2_oracle.conform.messages import ASKED, AskedCall, Done, GivenWorld, OperationQuestion
+from hammer2_oracle.conform.operation_case import MOST_LOST, NOTHING, Performance
 from hammer2_oracle.operations import record as records
-from hammer2_oracle.operations.recorded import Diverged, RecordedWorld
+from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.operations.replay import compare_result, compare_state
 
-OK: Final = "ok"
-
-
 OperationReply: TypeAlias = Done | Skipped | Failed | Misbehaved | Diverged
-
-
-class Performance(NamedTuple):
-    """One operation on a given world: what is asked, and what is right."""
-
-    question: OperationQuestion
-    calls: Sequence[records.AnyCall]
-    """The calls that it makes, and what each changes and returns."""
-    expected: Done
-
-    @property
-    def asserts(self) -> bool:
-        """Whether the original comes to no good end here."""
-        return self.expected.outcome != OK
 
 
 class OperationJudgement(NamedTuple):
@@ -105,25 +90,7 @@ def in_json(value: object) -> str:
     return "nothing" if value is None else msgspec.json.encode(value).decode()
 
 
-def world_of(given: GivenWorld) -> RecordedWorld:
-    """The objects of a world."""
-    world = RecordedWorld(records.World(given.pmps, given.inodes, given.chains, []))
-    world.become(records.State(clusters=given.clusters))
-    world.next_cluster = given.next_cluster
-    return world
-
-
-NOTHING: Final[dict[type[records.AnyCall], dict[str, Any]]] = {
-    records.ChainLookup: {"ret": None},
-    records.ChainNext: {"ret": None},
-    records.ChainCreate: {"ret": 5},
-    records.InodeCreate: {"ip": None, "error": 5, "cluster": None},
-    records.Uuidgen: {"byte": 0},
-}
-"""What calls are answered that should not be made, where it is not simply that nothing changes."""
 SAID: Final = {said: call for call, said in ASKED.items()}
-MOST_LOST: Final = 100
-"""Calls that are still answered after the first wrong one."""
 
 
 class Below:
@@ -208,8 +175,6 @@ def judged(performance: Performance, reply: OperationReply, below: Below) -> Ope
 
 
 def _whose(performance: Performance, said: OperationReply, below: Below) -> tuple[str, ...] | None:
-    from hammer2_oracle.conform.hypotheses import as_said, like
-
     return like(performance, as_said(below.said, said)) if isinstance(said, Done) else None
 
 

@@ -10,7 +10,8 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.divergence import AnyDivergence, Divergence, OperationDivergence, ScenarioDivergence
 from hammer2_oracle.conform.judging import described
 from hammer2_oracle.conform.messages import Answer
-from hammer2_oracle.conform.operations import call_of, in_json, spoken, world_of
+from hammer2_oracle.conform.operation_case import world_of
+from hammer2_oracle.conform.operations import call_of, in_json, spoken
 from hammer2_oracle.conform.report import Report, in_counts
 from hammer2_oracle.conform.scenarios import Program, rows, step_in_words
 from hammer2_oracle.conform.scenarios import in_words as scenario_in_words

@@ -10,7 +10,8 @@ from hammer2_oracle.conform.divergence import AnyDivergence, OperationDivergence
 from hammer2_oracle.conform.examination import Examination, Skipped
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import GOOD, judge
-from hammer2_oracle.conform.operations import OperationJudgement, Performance, judge_performance
+from hammer2_oracle.conform.operation_case import Performance
+from hammer2_oracle.conform.operations import OperationJudgement, judge_performance
 from hammer2_oracle.conform.report import AnyJudgement
 from hammer2_oracle.conform.scenarios import Program, ScenarioJudgement, judge_program
 from hammer2_oracle.terminal.status import Status

@@ -21,8 +21,9 @@ from hammer2_oracle.conform.examination import Failed
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import NOBODY, Judgement, Standing, Tally, described
 from hammer2_oracle.conform.messages import Answer, Came, Introduction, answer, question
+from hammer2_oracle.conform.operation_case import world_of
 from hammer2_oracle.conform.operation_rules import rules
-from hammer2_oracle.conform.operations import OperationJudgement, call_of, in_json, spoken, world_of
+from hammer2_oracle.conform.operations import OperationJudgement, call_of, in_json, spoken
 from hammer2_oracle.conform.scenarios import ScenarioJudgement, drawn_scenario
 from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words

@@ -11,23 +11,23 @@ from hammer2_spec.configuration import Configuration, Outcome, Quorum, Slot, Ver
 from hammer2_spec.notation import format_focus
 from hammer2_spec.resolve import majority
 from hammer2_spec.semantics import Semantics
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, Error, PfsType
 
 KKASSERTS: Final = {
     Outcome.KKASSERT_L408: (
-        "KKASSERT(pmp != NULL || cluster->nchains == 0);",
+        "the assertion at L408 fails",
         "a cluster that has members must belong to a PFS, and this one does not",
     ),
     Outcome.KKASSERT_L510: (
-        "KKASSERT(focus_pfs_type != HAMMER2_PFSTYPE_SOFT_MASTER);",
+        "the assertion at L510 fails",
         "there should be only one soft master, and a second one was met",
     ),
     Outcome.KKASSERT_L520: (
-        "KKASSERT(focus_pfs_type != HAMMER2_PFSTYPE_SOFT_SLAVE);",
+        "the assertion at L520 fails",
         "there should be only one soft slave, and a second one was met while the first was the focus",
     ),
 }
-"""The seed's line, and what it means."""
+"""The location and meaning of each assertion of the original."""
 
 
 class Part(NamedTuple):
@@ -81,7 +81,7 @@ def _part(slot: Slot, configuration: Configuration, agreed: Quorum, verdict: Ver
         case PfsType.SLAVE:
             return _slave(slot, agreed)
         case PfsType.SOFT_MASTER:
-            return Part(True, f"a directly mounted soft master always wins{_with_error(slot)} (L505-514)")
+            return Part(True, f"a mounted soft master takes precedence{_with_error(slot)} (L505-514)")
         case PfsType.SOFT_SLAVE:
             return Part(
                 True, f"a directly mounted soft slave wins over all but a soft master{_with_error(slot)} (L515)"
@@ -212,3 +212,18 @@ def _access_why(configuration: Configuration, verdict: Verdict, semantics: Seman
     else:
         reason = "softly, for the focus is no part of a quorum"
     return f"{reason} (repair honest_access)"
+
+
+def access_in_words(explanation: Explanation) -> str:
+    """What the cluster can do, and why no more."""
+    flags, why = explanation.verdict.flags, explanation.access_why
+    allowed = {"readable": flags & CLUSTER_RDOK, "writable": flags & CLUSTER_WROK}
+    text = " and ".join(word for word, bits in allowed.items() if bits) or "none"
+    return f"{text}: {why}" if why else text
+
+
+def error_in_words(explanation: Explanation) -> str:
+    """The cluster's error by number and name, and whose it is."""
+    error, why = explanation.verdict.error, explanation.error_why
+    name = f" {Error(error).name}" if error and error in set(Error) else ""
+    return f"{error}{name}: {why}" if why else f"{error}{name}"

@@ -3,8 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from hammer2_oracle.decision.explanation import KKASSERTS, Explanation, explain
-from hammer2_oracle.reports.resolve import access_in_words, error_in_words
+from hammer2_oracle.decision.explanation import KKASSERTS, Explanation, access_in_words, error_in_words, explain
 from hammer2_spec.configuration import FOREIGN, Configuration, Verdict
 from hammer2_spec.notation import format_flags, format_focus
 from hammer2_spec.properties import PROPERTIES, Property

@@ -1,16 +1,16 @@
 """For each repair of the operations: the smallest run in which its absence breaks a claim, written down as a trace."""
 
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_oracle.operations.record import Trace
 from hammer2_oracle.operations.recorder import record_case
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Counterexample, Coverage, cases, search
+from hammer2_proofs.support.paths import DATA
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.semantics import REPAIRED
 
-STORED: Final = Path(__file__).parents[2] / "data" / "findings" / "operations.jsonl"
+STORED: Final = DATA / "findings" / "operations.jsonl"
 """One trace for each repair, recorded with all other repairs in force."""
 MOST_BAD: Final = 2
 """Answers that are not the good day's, at the most; every repair is needed with fewer."""

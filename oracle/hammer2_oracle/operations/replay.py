@@ -228,7 +228,7 @@ _OP: Final = {cls: op for op, cls in STEPS.items()}
 
 
 def check_trace(trace: Trace, semantics: Semantics = SEED) -> Divergence | None:
-    """The first divergence of a trace, as hammer2_oracle.operations.kind.decode reads it, or None if everything agrees."""
+    """Return the first divergence of a decoded trace, or None if everything agrees."""
     replay = Replay(RecordedWorld(trace.world), semantics)
     for n, step in enumerate(trace.steps):
         try:

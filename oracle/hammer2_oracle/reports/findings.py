@@ -14,11 +14,13 @@ from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.operations.counterexamples import STORED
 from hammer2_oracle.operations.kind import decode, draw_before
 from hammer2_oracle.reports import protocol as protocol_report
+from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.decision import stored_matrix
 from hammer2_proofs.decision.examples import Example, drawn, judge
+from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.configuration import FOREIGN
 from hammer2_spec.findings import FINDINGS, Finding
@@ -44,14 +46,21 @@ def _remake() -> str:
 
 
 def current_matrix() -> dict[str, Any]:
-    """The stored matrix; refused when it speaks of other sources."""
+    """Return the stored matrix. The command warns if it is out of date."""
     try:
         stored = stored_matrix.load()
     except FileNotFoundError:
         raise click.ClickException(f"{stored_matrix.STORED} is missing: {_remake()}") from None
-    if not stored_matrix.is_current(stored):
-        raise click.ClickException(f"{stored_matrix.STORED} speaks of other sources than these: {_remake()}")
     return stored
+
+
+def warn_if_out_of_date() -> None:
+    """Name, on standard error, each stored result that was computed from earlier sources."""
+    if not stored_matrix.is_current(current_matrix()):
+        complain(f"{stored_matrix.STORED.name} is out of date. Regenerate it with: {_remake()}")
+    if not protocol_findings.is_current():
+        again = f"{python()} -m hammer2_proofs.protocol.ablations --write"
+        complain(f"{protocol_findings.STORED.name} is out of date. Regenerate it with: {again}")
 
 
 def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:

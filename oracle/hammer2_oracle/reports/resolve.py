@@ -6,12 +6,19 @@ from typing import Any
 import click
 
 from hammer2_cluster.decision.registry import Decision
-from hammer2_oracle.decision.explanation import KKASSERTS, Explanation, explain, quorum_tid
+from hammer2_oracle.decision.explanation import (
+    KKASSERTS,
+    Explanation,
+    access_in_words,
+    error_in_words,
+    explain,
+    quorum_tid,
+)
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_spec.configuration import FOREIGN, Configuration
 from hammer2_spec.notation import draw, format_flags, format_focus
 from hammer2_spec.semantics import Semantics, describe
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, Error
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 
 
 def report(configuration: Configuration, decision: Decision, semantics: Semantics, as_json: bool) -> None:
@@ -43,21 +50,6 @@ def show(configuration: Configuration, explanation: Explanation, decision: Decis
     screen.line(f"flags     {format_flags(verdict.flags)}")
     if not verdict.outcome:
         screen.line(f"access    {access_in_words(explanation)}")
-
-
-def access_in_words(explanation: Explanation) -> str:
-    """What the cluster can do, and why no more."""
-    flags, why = explanation.verdict.flags, explanation.access_why
-    allowed = {"readable": flags & CLUSTER_RDOK, "writable": flags & CLUSTER_WROK}
-    text = " and ".join(word for word, bits in allowed.items() if bits) or "none"
-    return f"{text}: {why}" if why else text
-
-
-def error_in_words(explanation: Explanation) -> str:
-    """The cluster's error by number and name, and whose it is."""
-    error, why = explanation.verdict.error, explanation.error_why
-    name = f" {Error(error).name}" if error and error in set(Error) else ""
-    return f"{error}{name}: {why}" if why else f"{error}{name}"
 
 
 def summary(

@@ -6,8 +6,7 @@ import click
 
 from hammer2_cluster.filesystem.directory import printable
 from hammer2_cluster.local import NodeStatus, Store
-from hammer2_oracle.decision.explanation import explain, quorum_tid
-from hammer2_oracle.reports.resolve import access_in_words
+from hammer2_oracle.decision.explanation import access_in_words, explain, quorum_tid
 from hammer2_oracle.store.directory import name_in_json
 from hammer2_oracle.store.failures import How
 from hammer2_oracle.terminal.screen import Screen

@@ -49,7 +49,7 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
     },
     (("believed_writes", True),): {
         ("modifying", "if not takes_writes(above) or deref(items[i].chain).parent is not above:", True): NOBODY_IS_LATE,
-        ("standing", "return above is not None and above.error == 0", False): NOBODY_IS_LATE,
+        ("membership", "return above is not None and above.error == 0", False): NOBODY_IS_LATE,
         ("topology", "if repaired and not takes_writes(above):", True): NOBODY_IS_LATE,
         ("topology", "if on.semantics.believed_writes and not takes_writes(above):", True): NOBODY_IS_LATE,
     },
@@ -139,7 +139,7 @@ def operation_branches(traces: Sequence[Trace], semantics: Semantics) -> dict[st
 
 @cache
 def _lines(module: str) -> list[str]:
-    return inspect.getsource(importlib.import_module(f"hammer2_cluster.{module}")).splitlines()
+    return inspect.getsource(importlib.import_module(f"hammer2_cluster.operations.{module}")).splitlines()
 
 
 def _line(where: Place) -> str:

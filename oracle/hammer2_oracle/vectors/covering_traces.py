@@ -2,7 +2,6 @@
 
 import lzma
 from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -11,8 +10,9 @@ from msgspec import UNSET, structs
 from hammer2_cluster.model import NodeSpec
 from hammer2_oracle.conform.hypotheses import right_for
 from hammer2_oracle.conform.messages import OperationQuestion
+from hammer2_oracle.conform.operation_case import Performance
 from hammer2_oracle.conform.operation_questions import every_case
-from hammer2_oracle.conform.operations import Performance, performances
+from hammer2_oracle.conform.operations import performances
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import Trace
@@ -25,6 +25,7 @@ from hammer2_proofs.operations.probes import Way, note_ways
 from hammer2_proofs.operations.programs import PROGRAMS
 from hammer2_proofs.operations.search import Case, Coverage, World, runs
 from hammer2_proofs.support.isolation import apart
+from hammer2_proofs.support.paths import DATA
 from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Error
 
@@ -37,7 +38,7 @@ RARE: Final = [
     )
 ]
 """What no program comes to in the worlds of all programs."""
-RECORDED: Final = Path(__file__).parents[2] / "data" / "golden" / "traces-public.jsonl.xz"
+RECORDED: Final = DATA / "golden" / "traces-public.jsonl.xz"
 """Traces of the original, as it was run."""
 
 

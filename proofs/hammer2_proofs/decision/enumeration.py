@@ -1,4 +1,4 @@
-"""Compares the decision with its dumb twin on every small configuration there is: `python -m hammer2_proofs.decision.enumeration`.
+"""Compare the decision with the naive reference implementation on every small configuration.
 
 Both are compiled. A configuration is complete up to what decides nothing: tids stand for their order (``comparisons``
 shows that they are only compared, with each other and with 0), so only dense ranks are visited, 0 among them or not;

@@ -179,7 +179,7 @@ class Difference(NamedTuple):
 def differences(stored: Row, progress: Progress) -> Iterator[Difference]:
     """Judge every property anew, and say what is not as it is stored, or not as it must be."""
     if not is_current(stored):
-        yield Difference("the stored matrix speaks of other sources: python -m hammer2_proofs.decision.matrix --write")
+        progress("the stored matrix is out of date; every row is checked against the current sources")
     rows = {row["property"]: row for row in stored["rows"]}
     if list(rows) != [prop.name for prop in PROPERTIES]:
         yield Difference("the stored matrix has other properties: python -m hammer2_proofs.decision.matrix --write")

@@ -13,10 +13,12 @@ import hammer2_spec.properties
 import hammer2_spec.resolve
 import hammer2_spec.vocabulary
 from hammer2_proofs.decision.examples import Example
+from hammer2_proofs.support.paths import RESULTS
+from hammer2_proofs.support.source_hash import source_hash
 from hammer2_spec.configuration import Configuration, Slot
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 
-STORED: Final = Path(__file__).parent / "results" / "resolve.json"
+STORED: Final = RESULTS / "resolve.json"
 SOURCES: Final[tuple[ModuleType, ...]] = (
     hammer2_cluster.decision.resolve,
     hammer2_spec.configuration,
@@ -29,12 +31,9 @@ Row: TypeAlias = dict[str, Any]
 
 
 def digest() -> str:
-    """A hash of the sources that the matrix speaks of."""
-    found = sha256()
-    for module in SOURCES:
-        found.update(Path(str(module.__file__)).read_bytes())
-    found.update(" ".join(RESOLVE_REPAIRS).encode())
-    return found.hexdigest()
+    """Hash the inputs of the matrix."""
+    sources = source_hash(Path(str(module.__file__)) for module in SOURCES)
+    return sha256(" ".join([sources, *RESOLVE_REPAIRS]).encode()).hexdigest()
 
 
 def _configuration_as_json(configuration: Configuration) -> Row:

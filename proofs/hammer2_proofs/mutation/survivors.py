@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.support.paths import DATA
 
-KEPT: Final = Path(__file__).parents[2] / "data" / "survivors.json"
+KEPT: Final = DATA / "survivors.json"
 
 
 class Place(NamedTuple):

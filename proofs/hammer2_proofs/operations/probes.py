@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 from hammer2_proofs.operations.specialised import branch_points, functions_of
 
 MODULES: Final = (
-    "accessors", "life_cycle", "locking", "standing", "modifying", "data", "lookups", "topology", "snapshot",
+    "accessors", "life_cycle", "locking", "membership", "modifying", "data", "lookups", "topology", "snapshot",
 )  # fmt: skip
 """Where the operations are. The decision, which they call, has teeth of its own (`prove --teeth`)."""
 STATEMENT_KIND: Final = "statement"
@@ -37,7 +37,7 @@ Way = tuple[Place, bool]
 
 def modules() -> dict[str, ModuleType]:
     """The modules with the operations, by their short names."""
-    return {name: importlib.import_module(f"hammer2_cluster.{name}") for name in MODULES}
+    return {name: importlib.import_module(f"hammer2_cluster.operations.{name}") for name in MODULES}
 
 
 def text_of(module: ModuleType) -> str:

@@ -4,8 +4,6 @@ What is stored speaks of the sources whose hash it carries, and of no others. A 
 indices only; the states are found again by running the specification.
 """
 
-import ast
-import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
@@ -17,11 +15,13 @@ import click
 
 from hammer2_cluster.core.program import python
 from hammer2_proofs.protocol.models import build
+from hammer2_proofs.support.paths import DATA
+from hammer2_proofs.support.source_hash import source_hash
 from hammer2_spec import protocol
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.transition_system import Model, sentence
 
-STORED: Final = Path(__file__).parents[2] / "data" / "findings" / "protocol.jsonl"
+STORED: Final = DATA / "findings" / "protocol.jsonl"
 BROKEN, STUCK, HOLDS = "broken", "stuck", "holds"
 
 
@@ -30,27 +30,8 @@ NOT_EXPLORED: Final = ("findings.py", "inductive.py", "notation.py")
 
 @cache
 def digest() -> str:
-    """A hash of what is explored, without its comments and docstrings."""
-    found = hashlib.sha256()
-    for path in sorted(Path(str(protocol.__file__)).parent.glob("*.py")):
-        if path.name not in NOT_EXPLORED:
-            found.update(repr(_plain(_bare(ast.parse(path.read_text(encoding="utf-8"))))).encode())
-    return found.hexdigest()
-
-
-def _plain(it: object) -> object:
-    """A tree without its empty fields, of which each version of Python has, and ``ast.dump`` shows, other ones."""
-    if isinstance(it, ast.AST):
-        fields = [(name, _plain(value)) for name, value in ast.iter_fields(it) if value not in (None, [])]
-        return type(it).__name__, fields
-    return [*map(_plain, it)] if isinstance(it, list) else it
-
-
-def _bare(tree: ast.Module) -> ast.Module:
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef):
-            node.body = [x for x in node.body if not (isinstance(x, ast.Expr) and isinstance(x.value, ast.Constant))]
-    return tree
+    """Hash the explored part of the protocol's specification."""
+    return source_hash(it for it in Path(str(protocol.__file__)).parent.glob("*.py") if it.name not in NOT_EXPLORED)
 
 
 def model_of(row: Mapping[str, Any]) -> Model[Any, Any]:
@@ -59,20 +40,21 @@ def model_of(row: Mapping[str, Any]) -> Model[Any, Any]:
 
 
 def load() -> list[dict[str, Any]]:
-    """The stored rows.
+    """Return the stored rows, current or not. Raise click.ClickException if there are none."""
+    return _stored()[1:]
 
-    Raises:
-        click.ClickException: there are none, or they speak of other sources than these.
-    """
-    again = f"{python()} -m hammer2_proofs.protocol.ablations --write"
+
+def is_current() -> bool:
+    """Return whether the stored rows were computed from the current protocol."""
+    return bool(_stored()[0]["sources"] == digest())
+
+
+def _stored() -> list[dict[str, Any]]:
     try:
-        lines = STORED.read_text(encoding="utf-8").splitlines()
+        return [*map(json.loads, STORED.read_text(encoding="utf-8").splitlines())]
     except FileNotFoundError:
+        again = f"{python()} -m hammer2_proofs.protocol.ablations --write"
         raise click.ClickException(f"{STORED} is missing: {again}") from None
-    head, *found = map(json.loads, lines)
-    if head["sources"] != digest():
-        raise click.ClickException(f"{STORED} speaks of another protocol than this: {again}")
-    return found
 
 
 def states(row: Mapping[str, Any]) -> list[Any]:

@@ -22,13 +22,14 @@ from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import as_object, traces
 from hammer2_proofs.explorer.search import MEBIBYTE, search
 from hammer2_proofs.protocol.models import MODELS, build, parameters
+from hammer2_proofs.support.paths import RESULTS
 from hammer2_spec.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import sentence
 
 HOLDS, REFUTED, UNDECIDED = 0, 1, 3
 MEMORY = 4 * 1024 * MEBIBYTE
 DEEP_MEMORY = 12 * 1024 * MEBIBYTE
-RECORD = Path(__file__).parent.parent / "results" / "exploration.json"
+RECORD = RESULTS / "exploration.json"
 COUNTS = ("states", "transitions", "depth", "hash")
 FULL = "out of memory"
 """How a search ends at its limit of memory. The deep runs go as far as that carries: for them it is no failure."""

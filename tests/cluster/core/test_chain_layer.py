@@ -11,7 +11,6 @@ from typing import Any, cast
 
 import msgspec
 import pytest
-from tests.support.store_kit import make, memory
 
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb
@@ -33,6 +32,7 @@ from hammer2_spec.vocabulary import (
     Modify,
     Resolve,
 )
+from tests.support.store_kit import make, memory
 
 KEYS = (3, 5, 6, 40)
 
@@ -96,7 +96,7 @@ class RecordedAsItHappens:
         self._recorded = Recorded(self._world)
         self.root = self._world.chains[model.nodes[0].root.id]
 
-    def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - any call
+    def __getattr__(self, name: str) -> Any:
         ask, answer = getattr(self._recording, name), getattr(self._recorded, name)
 
         async def waiting(*args: object) -> object:

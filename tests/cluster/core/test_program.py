@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.support.paths import TESTS
 
 from hammer2_cluster.core.program import pasted, program, python
+from tests.support.paths import TESTS
 
 INSTALLED = Path(sys.executable).with_name("hammer2-cluster")
 CHECK = "check --semantics repaired -"

@@ -23,7 +23,7 @@ MASTER = Slot(True, 6, 1, 0)
         (None, "configuration is None, expected a Configuration"),
     ],
 )
-def test_what_is_no_configuration_is_refused_by_the_name_of_the_field(configuration: Any, complaint: str) -> None:  # noqa: ANN401 - wrong
+def test_what_is_no_configuration_is_refused_by_the_name_of_the_field(configuration: Any, complaint: str) -> None:
     with pytest.raises(ValueError) as refused:  # noqa: PT011 - the whole message is compared below
         decide(configuration)
     assert complaint in str(refused.value)

@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from icontract import ViolationError
-from tests.support.paths import ROOT
 
 from hammer2_cluster.core.outcomes import KernelAssert
 from hammer2_cluster.decision import checked
@@ -22,6 +21,7 @@ from hammer2_spec.findings import FINDINGS
 from hammer2_spec.properties import PROPERTIES, PairProperty
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag, PfsType, names_of
+from tests.support.paths import ROOT
 
 RECORDING = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"
 ZFLAGS = [flag for flag in ClusterFlag if flag & CLUSTER_ZFLAGS]

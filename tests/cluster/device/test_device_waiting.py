@@ -6,7 +6,6 @@ from types import coroutine
 from typing import Any, NamedTuple
 
 import pytest
-from tests.support.store_kit import make, memory, put
 
 from hammer2_cluster.core.objects import ClusterItem
 from hammer2_cluster.device.device import DisconnectedError, ReadError
@@ -17,6 +16,7 @@ from hammer2_cluster.store.lookup import lookup
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume import Volume
 from hammer2_spec.vocabulary import KEY_MAX, Error, Lookup, Resolve
+from tests.support.store_kit import make, memory, put
 
 SIZE = 1 << 18
 LAST_TICK = 50

@@ -8,7 +8,6 @@ from typing import NamedTuple
 import pytest
 from fastcrc import crc64
 from hypothesis import settings
-from tests.support.store_kit import SIZE, Files, content_of, flush_half_way, make, memory, problems, put, reopen
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.crash import (
@@ -31,6 +30,7 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import HEADER_COUNT, header_offset
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume_header import generations
+from tests.support.store_kit import SIZE, Files, content_of, flush_half_way, make, memory, problems, put, reopen
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
 """Under the profile ``fuzz``: more of everything."""

@@ -5,19 +5,6 @@ from collections.abc import Callable
 
 import pytest
 from hypothesis import settings
-from tests.support.store_kit import (
-    SIZE,
-    Files,
-    content_of,
-    make,
-    memory,
-    problems,
-    put,
-    read,
-    reopen,
-    small_cluster,
-    tree_of,
-)
 
 from hammer2_cluster.core.outcomes import Fatal, deref
 from hammer2_cluster.device.device import DeviceError
@@ -33,6 +20,19 @@ from hammer2_cluster.store.layout import RESERVED_BYTES
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.vocabulary import ChainFlag, Error, Resolve
+from tests.support.store_kit import (
+    SIZE,
+    Files,
+    content_of,
+    make,
+    memory,
+    problems,
+    put,
+    read,
+    reopen,
+    small_cluster,
+    tree_of,
+)
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
 """Under the profile ``fuzz``: more of everything."""

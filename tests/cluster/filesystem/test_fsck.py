@@ -2,8 +2,6 @@
 
 from collections.abc import Callable
 
-from tests.support.store_kit import SIZE, make, memory, problems, put, small_cluster
-
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.fsck import Kind as FsckKind
 from hammer2_cluster.store.block_table import BlockTable
@@ -15,6 +13,7 @@ from hammer2_cluster.store.layout import PROMISE_OFFSET
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.promises import write_promise
 from hammer2_cluster.store.volume_header import generations
+from tests.support.store_kit import SIZE, make, memory, problems, put, small_cluster
 
 
 def with_other_counts(device: MemoryDevice, change: Callable[[Freemap], None]) -> MemoryDevice:

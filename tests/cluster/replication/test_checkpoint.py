@@ -9,10 +9,6 @@ from typing import NamedTuple
 
 import pytest
 from hypothesis import settings
-from tests.support.cluster_kit import Cluster, equal_nodes, nothing, tids_below
-from tests.support.sim_kit import by_seed
-from tests.support.store_kit import Tree, make, memory, problems, put, reopen, tree_of
-from tests.support.store_writer import resynchronize
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.crash import JournalingDevice, Sync, Write, apply, cut, random_losses, whole
@@ -32,6 +28,10 @@ from hammer2_cluster.store.layout import RESERVED_BYTES, UNIT_BYTES
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume import Volume, entries_in
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED
+from tests.support.cluster_kit import Cluster, equal_nodes, nothing, tids_below
+from tests.support.sim_kit import by_seed
+from tests.support.store_kit import Tree, make, memory, problems, put, reopen, tree_of
+from tests.support.store_writer import resynchronize
 
 SIZE = 1 << 20
 FILES = {b"f%d" % n: bytes([n]) * (100_000 if n % 8 == 5 else 300) for n in range(14)}

@@ -3,8 +3,6 @@
 from pathlib import Path
 
 import pytest
-from tests.support.store_command_kit import run
-from tests.support.store_kit import Ids, make, memory, put, reopen, small_cluster
 
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.file import FileDevice
@@ -13,6 +11,8 @@ from hammer2_cluster.replication.comparison import Difference, differences, file
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED
 from hammer2_spec.vocabulary import PfsType
+from tests.support.store_command_kit import run
+from tests.support.store_kit import Ids, make, memory, put, reopen, small_cluster
 
 BIG = b"0123456789" * 9000
 

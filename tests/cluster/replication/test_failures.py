@@ -8,9 +8,6 @@ from itertools import product
 from typing import cast
 
 import pytest
-from tests.support.cluster_kit import FAST, Cluster, equal_nodes, nothing
-from tests.support.sim_kit import FILES, by_seed
-from tests.support.store_kit import Ids, make, memory, problems, tree_of
 
 from hammer2_cluster.core.objects import Blockref, Chain
 from hammer2_cluster.device.device import Device, DeviceError
@@ -33,6 +30,9 @@ from hammer2_cluster.store.making import format_volume
 from hammer2_cluster.store.volume import entries_in
 from hammer2_cluster.store.volume_header import SECOND_COPIES, BadVolumeError, generations
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, BrefFlag, BrefType, PfsType
+from tests.support.cluster_kit import FAST, Cluster, equal_nodes, nothing
+from tests.support.sim_kit import FILES, by_seed
+from tests.support.store_kit import Ids, make, memory, problems, tree_of
 
 BIG = b"0123456789" * 9000
 

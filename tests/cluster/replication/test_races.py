@@ -3,11 +3,11 @@
 from collections.abc import Callable
 
 import pytest
-from tests.support.cluster_kit import Cluster
 
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.replication.resync import Interrupted, Resync
 from hammer2_cluster.store.volume import Volume
+from tests.support.cluster_kit import Cluster
 
 TASK = "task 2"
 

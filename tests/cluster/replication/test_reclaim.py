@@ -3,9 +3,6 @@
 from collections.abc import Sequence
 
 import pytest
-from tests.support.cluster_kit import Cluster
-from tests.support.sim_kit import by_seed
-from tests.support.store_kit import make, memory, problems, put, read, reopen, tree_of
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.faults import Fault, Kind
@@ -18,6 +15,9 @@ from hammer2_cluster.replication.resync import CHECKPOINT_EVERY
 from hammer2_cluster.replication.resync_worker import ATTEMPTS
 from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.store.chains import at_once
+from tests.support.cluster_kit import Cluster
+from tests.support.sim_kit import by_seed
+from tests.support.store_kit import make, memory, problems, put, read, reopen, tree_of
 
 SMALL = 1 << 19
 """Of the last node, in bytes; the others have twice as much."""

@@ -6,10 +6,6 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from tests.support.cluster_kit import Cluster, equal_nodes, nothing
-from tests.support.sim_kit import FILES, by_seed, read_all
-from tests.support.store_command_kit import good, refused, run
-from tests.support.store_kit import problems, reopen, tree_of
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device
@@ -29,6 +25,10 @@ from hammer2_cluster.store.volume_header import generations
 from hammer2_oracle.store.replace import put_new_image
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import Lookup
+from tests.support.cluster_kit import Cluster, equal_nodes, nothing
+from tests.support.sim_kit import FILES, by_seed, read_all
+from tests.support.store_command_kit import good, refused, run
+from tests.support.store_kit import problems, reopen, tree_of
 
 BIG = b"0123456789" * 9000
 

@@ -6,9 +6,6 @@ from functools import partial
 from itertools import count, cycle
 
 import pytest
-from tests.support.cluster_kit import FAST, GRACE, Cluster, equal_nodes, nothing
-from tests.support.sim_kit import by_seed
-from tests.support.store_kit import problems, tree_of
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Cancelled
@@ -29,6 +26,9 @@ from hammer2_cluster.store.lookup import first_entry
 from hammer2_cluster.store.volume import Volume
 from hammer2_spec.protocol.state import Sync, syncing
 from hammer2_spec.vocabulary import KEY_MAX, ChainFlag, PfsType, Resolve
+from tests.support.cluster_kit import FAST, GRACE, Cluster, equal_nodes, nothing
+from tests.support.sim_kit import by_seed
+from tests.support.store_kit import problems, tree_of
 
 BIG = b"0123456789" * 9000
 

@@ -4,8 +4,6 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 import pytest
-from tests.cluster.runners.test_front_end import climb
-from tests.support.sim_kit import FILES, World, by_seed, others_first, read_all
 
 from hammer2_cluster.core.objects import Cluster, Iocb
 from hammer2_cluster.core.outcomes import deref
@@ -22,6 +20,8 @@ from hammer2_cluster.operations.lookups import lookup_init
 from hammer2_cluster.runners.loading import load_first
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_spec.vocabulary import ChainFlag, PfsType, Resolve
+from tests.cluster.runners.test_front_end import climb
+from tests.support.sim_kit import FILES, World, by_seed, others_first, read_all
 
 BIG = b"0123456789" * 9000
 Operation = Callable[[World], Coroutine[Any, Any, object]]

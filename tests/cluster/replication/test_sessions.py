@@ -8,9 +8,6 @@ from itertools import count, permutations
 from typing import Any
 
 import pytest
-from tests.support.cluster_kit import FAST, GRACE, Cluster, equal_nodes, nothing
-from tests.support.sim_kit import BusyDevice, by_seed, devices_with, others_first, read_all
-from tests.support.store_kit import Ids, make, memory, put
 
 from hammer2_cluster.core.retry import WAIT, Cancelled, fail_after
 from hammer2_cluster.device.faults import Fault, Kind
@@ -29,6 +26,9 @@ from hammer2_cluster.store.volume_header import generations
 from hammer2_spec.protocol.sessions import EPOCHS
 from hammer2_spec.protocol.state import Phase
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
+from tests.support.cluster_kit import FAST, GRACE, Cluster, equal_nodes, nothing
+from tests.support.sim_kit import BusyDevice, by_seed, devices_with, others_first, read_all
+from tests.support.store_kit import Ids, make, memory, put
 
 BIG = b"0123456789" * 9000
 

@@ -1,7 +1,6 @@
 """What a write waits for: once it has its turn, no node that it can do without uses up its patience."""
 
 import pytest
-from tests.support.cluster_kit import GRACE, Cluster, nothing
 
 from hammer2_cluster.core.retry import FAIL, WAIT, Patience, fail_after
 from hammer2_cluster.device.faults import Fault, Kind
@@ -13,6 +12,7 @@ from hammer2_cluster.replication.resync import is_out_of_step
 from hammer2_cluster.replication.sessions import DOUBLINGS_OF_A_COPY, LOST
 from hammer2_cluster.runners.simulated import Stuck
 from hammer2_spec.vocabulary import Resolve
+from tests.support.cluster_kit import GRACE, Cluster, nothing
 
 SHORT = 20
 """Less than half a grace."""

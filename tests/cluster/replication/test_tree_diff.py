@@ -3,8 +3,6 @@
 from functools import partial
 
 import pytest
-from tests.support.cluster_kit import Cluster
-from tests.support.sim_kit import FILES
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import FullError, ReadError, WriteError
@@ -16,6 +14,8 @@ from hammer2_cluster.store.blockref import NO_CHECK, Entry
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefFlag, BrefType, Lookup
+from tests.support.cluster_kit import Cluster
+from tests.support.sim_kit import FILES
 
 BIG = b"0123456789" * 9000
 NOWHERE = 1 << 62

@@ -4,8 +4,6 @@ from collections.abc import Callable, Coroutine, Hashable, Sequence
 from typing import Any
 
 import pytest
-from tests.support.sim_kit import FILES, World, by_seed, every_run, read_all
-from tests.support.store_kit import problems, tree_of
 
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import KernelPanic, deref
@@ -27,6 +25,8 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.lock_order import to_be_flushed
 from hammer2_cluster.store.modification import modify as modify_chain
 from hammer2_spec.vocabulary import CLUSTER_WROK, DIRHASH_VISIBLE, KEY_MAX, ChainFlag, Lookup, Resolve
+from tests.support.sim_kit import FILES, World, by_seed, every_run, read_all
+from tests.support.store_kit import problems, tree_of
 
 BIG = b"0123456789" * 9000
 

@@ -7,8 +7,6 @@ from collections.abc import Iterator
 from typing import Any, cast
 
 import pytest
-from tests.support.sim_kit import FILES, devices_with, open_on, read_all
-from tests.support.store_kit import problems, tree_of
 
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
@@ -22,6 +20,8 @@ from hammer2_cluster.runners.nodes import Gone
 from hammer2_cluster.runners.sequential import Straight
 from hammer2_cluster.runners.threaded import Threads
 from hammer2_spec.semantics import REPAIRED
+from tests.support.sim_kit import FILES, devices_with, open_on, read_all
+from tests.support.store_kit import problems, tree_of
 
 CLIENTS = 2
 

@@ -5,9 +5,6 @@ from itertools import product
 from typing import Any, cast
 
 import pytest
-from tests.support.cluster_kit import Cluster as Sessions
-from tests.support.sim_kit import World
-from tests.support.store_kit import make, memory
 
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Pfs
@@ -23,6 +20,9 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.lock_order import OutOfOrder
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType, ClusterFlag, Lookup, PfsType, Resolve
+from tests.support.cluster_kit import Cluster as Sessions
+from tests.support.sim_kit import World
+from tests.support.store_kit import make, memory
 
 Program = Callable[[World, int], Coroutine[Any, Any, None]]
 MOST = 4000
@@ -38,7 +38,7 @@ async def both(world: World, c: int) -> None:
     await lookup_done(on, parent)
 
 
-def position(program: Any) -> list[tuple[str, int]]:  # noqa: ANN401 - whatever awaits something
+def position(program: Any) -> list[tuple[str, int]]:
     """Where a client stands, from its program down to what it awaits."""
     frames = []
     while program is not None and hasattr(program, "cr_frame"):

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from fastcrc import crc32, crc64
+
 from tests.support.store_kit import make, memory, put
 
 Files = dict[bytes, bytes]

@@ -4,8 +4,6 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.support.store_command_kit import good, run
-from tests.support.store_kit import SIZE, Ids, content_of, flush_half_way, make, memory, put, reopen
 
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
@@ -15,6 +13,8 @@ from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.members import members_of
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_spec.vocabulary import PfsType
+from tests.support.store_command_kit import good, run
+from tests.support.store_kit import SIZE, Ids, content_of, flush_half_way, make, memory, put, reopen
 
 
 def store_with(content: bytes, nodes: int = 3, ids: Ids | None = None) -> list[MemoryDevice]:

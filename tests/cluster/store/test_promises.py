@@ -3,7 +3,6 @@
 from contextlib import suppress
 
 import pytest
-from tests.support.cluster_kit import GRACE, Cluster
 
 from hammer2_cluster.device.device import ReadError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
@@ -13,6 +12,7 @@ from hammer2_cluster.replication.control import Control
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import PROMISE_OFFSET
 from hammer2_cluster.store.promises import begin_epoch, read_promise, write_promise
+from tests.support.cluster_kit import GRACE, Cluster
 
 
 def test_a_promise_is_read_as_it_was_written_and_none_is_zero() -> None:

@@ -170,7 +170,8 @@ def test_a_step_speaks_of_every_module_that_it_loads_and_not_of_all(command: tup
 
 
 @pytest.mark.parametrize(
-    "command", [("python", "-m", "pytest"), ("python", "tools/contracts.py"), ("hammer2-cluster", "check", "FILE")]
+    "command",
+    [("python", "-m", "pytest"), ("python", "tools/mutate_contracts.py"), ("python", "tools/mutate_claims.py")],
 )
 def test_a_step_that_does_not_name_what_it_looks_at_speaks_of_all_sources(command: tuple[str, ...]) -> None:
     assert evidence.files_of(command) == evidence.every_source()

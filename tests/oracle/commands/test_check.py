@@ -17,8 +17,6 @@ from typing import Any, TypeAlias
 
 import pytest
 from click.testing import CliRunner, Result
-from tests.support.paths import ROOT
-from tests.support.terminal_kit import shown_on_a_terminal
 
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decision.registry import DECISIONS
@@ -33,6 +31,8 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import kernel
 from hammer2_spec.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
+from tests.support.paths import ROOT
+from tests.support.terminal_kit import shown_on_a_terminal
 
 GOLDEN = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"
 TRACES = GOLDEN.with_name("traces-public.jsonl.xz")

@@ -132,13 +132,13 @@ def test_a_number_may_be_written_without_its_zero(number: str) -> None:
     assert printed(number) == printed(f"{number[0].upper()}0{number[-1]}")
 
 
-def test_a_matrix_of_other_sources_is_refused(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_matrix_of_other_sources_is_shown_as_out_of_date(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     other = tmp_path / "resolve.json"
     other.write_text(json.dumps(stored_matrix.load() | {"sources": "0" * 64}))
     monkeypatch.setattr(stored_matrix, "STORED", other)
     result = run("F01")
-    assert result.exit_code != Status.AGREE
-    assert f"speaks of other sources than these: {python()} -m hammer2_proofs.decision.matrix --write" in result.stderr
+    assert result.exit_code == Status.AGREE
+    assert f"out of date. Regenerate it with: {python()} -m hammer2_proofs.decision.matrix --write" in result.stderr
 
 
 def test_a_missing_matrix_says_how_to_make_it(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -199,8 +199,8 @@ def test_the_object_for_machines_has_the_protocol() -> None:
     assert found["matrix"] == protocol_findings.load()
 
 
-def test_counterexamples_of_another_protocol_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_counterexamples_of_another_protocol_are_shown_as_out_of_date(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol_findings, "digest", lambda: "another")
     result = run("P01")
-    assert result.exit_code != Status.AGREE
-    assert f"speaks of another protocol than this: {python()} -m hammer2_proofs.protocol.ablations" in result.stderr
+    assert result.exit_code == Status.AGREE
+    assert f"out of date. Regenerate it with: {python()} -m hammer2_proofs.protocol.ablations" in result.stderr

@@ -12,7 +12,6 @@ import cvc5
 import pytest
 import z3
 from click.testing import CliRunner, Result
-from tests.support.terminal_kit import shown_on_a_terminal
 
 from hammer2_cluster.core.program import program
 from hammer2_oracle.cli import main
@@ -22,6 +21,7 @@ from hammer2_proofs.proving import FAMILIES
 from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, anything
 from hammer2_proofs.smt.source import Place, Refused
 from hammer2_spec.semantics import REPAIRED
+from tests.support.terminal_kit import shown_on_a_terminal
 
 X = z3.Int("x")
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")

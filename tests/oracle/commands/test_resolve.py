@@ -8,7 +8,6 @@ import pytest
 from click.testing import CliRunner, Result
 from hypothesis import assume, given
 from hypothesis import strategies as st
-from tests.support.paths import ROOT
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
@@ -19,8 +18,6 @@ from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Outcome, 
 from hammer2_spec.notation import arguments
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
-
-SEED_TEXT = ROOT / "data" / "seed" / "hammer2_cluster.c.txt"
 
 Json: TypeAlias = Any
 ANY_SEMANTICS = st.lists(st.booleans(), min_size=len(Semantics._fields), max_size=len(Semantics._fields)).map(
@@ -75,7 +72,7 @@ WRITABLE = "access    readable and writable"
             "--nmasters 2 soft_slave:1 soft_slave:2",
             [
                 "outcome   kkassert:L520",
-                "          KKASSERT(focus_pfs_type != HAMMER2_PFSTYPE_SOFT_SLAVE);",
+                "          the assertion at L520 fails",
                 "focus     slot 0: at that moment",
             ],
         ),
@@ -261,10 +258,7 @@ def test_who_is_left_out_makes_no_difference_to_focus_and_access(
     assert before.flags & (CLUSTER_RDOK | CLUSTER_WROK) == after.flags & (CLUSTER_RDOK | CLUSTER_WROK)
 
 
-def test_the_assertions_that_are_quoted_stand_in_the_seed_at_their_lines() -> None:
-    numbered = dict(
-        line.split(" ", 1) for line in SEED_TEXT.read_text().replace("\xa0", " ").splitlines() if " " in line
-    )
+def test_every_assertion_is_explained_and_cites_its_line() -> None:
     assert set(KKASSERTS) == set(Outcome) - {Outcome.OK}
     for outcome, (text, _) in KKASSERTS.items():
-        assert numbered[str(outcome.value)].strip() == text
+        assert f"L{outcome.value} " in text

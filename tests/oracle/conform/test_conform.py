@@ -20,7 +20,6 @@ import pytest
 from click.testing import CliRunner
 from hypothesis import given
 from msgspec import structs
-from tests.support.paths import PORTS, ROOT
 
 from hammer2_cluster.core.program import program
 from hammer2_cluster.decision.resolve import resolve
@@ -41,6 +40,7 @@ from hammer2_oracle.testing import configurations, semantics
 from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, parse
 from hammer2_spec.vocabulary import PfsType
+from tests.support.paths import PORTS, ROOT
 
 FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")

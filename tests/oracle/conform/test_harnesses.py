@@ -10,9 +10,6 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from tests.support import toolchain_kit
-from tests.support.paths import PORTS
-from tests.support.toolchain_kit import needs
 
 import hammer2_cluster.decision.resolve
 from hammer2_oracle.commands.harness import DIRECTORY, FILES
@@ -25,6 +22,9 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_spec.configuration import Configuration
 from hammer2_spec.semantics import REPAIRED, SEED
+from tests.support import toolchain_kit
+from tests.support.paths import PORTS
+from tests.support.toolchain_kit import needs
 
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 PYTHON_PORT = [sys.executable, str(PORTS / "port.py")]

@@ -12,7 +12,6 @@ import jsonschema
 import msgspec
 import pytest
 from hypothesis import settings
-from tests.support.paths import PORTS, ROOT
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_cluster.operations import locking, modifying, topology
@@ -29,6 +28,7 @@ from hammer2_oracle.conform.messages import (
     Effects,
     RunOperation,
 )
+from hammer2_oracle.conform.operation_case import Performance, world_of
 from hammer2_oracle.conform.operation_inference import Heard, decision, infer, questions
 from hammer2_oracle.conform.operation_questions import (
     LARGEST_ANSWER,
@@ -39,16 +39,7 @@ from hammer2_oracle.conform.operation_questions import (
     of_case,
 )
 from hammer2_oracle.conform.operation_rules import rules
-from hammer2_oracle.conform.operations import (
-    Below,
-    OperationJudgement,
-    Performance,
-    judge_performance,
-    judged,
-    performances,
-    spoken,
-    world_of,
-)
+from hammer2_oracle.conform.operations import Below, OperationJudgement, judge_performance, judged, performances, spoken
 from hammer2_oracle.conform.page import page, picture
 from hammer2_oracle.conform.replaying import Fate, replay
 from hammer2_oracle.conform.report import Report, drawn, lines, records
@@ -61,6 +52,7 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.mutation.mutants import Mutant, mutate
 from hammer2_proofs.operations.mutation import cases_for, coverage_of, fate_of
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
+from tests.support.paths import PORTS, ROOT
 
 PORT = [sys.executable, str(PORTS / "operations_port.py")]
 MUTATED = Path(PORT[1]).with_name("mutated.py")

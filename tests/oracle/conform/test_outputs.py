@@ -11,8 +11,6 @@ from pathlib import Path
 import pytest
 from junitparser import JUnitXml
 from msgspec import structs
-from tests.support.paths import PORTS
-from tests.support.toolchain_kit import needs
 
 from hammer2_oracle.conform import junit
 from hammer2_oracle.conform.divergence import Divergence, file_name
@@ -22,6 +20,8 @@ from hammer2_oracle.conform.run import Plan, examine
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
+from tests.support.paths import PORTS
+from tests.support.toolchain_kit import needs
 
 FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")

@@ -12,7 +12,6 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 from hypothesis import given
-from tests.support.paths import PORTS, ROOT
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
@@ -23,6 +22,7 @@ from hammer2_oracle.testing import configurations
 from hammer2_spec.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import PfsType
+from tests.support.paths import PORTS, ROOT
 
 FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")

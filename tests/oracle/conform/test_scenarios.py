@@ -14,7 +14,6 @@ import msgspec
 import pytest
 from hypothesis import settings
 from msgspec import structs
-from tests.support.paths import PORTS, ROOT
 
 from hammer2_oracle.conform import junit, scenario_questions
 from hammer2_oracle.conform.divergence import ScenarioDivergence, read, save
@@ -49,6 +48,7 @@ from hammer2_oracle.conform.scenario_rules import CURRENT, QUORUM
 from hammer2_oracle.conform.scenarios import Program, ScenarioJudgement, judge_program, rows, smallest
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.status import Status as Exit
+from tests.support.paths import PORTS, ROOT
 
 PORT = [sys.executable, str(PORTS / "small_cluster.py")]
 CLUSTER = [sys.executable, str(PORTS / "scenario_port.py")]

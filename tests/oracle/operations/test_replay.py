@@ -10,7 +10,6 @@ from typing import Any, TypeAlias
 
 import msgspec
 import pytest
-from tests.support.paths import ROOT
 
 from hammer2_oracle.operations import record
 from hammer2_oracle.operations.kind import decode, draw_before
@@ -18,6 +17,7 @@ from hammer2_oracle.operations.record import OPERATIONS, Trace, schema
 from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.operations.replay import Divergence, check_trace
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
+from tests.support.paths import ROOT
 
 GOLDEN = ROOT / "data" / "golden" / "traces-public.jsonl.xz"
 EDITS = 2500

@@ -15,7 +15,6 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.support.paths import ROOT
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.decision.record import Vector, vector
@@ -26,6 +25,7 @@ from hammer2_oracle.schemas import SCHEMAS, text_of
 from hammer2_oracle.testing import configurations
 from hammer2_spec.configuration import Configuration
 from hammer2_spec.semantics import SEED
+from tests.support.paths import ROOT
 
 GOLDEN = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"
 

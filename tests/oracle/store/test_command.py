@@ -13,13 +13,13 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from tests.support.paths import ROOT
-from tests.support.store_command_kit import COMMAND, good, refused, run
 
 from hammer2_cluster.device.file import FileDevice
 from hammer2_oracle.cli import main
 from hammer2_oracle.store.directory import StoreError, changing, mounted, opened, pieces_of
 from hammer2_spec.semantics import REPAIRED
+from tests.support.paths import ROOT
+from tests.support.store_command_kit import COMMAND, good, refused, run
 
 HOW_TO = ROOT / "docs" / "how-to" / "run-a-cluster-on-files.md"
 

@@ -11,14 +11,14 @@ from pathlib import Path
 from shutil import copytree
 
 import pytest
-from tests.support.store_command_kit import COMMAND, good, refused, run
-from tests.support.store_kit import flush_half_way
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.store.chains import own
 from hammer2_oracle.store.directory import opened
 from hammer2_spec.semantics import REPAIRED
+from tests.support.store_command_kit import COMMAND, good, refused, run
+from tests.support.store_kit import flush_half_way
 
 
 @pytest.fixture

@@ -10,14 +10,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.support.store_command_kit import COMMAND, good, refused, run
-from tests.support.store_kit import Ids, put
-from tests.support.terminal_kit import shown_on_a_terminal
 
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.local import Store
 from hammer2_oracle.store import failures
 from hammer2_oracle.store.failures import CAUSES, FILE, UNREADABLE
+from tests.support.store_command_kit import COMMAND, good, refused, run
+from tests.support.store_kit import Ids, put
+from tests.support.terminal_kit import shown_on_a_terminal
 
 SAYS = {
     "disconnect": "node 1 takes no part: disconnected",

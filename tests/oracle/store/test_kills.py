@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 from hypothesis import settings
+
+from hammer2_cluster.device.file import FileDevice
 from tests.support.store_command_kit import COMMAND, good
 from tests.support.store_kit import content_of, problems, reopen
 from tests.support.store_writer import NAMES, file_of, write_files
-
-from hammer2_cluster.device.file import FileDevice
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
 KILLS = 1000 if THOROUGH else 200

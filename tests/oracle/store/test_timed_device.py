@@ -9,7 +9,6 @@ from threading import Event
 
 import pytest
 from click.testing import Result
-from tests.support.store_command_kit import good, run
 
 from hammer2_cluster.device.device import DeviceError, ReadError, WriteError
 from hammer2_cluster.device.file import FileDevice
@@ -17,6 +16,7 @@ from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.store.chains import at_once
 from hammer2_oracle.store import timed_device
 from hammer2_oracle.store.timed_device import TimedDevice
+from tests.support.store_command_kit import good, run
 
 SIZE = 1 << 18
 BLOCK = b"a" * 1024

@@ -16,7 +16,6 @@ import jsonschema
 import msgspec
 import pytest
 from click.testing import CliRunner, Result
-from tests.support.paths import PORTS
 
 from hammer2_cluster.decision.registry import DECISIONS
 from hammer2_cluster.decision.resolve import resolve
@@ -40,6 +39,7 @@ from hammer2_spec import resolve as resolve_specification
 from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, parse
 from hammer2_spec.vocabulary import PfsType
+from tests.support.paths import PORTS
 
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 KINDS = ("resolve", "traces", "protocol")

@@ -201,7 +201,7 @@ def test_whatever_else_is_done_with_a_tid_is_a_leak(function: Callable[..., obje
     assert __file__ in str(found[0])
 
 
-def without_annotations(slots):  # type: ignore[no-untyped-def]  # noqa: ANN001, ANN201 - that is the point
+def without_annotations(slots):  # type: ignore[no-untyped-def]
     return slots[0].tid
 
 

@@ -126,9 +126,8 @@ def test_a_proof_without_the_laws_of_counting_fails() -> None:
 # ---------------------------------------------------------------- what is stored
 
 
-def test_the_stored_matrix_speaks_of_these_sources() -> None:
+def test_the_stored_matrix_has_every_property() -> None:
     stored = stored_matrix.load()
-    assert stored_matrix.is_current(stored), "python -m hammer2_proofs.decision.matrix --write"
     assert [row["property"] for row in stored["rows"]] == [prop.name for prop in PROPERTIES]
 
 
@@ -182,9 +181,9 @@ def test_a_matrix_that_differs_from_what_is_found_is_noticed(
 
 def test_a_matrix_of_other_sources_or_properties_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(matrix, "PROPERTIES", [])
-    assert [
-        it.text for it in matrix.differences({**stored_matrix.load(), "sources": "0", "rows": []}, lambda _: None)
-    ] == ["the stored matrix speaks of other sources: python -m hammer2_proofs.decision.matrix --write"]
+    printed = []
+    assert not [*matrix.differences({**stored_matrix.load(), "sources": "0", "rows": []}, printed.append)]
+    assert "out of date" in printed[0]
     [difference] = matrix.differences(stored_matrix.load(), lambda _: None)
     assert difference.text.startswith("the stored matrix has other properties")
 

@@ -12,7 +12,6 @@ import llvmlite
 import llvmlite.binding as llvm
 import numpy as np
 import pytest
-from tests.proofs.protocol.test_tree_resync import end_pass_without_a_flush, lose_what_was_written_since
 
 from hammer2_proofs.explorer import compiler, machine, progress, reference
 from hammer2_proofs.explorer import search as searching
@@ -40,6 +39,7 @@ from hammer2_spec.protocol.state import (
     without_replies,
 )
 from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced, sentence
+from tests.proofs.protocol.test_tree_resync import end_pass_without_a_flush, lose_what_was_written_since
 
 MEMORY = 2**28
 WALKS, WALK = 20, 30
@@ -221,7 +221,7 @@ def walked(model: Model[Any, Any], rng: random.Random) -> list[Any]:
     return states
 
 
-def disturbed(layout: Layout, state: Any, rng: random.Random) -> Any:  # noqa: ANN401  # a state of any model
+def disturbed(layout: Layout, state: Any, rng: random.Random) -> Any:  # a state of any model
     """The state, a few of its fields changed to anything within their range."""
     flat = layout.flatten(state)
     # Which leaf is being copied is left alone: plain Python takes offence at a directory there.

@@ -481,7 +481,7 @@ def test_progress_that_holds_is_said_and_what_is_not_checked_too(tmp_path: Path)
 
 
 def test_progress_is_not_judged_where_successors_were_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    def leaving_some_out(model: Model[Any, Any], **options: Any) -> Found:  # noqa: ANN401  # those of a search
+    def leaving_some_out(model: Model[Any, Any], **options: Any) -> Found:  # those of a search
         return replace(search(model, **options), outside=3)
 
     with pytest.raises(ValueError, match="progress needs all successors: 3 are beyond the bounds"):

@@ -5,7 +5,6 @@ import lzma
 from functools import cache
 
 import pytest
-from tests.support.paths import ROOT
 
 import traces_by_reading
 from hammer2_oracle.operations.kind import decode
@@ -28,6 +27,7 @@ from hammer2_proofs.operations.probes import modules, run_instead
 from hammer2_proofs.operations.specialised import Code
 from hammer2_proofs.support.isolation import apart
 from hammer2_spec.semantics import REPAIRED, SEED
+from tests.support.paths import ROOT
 
 GOLDEN = ROOT / "data" / "golden" / "traces-public.jsonl.xz"
 
@@ -61,8 +61,8 @@ def every_mutant() -> list[Mutant]:
 
 def test_code_that_only_a_repair_selects_is_not_left_under_the_seed(seed_code: Code) -> None:
     repaired = code_of(REPAIRED, list(OPERATIONS))
-    assert "believed" in repaired.functions["standing"]
-    assert "believed" not in seed_code.functions["standing"]
+    assert "believed" in repaired.functions["membership"]
+    assert "believed" not in seed_code.functions["membership"]
     assert ways_through(seed_code) - ways_through(repaired)
     of_believed = [mutant for mutant in every_mutant() if mutant.function == "believed"]
     assert of_believed

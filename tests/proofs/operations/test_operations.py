@@ -84,7 +84,7 @@ def test_what_a_late_member_creates_is_taken_back_when_the_creation_fails(monkey
 
 
 def test_a_snapshot_that_one_node_has_twice_is_on_no_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def at_the_first_node(on: Runner, ocluster: Cluster, _: Chain, name: str, ids: Ids | None = None) -> Any:  # noqa: ANN401 - whatever it returns
+    async def at_the_first_node(on: Runner, ocluster: Cluster, _: Chain, name: str, ids: Ids | None = None) -> Any:
         return await at_a_node(on, ocluster, deref(ocluster.array[0].chain), name, ids)
 
     at_a_node = snapshots._snapshot_at  # noqa: SLF001 - what goes wrong is planted below the operation
@@ -452,7 +452,7 @@ class GoodDays(st.DataObject):
     def __init__(self) -> None:
         """Nothing to draw from."""
 
-    def draw(self, strategy: st.SearchStrategy[Any], label: Any = None) -> Any:  # noqa: ANN401, ARG002 - Hypothesis's
+    def draw(self, strategy: st.SearchStrategy[Any], label: Any = None) -> Any:  # noqa: ARG002 - Hypothesis's
         assert label == "mood"
         return 9
 

@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 from click.testing import CliRunner
-from tests.support.paths import ROOT
 
 from hammer2_proofs.protocol import ablations as protocol_ablations
 from hammer2_proofs.protocol.ablations import differences, gaps
@@ -15,6 +14,7 @@ from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS, SEED_HAS
 from hammer2_spec.protocol.model import INSTEAD
 from hammer2_spec.protocol.state import ALTERNATIVES, INGREDIENTS
 from hammer2_spec.protocol.tree import INGREDIENTS as TREE_INGREDIENTS
+from tests.support.paths import ROOT
 
 ROWS = load()
 PAGE = ROOT / "docs" / "explanation" / "protocol.md"

@@ -9,7 +9,6 @@ from types import ModuleType
 from typing import Any
 
 import pytest
-from tests.support.paths import ROOT
 
 from hammer2_proofs.explorer import reference
 from hammer2_proofs.explorer.layout import Layout, alike_keys
@@ -35,6 +34,7 @@ from hammer2_spec.protocol.state import (
     sequence_of,
 )
 from hammer2_spec.transition_system import Action, Model, replaced
+from tests.support.paths import ROOT
 
 MEDIA = "every majority of intact media yields what was acknowledged"
 READ = "a hard read returns everything acknowledged"
@@ -352,7 +352,7 @@ def test_where_an_acknowledgement_or_a_read_is_forgotten_a_sentence_says_so(
     assert broken_by(model, steps[-1][0], before, forgetful) == {noticed}
 
 
-def asked_by(function: Any, seen: set[object]) -> set[str]:  # noqa: ANN401  # any function
+def asked_by(function: Any, seen: set[object]) -> set[str]:  # any function
     """The fields of the setup that a function, or one that it calls, looks at."""
     if function in seen:
         return set()

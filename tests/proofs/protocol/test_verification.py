@@ -67,7 +67,7 @@ def test_progress_is_checked_where_it_is_promised(monkeypatch: pytest.MonkeyPatc
 
 
 def test_progress_that_leaves_successors_out_is_no_success(monkeypatch: pytest.MonkeyPatch) -> None:
-    def leaving_one_out(model: Model[Any, Any], **options: Any) -> Found:  # noqa: ANN401  # those of a search
+    def leaving_one_out(model: Model[Any, Any], **options: Any) -> Found:  # those of a search
         return replace(search(model, **options), outside=1)
 
     monkeypatch.setattr(verification, "search", leaving_one_out)

@@ -11,8 +11,6 @@ from typing import Any
 
 import pytest
 from click.testing import CliRunner
-from tests.support.paths import ROOT
-from tests.support.scripted_schedules import STORIES
 
 from hammer2_cluster.replication.failures import Failures
 from hammer2_cluster.runners.front_end import FrontEnd
@@ -31,6 +29,8 @@ from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, GUIDED, ST
 from hammer2_proofs.schedules.search import Counterexample, search, search_all
 from hammer2_proofs.schedules.world import ANY, FAULTS, Move, Scenario, World
 from hammer2_spec.protocol.state import INGREDIENTS
+from tests.support.paths import ROOT
+from tests.support.scripted_schedules import STORIES
 
 TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), masters=2)
 

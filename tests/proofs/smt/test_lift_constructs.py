@@ -3,7 +3,7 @@
 # The samples take what each construct needs, and some raise on purpose: they have no types to check.
 # mypy: disallow-untyped-defs=False, check-untyped-defs=False, disallow-untyped-calls=False
 # The samples are the constructs themselves, as odd as they come.
-# ruff: noqa: ANN001, ANN201, RET504, RUF005, SIM300, PIE790, C416, B007, F821, E711
+# ruff: noqa: RET504, RUF005, SIM300, PIE790, C416, B007, F821, E711
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

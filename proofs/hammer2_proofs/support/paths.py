@@ -1,0 +1,13 @@
+"""Locations of data files, in a checkout and in an installed package."""
+
+from pathlib import Path
+from typing import Final
+
+_PACKAGE: Final = Path(__file__).resolve().parents[1]
+
+INSTALLED: Final = (_PACKAGE / "data").is_dir()
+"""Whether this code runs from a wheel, which has a copy of data/ and no tests/ or tools/."""
+ROOT: Final = _PACKAGE.parent if INSTALLED else _PACKAGE.parents[1]
+"""The checkout, or the directory that the packages are installed in."""
+DATA: Final = (_PACKAGE if INSTALLED else ROOT) / "data"
+RESULTS: Final = _PACKAGE / "results"

@@ -1,0 +1,87 @@
+"""Hash source files by their syntax trees, so that stored results survive edits that change no behaviour."""
+
+import ast
+from collections.abc import Iterable, Iterator
+from functools import cache
+from hashlib import sha256
+from itertools import takewhile
+from pathlib import Path
+from typing import Final, NamedTuple
+
+OWN_PREFIX: Final = "hammer2_"
+
+
+class Syntax(NamedTuple):
+    """The parts of a module that determine its behaviour and its inputs."""
+
+    logic: str
+    """Hash of the tree without docstrings and imports; empty if nothing else is left."""
+    imports: frozenset[tuple[str, str]]
+    """Pairs of the imported dotted name and the local name."""
+    strings: frozenset[str]
+    names: frozenset[str]
+    """Variables and attributes."""
+
+
+@cache
+def syntax_of(source: bytes) -> Syntax:
+    """Parse a module. The result is the same under every supported version of Python."""
+    imports, strings, names = set[tuple[str, str]](), set[str](), set[str]()
+
+    def statements(nodes: list[object]) -> Iterator[object]:
+        for node in nodes:
+            if isinstance(node, ast.Import):
+                imports.update((it.name, it.asname or "") for it in node.names)
+            elif isinstance(node, ast.ImportFrom):
+                imports.update((f"{node.module}.{it.name}", it.asname or it.name) for it in node.names)
+            elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
+                yield plain(node)
+
+    def plain(node: object) -> object:
+        if isinstance(node, ast.Name):
+            names.add(node.id)
+            return node.id
+        if isinstance(node, ast.Constant):
+            if isinstance(node.value, str):
+                strings.add(node.value)
+            return (node.value,)
+        if isinstance(node, ast.Attribute):
+            names.add(node.attr)
+        if isinstance(node, ast.AST):  # Python versions differ in their empty fields
+            return type(node).__name__, [(name, plain(it)) for name in node._fields if (it := getattr(node, name))]
+        return [*statements(node)] if isinstance(node, list) else node
+
+    body = plain(ast.parse(source).body)
+    return Syntax(_hashed(body) if body else "", frozenset(imports), frozenset(strings), frozenset(names))
+
+
+def module_name(file: Path) -> str:
+    """Return the name under which a file is imported."""
+    packages = [it.name for it in takewhile(lambda it: (it / "__init__.py").exists(), file.parents)]
+    return ".".join([*reversed(packages), file.stem]).removesuffix(".__init__")
+
+
+def source_hash(files: Iterable[Path]) -> str:
+    """Hash modules without their comments, docstrings and locations, and other files by name and content."""
+    modules: list[tuple[str, Syntax]] = []
+    parts: list[str] = []
+    for file in files:
+        if file.suffix == ".py":
+            modules.append((module_name(file), syntax_of(file.read_bytes())))
+        else:
+            parts.append(f"{file.name} {sha256(file.read_bytes()).hexdigest()}")
+    logic = {name: syntax.logic for name, syntax in modules if name.startswith(OWN_PREFIX)}
+
+    def target(dotted: str) -> str:
+        # Our modules are identified by content: moving one changes nothing, importing another one does.
+        module, _, name = dotted.rpartition(".")
+        return logic.get(dotted, f"{logic.get(module, '')}.{name}") if dotted.startswith(OWN_PREFIX) else dotted
+
+    for _, syntax in modules:
+        if syntax.logic or syntax.imports:
+            parts.append(_hashed((syntax.logic, sorted((target(it), local) for it, local in syntax.imports))))
+    return _hashed(sorted(parts))
+
+
+def _hashed(value: object) -> str:
+    return sha256(ascii(value).encode()).hexdigest()

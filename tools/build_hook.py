@@ -1,0 +1,32 @@
+"""Hatch build hook: add data/ to the wheel, and type stubs for the released module paths."""
+
+import runpy
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+
+class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parameters differ between hatchling versions
+    """Adds the files that an editable install does not need."""
+
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        """Write one stub per alias, because type checkers cannot see the import hook."""
+        self._stubs = TemporaryDirectory()
+        if version == "editable":
+            return
+        included = build_data["force_include"]
+        included[str(Path(self.root, "data"))] = "hammer2_proofs/data"
+        for table in sorted(Path(self.root).glob("*/hammer2_*/_aliases.py")):
+            package = table.parent
+            for old, new in runpy.run_path(str(table))["MOVED"].items():
+                stub = Path(self._stubs.name, f"{package.name}.{old}")
+                stub.write_text(f"from {package.name}.{new} import *\n", encoding="utf-8")
+                ending = "/__init__.pyi" if package.joinpath(*new.split(".")).is_dir() else ".pyi"
+                included[str(stub)] = stub.name.replace(".", "/") + ending
+
+    def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
+        """Remove the generated stubs."""
+        del version, build_data, artifact_path
+        self._stubs.cleanup()
