@@ -21,7 +21,8 @@ PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
 HEAD: Final = """# The claims of the original, and what checks each
 
 Written by `tools/claims.py` from where the checks stand; `make test` fails when it is out of date. What came of them
-when they last ran: `hammer2-cluster claims`. Lines are those of [the original](../explanation/trusted-base.md#the-original).
+when they last ran: `hammer2-cluster claims`.
+Lines are those of [the original](../explanation/trusted-base.md#the-original).
 
 - *proved*: for all inputs, by z3, and where two solvers are promised by cvc5 too
 - *confirmed*: a contract, by CrossHair, over all paths
@@ -29,8 +30,8 @@ when they last ran: `hammer2-cluster claims`. Lines are those of [the original](
 - *tested*: by the tests named
 
 *Mutants* are wrong versions, made mechanically or by leaving out a repair, that a check has noticed: here those of the
-findings and of stored long runs, which may be out of date. `hammer2-cluster claims C34` lists them, marks those that are
-out of date, and adds those of the last `make verify`.
+findings and of stored long runs, which may be out of date. `hammer2-cluster claims C34` lists them, marks those that
+are out of date, and adds those of the last `make verify`.
 """
 WORDS: Final = {
     Means.PROOF: "proved",

@@ -14,14 +14,12 @@ import os
 import pkgutil
 import re
 import shlex
-import signal
 import sys
 import time
 import tomllib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
-from multiprocessing import get_context
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
@@ -37,6 +35,9 @@ from crosshair.fnutil import FunctionInfo
 from crosshair.options import AnalysisKind, AnalysisOptionSet
 from crosshair.statespace import MessageType
 
+from hammer2_proofs.mutation.runner import in_workers
+from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import Status
 from symbolic_clusters import with_words
 
 ROOT: Final = Path(__file__).resolve().parent.parent
@@ -50,7 +51,7 @@ EASY_SECONDS: Final = CONFIRM_SECONDS / 3
 SEARCH_SECONDS: Final = 1
 """CPU seconds that a counterexample to another condition is looked for."""
 
-HOLDS, REFUTED, BAD_USAGE, UNDECIDED = 0, 1, 2, 3
+HOLDS, REFUTED, BAD_USAGE, UNDECIDED = Status.AGREE, Status.DIFFER, Status.BAD_INPUT, Status.UNDECIDED
 
 
 class Verdict(Enum):
@@ -205,32 +206,12 @@ def examine(one: Target, seconds: float) -> Finding:
     return Finding(worst, "", longest)
 
 
-_targets: dict[str, Target] = {}
-"""Of a worker."""
-
-
-def _begin(targets: dict[str, Target]) -> None:
-    """A worker, which Ctrl-C does not concern: its parent ends it."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    _targets.update(targets)
-
-
-def _examine(job: tuple[str, float]) -> tuple[str, Finding]:
-    name, seconds = job
-    return name, examine(_targets[name], seconds)
-
-
 def examine_all(targets: dict[str, Target], jobs: Sequence[tuple[str, float]]) -> Iterator[tuple[str, Finding]]:
     """Findings for (name, CPU seconds for each contract), each from a process of its own: CrossHair keeps state."""
-    with get_context("fork").Pool(os.cpu_count(), _begin, (targets,), maxtasksperchild=1) as pool:
-        for name, finding in pool.imap(_examine, jobs, chunksize=1):
-            progress(f"{finding.seconds:6.1f} s  {finding.verdict.value:14} {name}")
+    with progress_display("contracts", len(jobs)) as update:
+        for name, finding in in_workers(lambda job: (job[0], examine(targets[job[0]], job[1])), jobs, None):
+            update(1, name)
             yield name, finding
-
-
-def progress(text: str) -> None:
-    """For whoever watches."""
-    print(text, file=sys.stderr, flush=True)
 
 
 # ---- the list
@@ -254,7 +235,7 @@ def write_list(file: Path, entries: dict[str, Entry]) -> None:
     others = [name for name, entry in entries.items() if entry.checked_by]
     head = [
         "# The contracts of hammer2_cluster. Written by: .venv/bin/python tools/contracts.py --write",
-        "# What has no checked_by is confirmed by CrossHair over all paths. A checked_by is written by hand: steps of",
+        "# What has no checked_by is confirmed by CrossHair over all paths. Edit checked_by to name steps of",
         "# `make verify`, and test files.",
     ]
     blocks = ["\n".join(head)]
@@ -296,7 +277,7 @@ def disagreements(found: Mapping[str, Target], listed: Mapping[str, Entry]) -> I
                 yield f"{name}: CrossHair does not confirm it, and nobody checks it instead"
 
 
-def judged(name: str, confirmed: bool, finding: Finding) -> tuple[int, str]:
+def judged(name: str, confirmed: bool, finding: Finding) -> tuple[Status, str]:
     """The exit status for a function, which the list calls confirmed or not, and what there is to say of it."""
     if finding.verdict is Verdict.REFUTED:
         return REFUTED, f"{name}: refuted: {finding.message}"

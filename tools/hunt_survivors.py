@@ -9,14 +9,12 @@ one, if one is neither found nor explained, and if one is found though it was ex
 """
 
 import importlib
-import signal
 import sys
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from types import FrameType
 from typing import Any, Final, NamedTuple
 
 import click
@@ -24,13 +22,16 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_proofs.mutation.mutants import Mutant, load
-from hammer2_proofs.mutation.survivors import KEPT, kept, made_again
+from hammer2_proofs.mutation.runner import exit_status, run_mutants
+from hammer2_proofs.mutation.survivors import KEPT, Place, kept, made_again
 from hammer2_proofs.operations.mutation import outermost
 from hammer2_proofs.operations.probes import replace
 from hammer2_proofs.schedules.scenarios import EVERY, SHORT, STANDARD
 from hammer2_proofs.schedules.search import search
 from hammer2_proofs.schedules.walks import drawn_for, walk
+from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.isolation import apart
+from hammer2_proofs.support.options import seed_option
 
 ROOT: Final = Path(__file__).parents[1]
 SCENARIOS: Final = (*STANDARD, *SHORT, EVERY["a-record-fails"])
@@ -42,14 +43,9 @@ LOOP_SECONDS = 20.0
 """CPU time between two steps of a run, or for a day, which takes less than a second."""
 
 
-def _loops(_number: int, frame: FrameType | None) -> None:
-    raise TimeoutError(f"a loop without an end, in or above {frame.f_code.co_qualname if frame else 'Python'}")
-
-
 def still_going(*_: object) -> None:
     """Put off the moment at which a hunt takes the code to be in a loop. Outside of a hunt it does nothing."""
-    if signal.getsignal(signal.SIGVTALRM) is _loops:
-        signal.setitimer(signal.ITIMER_VIRTUAL, LOOP_SECONDS, LOOP_SECONDS)  # again: who cleans up may loop too
+    restart_cpu_limit()
 
 
 class Hunt(NamedTuple):
@@ -70,17 +66,18 @@ def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
     seconds: CPU time for each scenario, and for the walks. first: the first seed.
     """
     replace(importlib.import_module(mutant.module), vars(load(mutant)), outermost(mutant.function))
-    signal.signal(signal.SIGVTALRM, _loops)
-    still_going()
     began, schedules = time.process_time(), 0
+    by = what = ""
     try:
-        for by, what, count in attempts(seconds, days, first):
-            schedules += count
-            if what:
-                return Hunt(by, what.splitlines()[0], schedules, round(time.process_time() - began, 1))
+        with cpu_limit(LOOP_SECONDS):
+            for method, failure, count in attempts(seconds, days, first):
+                schedules += count
+                if failure:
+                    by, what = method, failure.splitlines()[0]
+                    break
     except TimeoutError as error:
-        return Hunt("the beginning or end of a run", str(error), schedules, round(time.process_time() - began, 1))
-    return Hunt("", "", schedules, round(time.process_time() - began, 1))
+        by, what = "the beginning or end of a run", str(error)
+    return Hunt(by, what, schedules, round(time.process_time() - began, 1))
 
 
 def attempts(seconds: float, days: int, first: int) -> Iterator[tuple[str, str, int]]:
@@ -135,13 +132,14 @@ def bad_day(days: int, first: int) -> tuple[str, int]:
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--seconds", default=20.0, help="CPU time for each scenario, and for the walks.")
 @click.option("--days", default=200, help="How many random ones.")
-@click.option("--seed", "first", default=0, help="Of the first walk, and of the days.")
+@seed_option(0, "first")
 @click.option("--file", type=click.Path(path_type=Path), default=KEPT, help="Where the survivors are.")
 def main(functions: Sequence[str], seconds: float, days: int, first: int, file: Path) -> None:
     """Hunt for all, or for those in some functions."""
     survivors = {place: reason for place, reason in kept(file).items() if not functions or place.function in functions}
     mutants, verdicts = made_again(survivors), Counter[str]()
-    for place, reason in survivors.items():
+
+    def check(place: Place, reason: str) -> None:
         found = Hunt("", "", 0, 0.0)
         if place in mutants:
             found = apart(partial(hunt, mutants[place], seconds, days, first), MOST_SECONDS)
@@ -152,8 +150,10 @@ def main(functions: Sequence[str], seconds: float, days: int, first: int, file: 
         print(
             f"{verdict:9} {spent}  {place.module} {place.function}: {told}", *place.difference, sep="\n    ", flush=True
         )
+
+    done = run_mutants(map(check, survivors, survivors.values()), len(survivors))
     print(f"survivors: {len(survivors)}: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
-    sys.exit(1 if verdicts["open"] + verdicts["refuted"] + verdicts["gone"] else 0)
+    sys.exit(exit_status(len(done), len(survivors), passed=verdicts.keys() <= {"found", "explained"}))
 
 
 def verdict_on(found: Hunt, reason: str) -> str:

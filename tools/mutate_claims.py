@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 import click
 
 from hammer2_proofs.mutation.mutants import Mutant
+from hammer2_proofs.mutation.runner import exit_status, print_result, run_mutants
 from mutate_store import function_of, judge, unchanged
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
@@ -61,17 +62,18 @@ def main(claims: Sequence[str], file: Path) -> None:
     for module in sorted({it.module for it in chosen}):
         if failing := judge(unchanged(module), sorted({it.test for it in chosen if it.module == module})):
             raise click.UsageError(f"{failing} fails without any mutant: nothing can be told")
-    survived = []
-    for removal, mutant in chosen.items():
-        if judge(mutant, [removal.test]) == removal.check:
-            print(f"noticed by {removal.check}: {mutant.description}", flush=True)
-        else:
-            print(f"survives: {mutant.description}", flush=True)
-            survived.append(removal.claim)
-    print(f"{len(tried)} claims taken away: {len(chosen) - len(survived)} of {len(chosen)} mutants noticed")
+
+    def is_killed(removal: Removal) -> bool:
+        killed = judge(chosen[removal], [removal.test]) == removal.check
+        print_result(removal.check if killed else "", chosen[removal].description)
+        return killed
+
+    done = run_mutants(map(is_killed, chosen), len(chosen))
+    survived = [removal.claim for removal, killed in zip(chosen, done, strict=False) if not killed]
+    print(f"{len(tried)} claims taken away: {sum(done)} of {len(chosen)} mutants noticed")
     if survived:
         print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(dict.fromkeys(survived))}")
-    sys.exit(bool(survived))
+    sys.exit(exit_status(len(done), len(chosen), passed=not survived))
 
 
 if __name__ == "__main__":

@@ -9,23 +9,18 @@ which no mutant at all is refuted, promises nothing: then the exit status is 1.
 """
 
 import ast
-import os
-import random
 import sys
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import cache
 from importlib import import_module
-from multiprocessing import get_context
 
 import click
 
 from contracts import (
     CONFIRM_SECONDS,
-    HOLDS,
     LIST,
     PACKAGE,
-    REFUTED,
     Finding,
     Target,
     Verdict,
@@ -35,6 +30,7 @@ from contracts import (
 )
 from contracts import targets_in as targets_of
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
+from hammer2_proofs.mutation.runner import draw_sample, exit_status, in_workers, print_result, run_mutants
 from hammer2_proofs.support.isolation import Died, apart
 
 SECONDS = CONFIRM_SECONDS / 3
@@ -58,11 +54,6 @@ def mutants_of(name: str, found: Target) -> list[Mutant]:
     module = import_module(found.function.__module__)
     inside = name.removeprefix(module.__name__.removeprefix(f"{PACKAGE}.")).removeprefix(".")
     return [x for x in mutation_of(module).mutants if x.function == inside and x.line >= first_line_of_body(x)]
-
-
-def drawn(mutants: list[Mutant], most: int | None) -> list[Mutant]:
-    """So many of them, or all."""
-    return mutants if most is None else random.Random(0).sample(mutants, min(most, len(mutants)))  # noqa: S311 - no secret
 
 
 def judged(mutant: Mutant) -> Finding:
@@ -96,23 +87,26 @@ def main(functions: Sequence[str], most: int | None) -> None:
     """Mutate what is on the list as confirmed, or only some of it, and list what CrossHair refutes and what not."""
     found = targets_of(PACKAGE)
     confirmed = [name for name, entry in read_list(LIST).items() if not entry.checked_by]
-    mutants = [(name, x) for name in functions or confirmed for x in drawn(mutants_of(name, found[name]), most)]
+    mutants = [
+        (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, 0)
+    ]
     counts: Counter[Verdict] = Counter()
     silent = {name for name, _ in mutants if found[name].ensures}
-    with get_context("fork").Pool(os.cpu_count(), maxtasksperchild=1) as pool:
-        for name, mutant, finding in pool.imap(_judge, mutants, chunksize=1):
-            counts[finding.verdict] += 1
-            print(f"{finding.seconds:6.1f} s  {finding.verdict.value:14} {mutant.name}", file=sys.stderr, flush=True)
-            if finding.verdict is Verdict.REFUTED:
-                silent.discard(name)
-            verdict = f"noticed by {name}" if finding.verdict is Verdict.REFUTED else finding.verdict.value
-            print(f"{verdict}: {mutant.description}")
+
+    def report(result: tuple[str, Mutant, Finding]) -> None:
+        name, mutant, finding = result
+        counts[finding.verdict] += 1
+        killed_by = name if finding.verdict is Verdict.REFUTED else ""
+        silent.discard(killed_by)
+        print_result(killed_by.removeprefix("operations."), mutant.description, finding.verdict.value)
+
+    done = run_mutants(in_workers(_judge, mutants, None), len(mutants), report)
     undecided = counts[Verdict.OUT_OF_TIME] + counts[Verdict.NOT_CONFIRMED]
     print(
         f"{counts[Verdict.REFUTED]} of {len(mutants)} mutants refuted, {undecided} undecided, "
         f"{counts[Verdict.CONFIRMED]} still confirmed; promise nothing: {', '.join(sorted(silent)) or 'none'}"
     )
-    sys.exit(REFUTED if silent else HOLDS)
+    sys.exit(exit_status(len(done), len(mutants), passed=not silent))
 
 
 if __name__ == "__main__":

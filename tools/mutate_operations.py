@@ -13,7 +13,6 @@ equivalent: what is noticed by nobody counts against the score.
 
 import lzma
 import os
-import random
 import sys
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -22,14 +21,13 @@ from types import ModuleType
 from typing import Final
 
 import click
-from rich.console import Console
-from rich.progress import Progress
 
 import traces_by_reading
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_proofs.mutation.mutants import Mutant
+from hammer2_proofs.mutation.runner import draw_sample, print_result, run_mutants
 from hammer2_proofs.mutation.survivors import KEPT, keep
 from hammer2_proofs.operations.mutation import (
     Coverage,
@@ -45,6 +43,7 @@ from hammer2_proofs.operations.mutation import (
 )
 from hammer2_proofs.operations.probes import STATEMENT_KIND, Place, modules
 from hammer2_proofs.operations.properties import Properties
+from hammer2_proofs.support.options import sample_option, seed_option
 from hammer2_spec.semantics import REPAIRED, SEED, describe
 
 GOLDEN: Final = Path(__file__).parents[1] / "data" / "golden" / "traces-public.jsonl.xz"
@@ -95,7 +94,7 @@ def drawn_for(judge: Judge, sample: int | None, seed: int) -> list[Mutant]:
     every = mutants()
     concerned = [mutant for mutant in every if belongs_to(mutant, code)]
     print(f"{judge.name}: {len(concerned)} of all {len(every)} mutants are in its code", flush=True)
-    return concerned if sample is None else random.Random(seed).sample(concerned, min(sample, len(concerned)))  # noqa: S311 - no secret
+    return draw_sample(concerned, sample, seed)
 
 
 def check_of(operation: str) -> str:
@@ -111,16 +110,10 @@ def is_defined_in(module: ModuleType, name: str) -> bool:
 
 def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], processes: int) -> list[Fate]:
     """Print which mutants a judge notices by what, which not, and how many; the fate of each that was judged."""
-    fates: list[Fate] = []
-    try:
-        with Progress(console=Console(stderr=True), disable=not sys.stderr.isatty()) as progress:
-            found = fates_of(judge, coverage, chosen, processes)
-            fates.extend(progress.track(found, len(chosen), description=judge.name))
-    except KeyboardInterrupt:
-        print(f"stopped after {len(fates)} of {len(chosen)} mutants")
+    fates = run_mutants(fates_of(judge, coverage, chosen, processes), len(chosen))
     for fate in sorted(fates, key=lambda fate: fate.mutant.description):
         if judge.semantics == REPAIRED and (check := check_of(fate.operation)):
-            print(f"  noticed by {check}: {fate.mutant.description}")
+            print_result(check, fate.mutant.description)
         elif fate.outcome is not Outcome.KILLED:
             print(f"  {fate.outcome.value}: {fate.mutant.description} ({fate.mutant.function}; {fate.tried} cases)")
     counts = Counter(fate.outcome for fate in fates)
@@ -139,8 +132,8 @@ def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], p
 
 @click.command()
 @click.argument("judges", metavar="[JUDGE]...", nargs=-1, type=click.Choice(sorted(JUDGES)))
-@click.option("--sample", type=click.IntRange(LEAST_MUTANTS), help="So many mutants for each judge, drawn at random.")
-@click.option("--seed", type=int, default=20150330, show_default=True, help="Where the draw begins.")
+@sample_option(LEAST_MUTANTS)
+@seed_option()
 @click.option("--processes", type=click.IntRange(1), default=os.cpu_count(), show_default=True)
 @click.option("--keep", "is_kept", is_flag=True, help="Add survivors to those that hunt_survivors.py plants.")
 def main(judges: Sequence[str], sample: int | None, seed: int, processes: int, is_kept: bool) -> None:

@@ -22,6 +22,7 @@ import sys
 import tempfile
 import types
 from collections.abc import Sequence
+from contextlib import nullcontext
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from pathlib import Path
@@ -31,7 +32,9 @@ import pytest
 from hammer2_cluster.store import chain
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.mutation.runner import exit_status, print_result, run_mutants
 from hammer2_proofs.mutation.survivors import KEPT, keep
+from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 
 ROOT = Path(__file__).parents[1]
 CLUSTER = ROOT / "impl" / "hammer2_cluster"
@@ -199,8 +202,7 @@ class Quickest:
     def pytest_runtest_logstart(self, nodeid: str) -> None:
         """Say which test begins, and end it all if it does not end in time."""
         os.write(self._running, f"{nodeid}\n".encode())
-        if self._measured is None:
-            signal.setitimer(signal.ITIMER_PROF, CPU_SECONDS + TIMES * self._seconds.get(nodeid, 0.0))
+        restart_cpu_limit(TIMES * self._seconds.get(nodeid, 0.0))
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:  # noqa: D102 - pytest's
         if self._measured is not None:
@@ -241,12 +243,11 @@ def judge(
         child = os.fork()
         if child == 0:
             os.setpgid(0, 0)
-            if measured is None:
-                signal.setitimer(signal.ITIMER_PROF, CPU_SECONDS)  # to read the tests
             devnull = os.open(os.devnull, os.O_WRONLY)
             os.dup2(devnull, 1)
             os.dup2(devnull, 2)
-            os._exit(run_tests(mutant, tests, Quickest(seconds or {}, measured, running.fileno())))
+            with nullcontext() if measured else cpu_limit(CPU_SECONDS, None):
+                os._exit(run_tests(mutant, tests, Quickest(seconds or {}, measured, running.fileno())))
         try:
             _, status = os.waitpid(child, 0)
         except KeyboardInterrupt:
@@ -278,25 +279,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
             return 2
         seconds = json.loads(measured.read_text(encoding="utf-8"))
     chosen = sampled(mutants, options.sample, random.Random(options.seed))
-    killed = judged = 0
-    try:
-        for mutant in chosen:
-            test = judge(mutant, tests_for(mutant.module, most), seconds)
-            judged, killed = judged + 1, killed + bool(test)
-            if options.keep and not test:
-                keep([mutant], KEPT)
-            print(f"{f'noticed by {test}' if test else 'survives'}: {mutant.description}", flush=True)
-    except KeyboardInterrupt:
-        pass
+
+    def is_killed(mutant: Mutant) -> bool:
+        test = judge(mutant, tests_for(mutant.module, most), seconds)
+        if options.keep and not test:
+            keep([mutant], KEPT)
+        print_result(test, mutant.description)
+        return bool(test)
+
+    done = run_mutants(map(is_killed, chosen), len(chosen))
+    killed, judged = sum(done), len(done)
     share = 100 * killed / max(judged, 1)
     noticed = f"{killed} of {judged} mutants noticed ({share:.1f} %)"
     print(f"{options.of}: {noticed}; {len(chosen)} of {len(mutants)} were drawn")
     flags = " --nearest" * options.nearest + f" --of {options.of}" * (options.of in PARTS_OF_THEIR_OWN)
     again = f"--sample {options.sample} --seed {options.seed}{flags}"
     print(f"Reproduce with: .venv/bin/python tools/mutate_store.py {again}")
-    if judged < len(chosen):
-        return 3
-    return int(killed < FLOOR * judged)
+    return exit_status(judged, len(chosen), passed=killed >= FLOOR * judged)
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ from click.core import ParameterSource
 from hammer2_oracle.conform import DIRECTORY
 from hammer2_oracle.terminal.options import json_option, silence_option
 from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support.options import seed_option
 from hammer2_spec.semantics import parse
 
 FILE: Final = click.Path(path_type=Path, dir_okay=False)
@@ -57,7 +58,7 @@ def _refuse_besides_vectors() -> None:
     show_default=True,
     help="Ask for the operations of so many programs in worlds, if it performs operations; there are some 800.",
 )
-@click.option("--seed", type=click.IntRange(min=0), default=20150330, show_default=True, help="Of all random choices.")
+@seed_option(least=0)
 @silence_option
 @click.option(
     "--vectors",

@@ -2,9 +2,7 @@
 
 import json
 import shlex
-import sys
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -20,6 +18,7 @@ from hammer2_oracle.conform.run import Plan, examine
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
+from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.semantics import describe
 
 
@@ -44,8 +43,8 @@ def run(command: Sequence[str], plan: Plan, outputs: Outputs, as_json: bool) -> 
     Raises click.ClickException where it cannot be examined.
     """
     try:
-        with _progress() as tell:
-            report = examine(command, plan, tell)
+        with progress_display("starting the implementation") as update:
+            report = examine(command, plan, lambda so_far: update(text=so_far.sentence))
     except Misbehaved as misbehaved:
         raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
     except ModuleNotFoundError as missing:
@@ -119,16 +118,3 @@ def reproduction(command: Sequence[str], plan: Plan) -> str:
         if getattr(plan, name) != getattr(default, name):
             words += [f"--{name}", f"{getattr(plan, name):g}" if name == "timeout" else str(getattr(plan, name))]
     return pasted(*words, "--", *command)
-
-
-@contextmanager
-def _progress() -> Iterator[Callable[[Report], None]]:
-    """Show on a terminal how many decisions have been judged."""
-    if sys.stderr is None or not sys.stderr.isatty():
-        yield lambda _: None
-        return
-    from rich.console import Console
-
-    console = Console(stderr=True)
-    with console.status("starting the implementation") as status:
-        yield lambda report: status.update(report.sentence)

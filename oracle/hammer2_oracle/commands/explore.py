@@ -10,8 +10,9 @@ import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.reports import exploration as exploration_report
-from hammer2_oracle.terminal.options import complain
+from hammer2_oracle.terminal.options import complain, json_option
 from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.transition_system import Model
 
 if TYPE_CHECKING:
@@ -73,7 +74,7 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
 @click.option("--keep-going", is_flag=True, help="Look for every broken sentence, not only those of the first level.")
 @click.option("--progress-property", "live", is_flag=True, help="Check progress as well: it is slower.")
 @click.option("--itf", type=click.Path(dir_okay=False, path_type=Path), help="Write the counterexample as ITF.")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
+@json_option
 @click.option("--list", "listing", is_flag=True, help="List the models, their bounds and switches.")
 def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own dictionary
     """Explore every reachable state of MODEL, breadth first, up to its bounds.
@@ -104,7 +105,7 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
     symmetry = options["symmetry"] and any(len(group) > 1 for group in built.alike)
     if options["symmetry"] and not symmetry:
         complain(f"no two nodes of this {model} are alike: --symmetry changes nothing")
-    with _display(as_json=options["as_json"]) as show:
+    with progress_display("compiling the model") as update:
         try:
             found = search(
                 built,
@@ -113,7 +114,7 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
                 memory=options["memory"] * MEBIBYTE,
                 depth=options["depth"],
                 keep_going=options["keep_going"],
-                progress=show,
+                progress=lambda so_far: update(text=_described(so_far)),
             )
         except ValueError as error:
             raise click.UsageError(str(error)) from None
@@ -204,37 +205,11 @@ def _arguments(model: str, options: dict[str, Any]) -> list[str]:
     return words
 
 
-class _Silent:
-    """No display: the output is a pipe or a machine's."""
-
-    def __enter__(self) -> None:
-        return None
-
-    def __exit__(self, *_: object) -> None:
-        return None
-
-
-class _Line:
-    """One line on the terminal that says how far the search is."""
-
-    def __enter__(self) -> Callable[["Progress"], None]:
-        return self.show
-
-    def __exit__(self, *_: object) -> None:
-        click.echo("\r\x1b[K", nl=False, err=True)
-
-    @staticmethod
-    def show(progress: "Progress") -> None:
-        """Rewrite the line."""
-        text = (
-            f"\r\x1b[K{progress.states:,} states, {progress.rate:,.0f} a second, depth {progress.depth}, "
-            f"frontier {progress.frontier:,}, {progress.bytes // MEBIBYTE:,} MiB"
-        )
-        click.echo(text, nl=False, err=True)
-
-
-def _display(*, as_json: bool) -> _Silent | _Line:
-    return _Line() if sys.stderr.isatty() and not as_json else _Silent()
+def _described(progress: "Progress") -> str:
+    return (
+        f"{progress.states:,} states, {progress.rate:,.0f} a second, depth {progress.depth}, "
+        f"frontier {progress.frontier:,}, {progress.bytes // MEBIBYTE:,} MiB"
+    )
 
 
 if __name__ == "__main__":

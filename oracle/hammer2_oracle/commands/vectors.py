@@ -10,6 +10,7 @@ import click
 
 from hammer2_oracle.terminal.options import json_option, semantics_option
 from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support.options import seed_option
 from hammer2_spec.semantics import Semantics
 
 
@@ -23,7 +24,7 @@ from hammer2_spec.semantics import Semantics
     show_default=True,
     help="Half a minute and 1 MB, or a minute and 4 MB.",
 )
-@click.option("--seed", type=click.IntRange(min=0), default=20150330, show_default=True, help="Of all random choices.")
+@seed_option(least=0)
 @click.option(
     "--strength", "measured", is_flag=True, help="Also say which wrong versions of the specification they tell apart."
 )

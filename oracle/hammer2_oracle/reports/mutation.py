@@ -1,9 +1,7 @@
 """What ``hammer2-cluster prove --teeth`` does and prints: the fate of every mutant of resolve."""
 
 import json
-import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Any
 
 import click
@@ -14,6 +12,7 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision.killers import Kill
 from hammer2_proofs.decision.mutation import LEAST_ASKED, Fate, Outcome, Summary, Teeth, mutants_of_resolve
 from hammer2_proofs.mutation.mutants import Mutation
+from hammer2_proofs.mutation.runner import run_mutants
 from hammer2_spec.notation import arguments, format_slot
 from hammer2_spec.semantics import describe
 
@@ -27,18 +26,13 @@ def prove_teeth(as_json: bool, mutation: Mutation | None = None, teeth: Teeth | 
     """
     mutation = mutation or mutants_of_resolve()
     teeth = teeth or Teeth()
-    fates: list[Fate] = []
     screen = Screen()
-    with _progress(len(mutation.mutants)) as advance:
-        try:
-            for fate in teeth.judge(mutation.mutants):
-                fates.append(fate)
-                advance()
-                if not as_json:
-                    for line in told(fate):
-                        screen.line(line, STYLES[fate.outcome])
-        except KeyboardInterrupt:
-            click.echo("stopped", err=True)
+
+    def report(fate: Fate) -> None:
+        for line in () if as_json else told(fate):
+            screen.line(line, STYLES[fate.outcome])
+
+    fates = run_mutants(teeth.judge(mutation.mutants), len(mutation.mutants), report)
     summary = Summary(mutation, tuple(fates), teeth.asked_too)
     if as_json:
         click.echo(json.dumps(summary_as_json(summary)))
@@ -148,18 +142,3 @@ def fate_as_json(fate: Fate) -> dict[str, Any]:
         result["got"] = kill.got._asdict() if hasattr(kill.got, "_asdict") else kill.got
         result["raised"] = kill.raised or None
     return result
-
-
-@contextmanager
-def _progress(total: int) -> Iterator[Any]:
-    """Show how many mutants have been judged, on a terminal."""
-    if sys.stderr is None or not sys.stderr.isatty():
-        yield lambda: None
-        return
-    from rich.console import Console
-    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
-
-    columns = TextColumn("mutants"), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn()
-    with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
-        task = progress.add_task("", total=total)
-        yield lambda: progress.advance(task)

@@ -2,8 +2,7 @@
 
 import json
 import re
-import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -15,10 +14,11 @@ from hammer2_cluster.decision.registry import SEED_DECISION, Decision
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
-from hammer2_proofs.proving import NOT_PROVED, Question, Tally, questions
+from hammer2_proofs.proving import NOT_PROVED, Tally, questions
 from hammer2_proofs.smt.obligations import Obligation, Result, Solver, script
 from hammer2_proofs.smt.obligations import Status as Answer
 from hammer2_proofs.smt.values import negation
+from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.semantics import REPAIRED, Semantics, describe
 
 STATUS: Final = {
@@ -44,14 +44,14 @@ def prove(
     """Ask for the obligations of these names and print answers as they come; Ctrl-C sums up what is known by then."""
     to_ask = questions(asked, solvers)
     tally, screen = Tally(len(to_ask)), Screen()
-    with _progress(to_ask) as advance:
+    with progress_display("proving", len(to_ask)) as update:
         try:
             before = ""
             for result in tally.ask(to_ask, timeout):
                 if not as_json:
                     _show(result, screen, before)
                 before = result.detail
-                advance()
+                update(1)
         except KeyboardInterrupt:
             complain("stopped before all was asked")
     status = worst(
@@ -148,27 +148,5 @@ def _reproduction(
 @contextmanager
 def lifting() -> Iterator[None]:
     """Say on a terminal that the sources are being lifted, which takes some seconds."""
-    if sys.stderr is None or not sys.stderr.isatty():
+    with progress_display("lifting the sources"):
         yield
-        return
-    from rich.console import Console
-
-    with Console(stderr=True).status("lifting the sources"):
-        yield
-
-
-@contextmanager
-def _progress(to_ask: Sequence[Question]) -> Iterator[Callable[[], None]]:
-    """Show on a terminal how many questions have been answered, and which one is being asked."""
-    if sys.stderr is None or not sys.stderr.isatty():
-        yield lambda: None
-        return
-    from rich.console import Console
-    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
-
-    columns = BarColumn(), MofNCompleteColumn(), TimeElapsedColumn(), TextColumn("{task.description}", markup=False)
-    with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
-        task = progress.add_task("", total=len(to_ask))
-        names = iter([question.obligation.name for question in to_ask] + [""])
-        progress.update(task, description=next(names))
-        yield lambda: progress.update(task, advance=1, description=next(names))

@@ -25,6 +25,7 @@ from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_oracle.store import failures
 from hammer2_oracle.store.timed_device import TimedDevice
 from hammer2_oracle.terminal.options import complain
+from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
@@ -373,19 +374,11 @@ class Counter:
 @contextmanager
 def byte_progress(what: str, total: int | None) -> Iterator[Counter]:
     """Show how far something is: bytes, their rate, the time that remains; on a terminal only."""
-    if sys.stderr is None or not sys.stderr.isatty():
-        yield Counter()
-        return
-    from rich.console import Console
-    from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TimeRemainingColumn, TransferSpeedColumn
-
-    columns = (TextColumn(what), BarColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn())
-    with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
-        task = progress.add_task("", total=total)
+    with progress_display(what, total, in_bytes=True) as update:
 
         class Shown(Counter):
             def advance(self, count: int) -> None:
-                progress.update(task, advance=count)
+                update(count)
 
         yield Shown()
 

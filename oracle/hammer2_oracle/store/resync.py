@@ -1,6 +1,5 @@
 """What ``hammer2-cluster store resync`` does."""
 
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,6 +13,7 @@ from hammer2_cluster.service import Service
 from hammer2_oracle.store.directory import StoreError, members_in
 from hammer2_oracle.store.failures import UNREADABLE, remembered
 from hammer2_oracle.terminal.screen import Screen
+from hammer2_proofs.support.progress import progress_display
 
 SECONDS: Final = 0.5
 """Between two looks whether somebody has given up."""
@@ -89,13 +89,8 @@ def nodes_of(service: Service) -> list[Node]:
 @contextmanager
 def progress(service: Service) -> Iterator[Callable[[], None]]:
     """Show what has been copied so far; on a terminal only."""
-    if sys.stderr is None or not sys.stderr.isatty():
-        yield lambda: None
-        return
-    from rich.console import Console
-
-    with Console(stderr=True).status("resync") as line:
-        yield lambda: line.update("; ".join(_in_words(node) for node in nodes_of(service) if not node.in_step))
+    with progress_display("resync") as update:
+        yield lambda: update(text="; ".join(_in_words(node) for node in nodes_of(service) if not node.in_step))
 
 
 def _in_words(node: Node) -> str:

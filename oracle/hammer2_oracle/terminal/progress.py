@@ -1,11 +1,14 @@
-"""A progress display on standard error, if that is a terminal."""
+"""Progress of reading record files."""
 
 import os
 import stat
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+
+from hammer2_proofs.support.progress import progress_display
 
 
 class Silent:
@@ -27,25 +30,15 @@ def total_bytes(files: Sequence[str]) -> int | None:
 @contextmanager
 def reading_progress(files: Sequence[str]) -> Iterator[Silent]:
     """Show how far the reading of files is: records judged, their rate, and the time that remains."""
-    if sys.stderr is None or not sys.stderr.isatty():
-        yield Silent()
-        return
-    from rich.console import Console
-    from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
-
-    columns = (
-        TextColumn("{task.fields[records]:,} records"),
-        BarColumn(),
-        TextColumn("{task.fields[rate]:,.0f} records/s"),
-        TimeRemainingColumn(),
-    )
-    with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
-        task = progress.add_task("", total=total_bytes(files), records=0, rate=0.0)
+    started = time.monotonic()
+    with progress_display("reading", total_bytes(files), in_bytes=True) as update:
 
         class Shown(Silent):
+            done = 0
+
             def advance(self, bytes_read: int, records: int) -> None:
-                shown = progress.tasks[0]
-                done = shown.fields["records"] + records
-                progress.update(task, advance=bytes_read, records=done, rate=done / max(shown.elapsed or 0, 0.1))
+                self.done += records
+                rate = self.done / max(time.monotonic() - started, 0.1)
+                update(bytes_read, f"{self.done:,} records, {rate:,.0f} records/s")
 
         yield Shown()

@@ -1,20 +1,20 @@
 """How strong vectors of decisions are: which wrong versions of the specification they tell from the right one."""
 
-import signal
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from itertools import islice
-from types import FrameType
 from typing import Any, Final
 
 import hammer2_spec.resolve
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.decision.rules import broken
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
+from hammer2_proofs.mutation.runner import run_mutants
 from hammer2_proofs.operations.probes import text_of
 from hammer2_proofs.operations.specialised import Code
+from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_spec.configuration import Configuration, Verdict
 from hammer2_spec.semantics import Semantics
 
@@ -66,26 +66,16 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) ->
 
     A mutant survives that answers all as they say. It may do so because it is no mistake at all.
     """
-    found = Strength()
     asked = [(it.configuration, it.answer) for it in vectors]
     code = Code({"resolve": text_of(hammer2_spec.resolve)}, semantics, ["resolve"])
-    for mutant in mutate(hammer2_spec.resolve).mutants[::every]:
-        if not code.is_changed_by("resolve", mutant.function, mutant.text):
-            continue
-        found.mutants += 1
-        try:
-            with limited(CPU_SECONDS):
-                wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
-        except Late:
-            found.inconclusive.append(mutant.description)
-            continue
-        if not wrong:
-            found.survivors.append(mutant.description)
-            continue
-        found.killed += 1
-        found.functions[mutant.function] += 1
-        found.properties.update({name for it in wrong for name in _broken(*it)})
-    return found
+
+    def check(mutant: Mutant) -> set[str] | None:
+        with limited(CPU_SECONDS):
+            wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
+        return {name for it in wrong for name in _broken(*it)} if wrong else None
+
+    mutants = mutate(hammer2_spec.resolve).mutants[::every]
+    return score([it for it in mutants if code.is_changed_by("resolve", it.function, it.text)], check)
 
 
 def _broken(configuration: Configuration, right: Verdict, got: Verdict | None) -> list[str]:
@@ -119,17 +109,28 @@ def _differing(
             yield configuration, right(*configuration, semantics), got
 
 
-@contextmanager
-def limited(seconds: float) -> Iterator[None]:
+def limited(seconds: float) -> AbstractContextManager[None]:
     """Raise Late after so many seconds of CPU time."""
+    return cpu_limit(seconds, Late)
 
-    def late(_: int, __: FrameType | None) -> None:
-        raise Late
 
-    before = signal.signal(signal.SIGVTALRM, late)
-    signal.setitimer(signal.ITIMER_VIRTUAL, seconds)
-    try:
-        yield
-    finally:
-        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
-        signal.signal(signal.SIGVTALRM, before)
+def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | None]) -> Strength:
+    """Run a check on each mutant. It returns the violated properties, or None for a survivor, or raises Late."""
+    found = Strength(len(mutants))
+
+    def count(mutant: Mutant) -> None:
+        try:
+            violated = check(mutant)
+        except Late:
+            found.inconclusive.append(mutant.description)
+            return
+        if violated is None:
+            found.survivors.append(mutant.description)
+        else:
+            found.killed += 1
+            found.functions[mutant.function] += 1
+            found.properties.update(violated)
+
+    if len(run_mutants(map(count, mutants), len(mutants))) < len(mutants):
+        raise KeyboardInterrupt  # a partial score would be misleading
+    return found

@@ -6,7 +6,7 @@ from functools import cache, partial
 from hammer2_oracle.conform.operation_questions import every_case
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.vectors.branches import Replayed
-from hammer2_oracle.vectors.strength import Strength
+from hammer2_oracle.vectors.strength import Late, Strength, score
 from hammer2_proofs.mutation.mutants import Mutant, load
 from hammer2_proofs.operations.mutation import (
     CASE_SECONDS,
@@ -76,19 +76,18 @@ def strength(
     It is killed if a right trace does not agree with it, or a wrong one does. Traces are not judged by the rules of the
     operations; where that trace is of a program, the program is, and the rule that it then breaks is counted.
     """
-    judge, found = Judged(right, wrong, semantics), Strength()
+    judge = Judged(right, wrong, semantics)
     code = code_of(semantics, list(OPERATIONS))
     chosen = [mutant for mutant in mutants()[::every] if belongs_to(mutant, code)]
-    for fate in sorted(fates_of(judge, coverage_of(judge), chosen, processes), key=lambda it: chosen.index(it.mutant)):
-        found.mutants += 1
-        match fate.outcome:
-            case Outcome.KILLED:
-                found.killed += 1
-                found.functions[fate.mutant.function] += 1
-                rule = None if fate.case is None else broken(fate.mutant, judge.traces[fate.case], semantics)
-                found.properties.update([rule] if rule else [])
-            case Outcome.ALIVE:
-                found.survivors.append(fate.mutant.description)
-            case Outcome.STOPPED:
-                found.inconclusive.append(fate.mutant.description)
-    return found
+    results = {it.mutant: it for it in fates_of(judge, coverage_of(judge), chosen, processes)}
+
+    def check(mutant: Mutant) -> list[str] | None:
+        result = results[mutant]
+        if result.outcome is Outcome.STOPPED:
+            raise Late
+        if result.outcome is Outcome.ALIVE:
+            return None
+        rule = None if result.case is None else broken(mutant, judge.traces[result.case], semantics)
+        return [rule] if rule else []
+
+    return score(chosen, check)

@@ -8,7 +8,7 @@ from typing import Final
 
 from hammer2_oracle.protocol.following import WIDE_NUMBERS, Index, Rules, follow, steps
 from hammer2_oracle.protocol.record import ProtocolTrace
-from hammer2_oracle.vectors.strength import Late, Strength, limited
+from hammer2_oracle.vectors.strength import Late, Strength, limited, score
 from hammer2_proofs.mutation.mutants import Mutant, load
 from hammer2_proofs.protocol.equivalents import MODULES
 from hammer2_proofs.protocol.mutation import mutants_of
@@ -64,24 +64,16 @@ def strength(legal: Sequence[ProtocolTrace], illegal: Sequence[ProtocolTrace], c
 
     A mutant is killed if it rejects a legal trace, or does not reject an illegal one.
     """
-    found = Strength()
-    for mutant in chosen:
-        found.mutants += 1
+
+    def check(mutant: Mutant) -> set[str] | None:
         try:
             with limited(CPU_SECONDS):
                 mutated = _Mutated(mutant)
                 wrong = mutated.judged_wrong(legal, illegal)
-                broken = {name for trace in wrong for name in mutated.broken(trace)}
+                return {name for trace in wrong for name in mutated.broken(trace)} if wrong else None
         except Late:
-            found.inconclusive.append(mutant.description)
-        except Exception:  # noqa: BLE001 - whatever a mutant does
-            found.killed += 1
-            found.functions[mutant.function] += 1
-        else:
-            if not wrong:
-                found.survivors.append(mutant.description)
-                continue
-            found.killed += 1
-            found.functions[mutant.function] += 1
-            found.properties.update(broken)
-    return found
+            raise
+        except Exception:  # noqa: BLE001 - a mutant that raises is killed
+            return set()
+
+    return score(chosen, check)

@@ -25,6 +25,7 @@ from hammer2_proofs.decision.comparisons import leaks
 from hammer2_proofs.decision.compiled import compiled
 from hammer2_proofs.decision.kernel import NO_PFS, SLOT, focus_number, focus_of
 from hammer2_proofs.decision.naive import decide as twin
+from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.configuration import ABSENT, Configuration, Slot, Verdict
 from hammer2_spec.notation import arguments, draw
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
@@ -206,14 +207,14 @@ class Tally:
 def run(campaign: Campaign, tally: Tally, decide: Decide = resolve, *, cache: bool = True) -> None:
     """Compare everything in a campaign, up to the first difference. Shows its progress on a terminal."""
     jobs = [(nslots, semantics) for semantics in campaign.semantics for nslots in range(campaign.most_slots + 1)]
-    hidden = not sys.stderr.isatty()
-    with click.progressbar(jobs, label=campaign.name, file=sys.stderr, hidden=hidden) as shown_jobs:
-        for nslots, semantics in shown_jobs:
+    with progress_display(campaign.name, len(jobs)) as update:
+        for nslots, semantics in jobs:
             for found in compare(nslots, campaign.errors, semantics, decide, cache=cache):
                 if isinstance(found, Difference):
                     tally.difference = found
                     return
                 tally.configurations += found
+            update(1)
 
 
 def show(difference: Difference) -> None:

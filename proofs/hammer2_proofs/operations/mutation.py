@@ -6,18 +6,15 @@ by the changed line, the simplest first, and the first that is not well any more
 """
 
 import ast
-import gc
 import resource
-import signal
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ProcessPoolExecutor, as_completed
 from dataclasses import dataclass
 from enum import Enum
 from functools import cache
-from multiprocessing import get_context
 from typing import Final, NamedTuple, Protocol
 
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
+from hammer2_proofs.mutation.runner import in_workers
 from hammer2_proofs.operations.probes import (
     STATEMENT_KIND,
     Place,
@@ -30,6 +27,7 @@ from hammer2_proofs.operations.probes import (
     ways_of,
 )
 from hammer2_proofs.operations.specialised import Code, functions_of
+from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.isolation import Died, apart
 from hammer2_spec.semantics import Semantics
 
@@ -177,30 +175,20 @@ def cases_for(mutant: Mutant, coverage: Coverage) -> Sequence[int]:
 # ---------------------------------------------------------------- judging
 
 
-def _limit(seconds: float) -> None:
-    signal.setitimer(signal.ITIMER_VIRTUAL, seconds)
-
-
-def _stop(*_: object) -> None:
-    raise StoppedError
-
-
 def fate_of(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Fate:
     """Run the cases in a process in which the mutant stands in the original's place."""
 
     def work() -> Fate:
         resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
-        signal.signal(signal.SIGVTALRM, _stop)
         modules_ = modules()
         replace(modules_[mutant.module.rpartition(".")[2]], vars(load(mutant)), outermost(mutant.function))
         began = resource.getrusage(resource.RUSAGE_SELF).ru_utime
         for tried, case in enumerate(cases, 1):
-            _limit(CASE_SECONDS)
             try:
-                operation = judge.wrong_in(case)
+                with cpu_limit(CASE_SECONDS, StoppedError):
+                    operation = judge.wrong_in(case)
             except (Exception, StoppedError):  # noqa: BLE001 - whatever a wrong operation raises, or it does not end
                 operation = ""
-            _limit(0)
             if operation is not None:
                 return Fate(mutant, Outcome.KILLED, case, tried, operation)
             if resource.getrusage(resource.RUSAGE_SELF).ru_utime - began > PATIENCE_SECONDS:
@@ -213,19 +201,7 @@ def fate_of(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Fate:
         return Fate(mutant, Outcome.KILLED, None, 0)
 
 
-_JOBS: dict[str, tuple[Judge, Coverage]] = {}
-
-
-def _job(key: str, mutant: Mutant) -> Fate:
-    judge, coverage = _JOBS[key]
-    return fate_of(judge, mutant, cases_for(mutant, coverage))
-
-
 def fates_of(judge: Judge, coverage: Coverage, chosen: Iterable[Mutant], processes: int) -> Iterator[Fate]:
-    """The fate of each mutant, as soon as it is known."""
-    _JOBS[judge.name] = judge, coverage
-    gc.collect()
-    gc.freeze()
-    with ProcessPoolExecutor(processes, get_context("fork")) as pool:
-        for future in as_completed([pool.submit(_job, judge.name, mutant) for mutant in chosen]):
-            yield future.result()
+    """Yield the result of each mutant, in order."""
+    jobs = ((mutant, cases_for(mutant, coverage)) for mutant in chosen)
+    return in_workers(lambda job: fate_of(judge, *job), list(jobs), processes)

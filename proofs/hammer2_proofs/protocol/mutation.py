@@ -32,10 +32,12 @@ from hammer2_proofs.explorer.layout import FieldOverflow
 from hammer2_proofs.explorer.progress import failures
 from hammer2_proofs.explorer.search import MEBIBYTE, Found, search
 from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.mutation.runner import draw_sample, exit_status, print_result, run_mutants
 from hammer2_proofs.protocol import equivalents
 from hammer2_proofs.protocol.equivalents import proved_equivalent
 from hammer2_proofs.protocol.folding import called, folded, shape
 from hammer2_proofs.protocol.models import build
+from hammer2_proofs.support.options import sample_option, seed_option
 from hammer2_spec.protocol import tree
 from hammer2_spec.protocol.state import UNLIMITED
 from hammer2_spec.protocol.tree import TreeSetup
@@ -300,23 +302,23 @@ class Tally:
 
 @click.command()
 @click.argument("models", metavar="[MODEL]...", type=click.Choice(sorted(MODULES)), nargs=-1)
-@click.option("--sample", type=click.IntRange(1), default=None, help="So many, drawn at random.")
-@click.option("--seed", type=int, default=None, help="Where the draw begins.")
+@sample_option()
+@seed_option(None)
 @click.option("--least", type=click.FloatRange(0, 100), default=LEAST_PERCENT, show_default=True, help="Percent.")
 def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: float) -> None:
     """Run the mutants; exit status 1 if too few are noticed, 3 if it was interrupted."""
     fates = everything(models)
     seed = random.SystemRandom().randrange(2**32) if seed is None else seed
-    chosen = fates if sample is None else random.Random(seed).sample(fates, min(sample, len(fates)))  # noqa: S311 - a sample
+    chosen = draw_sample(fates, sample, seed)
     print(f"{len(fates)} mutants, {len(chosen)} run, seed {seed}", flush=True)
     tally = Tally()
-    try:
-        for fate in judge(chosen):
-            tally.add(fate)
-            if fate.noticed_by:
-                print(f"  noticed by {fate.noticed_by}: {fate.mutant.description}", flush=True)
-    except KeyboardInterrupt:
-        print("interrupted")
+
+    def report(fate: Fate) -> None:
+        tally.add(fate)
+        if fate.noticed_by:
+            print_result(fate.noticed_by, fate.mutant.description)
+
+    done = run_mutants(judge(chosen), len(chosen), report)
     for fate in sorted(tally.unnoticed, key=lambda fate: fate.verdict):
         print(f"  {fate.verdict or SURVIVED} <- {fate.mutant.function}: {fate.mutant.description}")
     print(", ".join(f"{count} {name}" for name, count in tally.verdicts.most_common()))
@@ -326,7 +328,7 @@ def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: f
         f"{tally.noticed} of {tally.judged} mutants noticed by a sentence ({tally.percent:.0f}%, {least:.0f}% wanted), "
         f"{weaker} more by a count or a range, {no_other} proved to be no other protocol, {nothing} noticed by nothing"
     )
-    sys.exit(3 if tally.verdicts.total() < len(chosen) else int(tally.percent < least))
+    sys.exit(exit_status(len(done), len(chosen), passed=tally.percent >= least))
 
 
 if __name__ == "__main__":

@@ -22,11 +22,13 @@ from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import as_object, traces
 from hammer2_proofs.explorer.search import MEBIBYTE, search
 from hammer2_proofs.protocol.models import MODELS, build, parameters
+from hammer2_proofs.support.options import report_option
 from hammer2_proofs.support.paths import RESULTS
+from hammer2_proofs.support.status import Status
 from hammer2_spec.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import sentence
 
-HOLDS, REFUTED, UNDECIDED = 0, 1, 3
+HOLDS, REFUTED, UNDECIDED = Status.AGREE, Status.DIFFER, Status.UNDECIDED
 MEMORY = 4 * 1024 * MEBIBYTE
 DEEP_MEMORY = 12 * 1024 * MEBIBYTE
 RECORD = RESULTS / "exploration.json"
@@ -184,7 +186,7 @@ def tally(results: Iterable[Mapping[str, Any]]) -> Counter[str]:
 @click.command()
 @click.argument("models", metavar="[MODEL]...", type=click.Choice(sorted(MODELS)), nargs=-1)
 @click.option("--deep", is_flag=True, help="The large bounds: about an hour, and 12 GiB.")
-@click.option("--json", "report", type=click.Path(dir_okay=False, path_type=Path), help="Write all results there.")
+@report_option
 @click.option("--write", is_flag=True, help="Record what is counted, instead of comparing it with the record.")
 def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) -> None:
     """Explore the list, or the named models in it; exit status 1 if anything is refuted, 3 if a limit was reached."""

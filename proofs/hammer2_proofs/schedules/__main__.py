@@ -22,20 +22,24 @@ from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD
 from hammer2_proofs.schedules.search import INTERRUPTED, OUT_OF_TIME, Counterexample, Found, search, search_all
 from hammer2_proofs.schedules.shortest import Shortest, shortest
 from hammer2_proofs.schedules.world import Move, Scenario
+from hammer2_proofs.support.options import report_option
+from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import Status
 
-HOLDS, REFUTED, UNDECIDED = 0, 1, 3
+HOLDS, REFUTED, UNDECIDED = Status.AGREE, Status.DIFFER, Status.UNDECIDED
 MOST_ELECTIONS, MOST_FAULTS = 4, 6
 """Up to so many of each the explorer says what the protocol can reach, and the code is compared with that."""
 
 
-def progress(found: Found) -> None:
-    """On a terminal: how far it is."""
-    if sys.stderr.isatty():
-        print(
-            f"\r{found.scenario.name}: {found.schedules:,} schedules, {found.states:,} states",
-            end="\r",
-            file=sys.stderr,
-        )
+def _searched(scenarios: Sequence[Scenario], seconds: float, jobs: int) -> Iterator[Found]:
+    with progress_display("scenarios", len(scenarios)) as update:
+
+        def progress(found: Found) -> None:
+            update(text=f"{found.scenario.name}: {found.schedules:,} schedules, {found.states:,} states")
+
+        for found in search_all(scenarios, seconds=seconds, jobs=jobs, progress=progress):
+            update(1)
+            yield found
 
 
 def said(found: Found) -> str:
@@ -191,7 +195,7 @@ def again(scenario: Scenario, steps: str, plant: str) -> int:
 @click.option("--list", "list_only", is_flag=True, help="Show the scenarios and their bounds, run nothing.")
 @click.option("--seconds", default=600.0, help="CPU time for each scenario.")
 @click.option("--jobs", type=click.IntRange(min=1), default=1, help="Scenarios at once.")
-@click.option("--json", "report", type=click.Path(dir_okay=False, path_type=Path), help="Write all results there.")
+@report_option
 @click.option("--plant", type=click.Choice(sorted(PLANTS)), help="With this mistake in the code.")
 @click.option("--steps", help="Make this run again, instead of all.")
 @click.option(
@@ -243,7 +247,7 @@ def _all(
     """Run them, and note what is wrong."""
     runs: list[Found] = []
     results = []
-    for found in search_all(scenarios, seconds=seconds, jobs=jobs, progress=progress):
+    for found in _searched(scenarios, seconds, jobs):
         scenario = found.scenario
         runs.append(found)
         shown(found)

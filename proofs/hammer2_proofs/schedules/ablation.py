@@ -26,6 +26,7 @@ from unittest.mock import patch
 import click
 
 from hammer2_cluster.replication.control import STEPS
+from hammer2_proofs.mutation.runner import exit_status, run_mutants
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Coverage, cases
 from hammer2_proofs.operations.search import search as search_operations
@@ -38,6 +39,7 @@ from hammer2_proofs.schedules.scenarios import EVERY, GUIDED, WW, W
 from hammer2_proofs.schedules.search import Counterexample, search
 from hammer2_proofs.schedules.walks import drawn_for, walk
 from hammer2_proofs.schedules.world import Scenario
+from hammer2_proofs.support.options import report_option, seed_option
 from hammer2_spec.protocol.state import INGREDIENTS, Setup, State
 from hammer2_spec.semantics import REPAIRED, Semantics
 
@@ -209,8 +211,8 @@ def canaries(seconds: float, seed: int) -> Iterator[str]:
 @click.command(help=__doc__)
 @click.argument("repairs", metavar="[REPAIR]...", nargs=-1)
 @click.option("--seconds", default=2.0, help="CPU time for each repair and scenario, and for the walks.")
-@click.option("--seed", default=0, help="Of the first walk, and of the guided runs.")
-@click.option("--json", "report", type=click.Path(dir_okay=False, path_type=Path), help="Write all results there.")
+@seed_option(0)
+@report_option
 def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None) -> None:
     """Try each repair; exit status 1 if too little is found, or too much."""
     for name in repairs:
@@ -218,9 +220,8 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
             raise click.UsageError(f"there is no repair {name!r}")
     wrong = list(canaries(min(seconds, 10), seed))
     print(f"canaries: {'; '.join(wrong) or 'a planted mistake is found in each way, and nothing without one'}")
-    teeth = []
-    for tooth in _all(repairs, seconds, seed):
-        teeth.append(tooth)
+
+    def show(tooth: Tooth) -> None:
         steps = f", {tooth.steps} steps" if tooth.steps else ""
         where = f"{tooth.scenario}{steps}: " if tooth.scenario else ""
         drawn_too = tooth.picture if repairs else ()
@@ -228,13 +229,16 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
         print(told, *drawn_too, sep="\n", flush=True)
         if tooth.verdict == "undecided":
             wrong.append(f"{tooth.repair} is not found, and it is not known why")
+
+    total = sum(not repairs or name in repairs for name in (*INGREDIENTS, *Semantics._fields))
+    teeth = run_mutants(_all(repairs, seconds, seed), total, show)
     if report:
         report.write_text(json.dumps([tooth._asdict() for tooth in teeth], indent=1) + "\n", encoding="utf-8")
     verdicts = Counter(tooth.verdict for tooth in teeth)
     print(f"teeth of the schedules: {len(teeth)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
     for it in wrong:
         print(f"wrong: {it}")
-    sys.exit(0 if verdicts["found"] and not wrong else 1)
+    sys.exit(exit_status(len(teeth), total, passed=verdicts["found"] > 0 and not wrong))
 
 
 def _all(repairs: Sequence[str], seconds: float, seed: int) -> Iterator[Tooth]:

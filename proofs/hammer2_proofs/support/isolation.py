@@ -3,16 +3,15 @@
 import contextlib
 import os
 import pickle
-import resource
 import signal
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import nullcontext
 from itertools import islice
 from typing import IO, Any, Final, TypeVar
 
-Result = TypeVar("Result")
+from hammer2_proofs.support.cpu_timer import cpu_limit
 
-GRACE_SECONDS: Final = 5
-"""CPU time after which a process that does not heed its limit is killed."""
+Result = TypeVar("Result")
 
 AT_A_TIME: Final = 32
 """Things that are handed over together."""
@@ -36,10 +35,9 @@ def apart(work: Callable[[], Result], cpu_seconds: int | None = None) -> Result:
     reading, writing = os.pipe()
     child = os.fork()
     if child == 0:
-        if cpu_seconds is not None:
-            resource.setrlimit(resource.RLIMIT_CPU, (cpu_seconds, cpu_seconds + GRACE_SECONDS))
-            signal.signal(signal.SIGXCPU, signal.SIG_DFL)
-        with contextlib.suppress(BaseException), os.fdopen(writing, "wb") as pipe:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
+        limit = nullcontext() if cpu_seconds is None else cpu_limit(cpu_seconds, None)
+        with contextlib.suppress(BaseException), os.fdopen(writing, "wb") as pipe, limit:
             pickle.dump(work(), pipe)
         os._exit(0)
     os.close(writing)

@@ -1,0 +1,35 @@
+"""Options that the commands, verification steps and tools share."""
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+import click
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+DEFAULT_SEED: Final = 20150330
+
+
+def seed_option(default: int | None = DEFAULT_SEED, name: str = "seed", least: int | None = None) -> Callable[[F], F]:
+    """Add ``--seed``. Without a default, the command draws a seed and prints it."""
+    shown = "random" if default is None else True
+    return click.option(
+        "--seed",
+        name,
+        type=int if least is None else click.IntRange(least),
+        default=default,
+        show_default=shown,
+        help="Seed of all random choices.",
+    )
+
+
+def sample_option(least: int = 1) -> Callable[[F], F]:
+    """Add ``--sample``."""
+    return click.option("--sample", type=click.IntRange(least), help="Number of mutants to draw.  [default: all]")
+
+
+def report_option(function: F) -> F:
+    """Add ``--json FILE``."""
+    file = click.Path(dir_okay=False, path_type=Path)
+    return click.option("--json", "report", type=file, help="Write all results to this file.")(function)

@@ -1,0 +1,64 @@
+"""A stored result becomes out of date exactly when the logic or data of its own inputs changes."""
+
+import shutil
+
+import pytest
+
+from hammer2_oracle.claims import evidence
+from tests.support.paths import ROOT
+
+SCHEDULES = ("python", "-m", "hammer2_proofs.schedules")
+MATRIX = ("python", "-m", "hammer2_proofs.decision.matrix")
+CONTROL = "impl/hammer2_cluster/replication/control.py"
+
+
+@pytest.fixture
+def copy(tmp_path, monkeypatch):
+    for name in evidence.HOMES:
+        shutil.copytree(ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
+    monkeypatch.setattr(evidence, "ROOT", tmp_path)
+    return tmp_path
+
+
+def edit(file, old, new):
+    assert old in file.read_text()
+    file.write_text(file.read_text().replace(old, new, 1))
+
+
+def test_comments_and_docstrings_invalidate_nothing(copy):
+    before = evidence.sources_of(SCHEDULES), evidence.digest(evidence.every_source())
+    edit(copy / CONTROL, '"""', '# A comment.\n\n"""More words. ')
+    edit(copy / CONTROL, '    """', '    """More words. ')
+    assert (evidence.sources_of(SCHEDULES), evidence.digest(evidence.every_source())) == before
+
+
+def test_a_logic_edit_invalidates_only_the_results_that_depend_on_it(copy):
+    schedules, matrix = evidence.sources_of(SCHEDULES), evidence.sources_of(MATRIX)
+    edit(copy / CONTROL, "] + 1", "] + 2")
+    assert evidence.sources_of(SCHEDULES) != schedules
+    assert evidence.sources_of(MATRIX) == matrix
+
+
+def test_moving_a_module_invalidates_nothing(copy):
+    before = evidence.sources_of(MATRIX)
+    (copy / "proofs/hammer2_proofs/decision/examples.py").rename(copy / "proofs/hammer2_proofs/smt/samples.py")
+    for file in copy.rglob("*.py"):
+        file.write_text(file.read_text().replace("decision.examples", "smt.samples"))
+    assert evidence.sources_of(MATRIX) == before
+
+
+def test_importing_a_name_from_another_module_invalidates(copy):
+    before = evidence.sources_of(MATRIX)
+    edit(copy / "proofs/hammer2_proofs/decision/stored_matrix.py", "decision.examples", "decision.property_proofs")
+    assert evidence.sources_of(MATRIX) != before
+
+
+def test_a_released_module_path_has_the_inputs_of_the_new_one():
+    assert evidence.files_of(("python", "-m", "hammer2_proofs.matrix")) == evidence.files_of(MATRIX)
+
+
+def test_modules_that_are_loaded_by_name_are_inputs():
+    inputs = evidence.files_of(("hammer2-cluster", "check", "data/golden/traces-public.jsonl.xz"))
+    assert ROOT / "impl/hammer2_cluster/operations/topology.py" in inputs
+    assert ROOT / "data/golden/traces-public.jsonl.xz" in inputs
+    assert ROOT / "tests/conftest.py" not in inputs

@@ -1,0 +1,34 @@
+"""Released module paths lead to the moved modules, and our own code does not use them."""
+
+import pickle
+import re
+import subprocess
+import sys
+from importlib import import_module
+
+from hammer2_cluster._compat import ALIASES
+from hammer2_cluster.core.objects import Cluster
+from hammer2_oracle.claims.evidence import every_source
+from hammer2_proofs.support.source_hash import syntax_of
+
+
+def test_an_old_path_is_the_same_module_as_the_new_one():
+    assert {name.partition(".")[0] for name in ALIASES} == {"hammer2_cluster", "hammer2_proofs", "hammer2_oracle"}
+    for old, new in ALIASES.items():
+        assert import_module(old) is import_module(new)
+        assert sys.modules[old].__spec__.name == new
+
+
+def test_an_old_pickle_loads():
+    assert pickle.loads(b"chammer2_cluster.objects\nCluster\n.") is Cluster  # noqa: S301 - a literal
+
+
+def test_an_old_path_runs_as_a_script():
+    command = [sys.executable, "-m", "hammer2_proofs.matrix", "--help"]
+    assert "--write" in subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+
+def test_our_own_code_uses_no_old_path():
+    old = re.compile(rf"({'|'.join(map(re.escape, ALIASES))})\b")
+    files = [it for it in every_source() if it.suffix == ".py"]
+    assert [(it, name) for it in files for name, _ in syntax_of(it.read_bytes()).imports if old.match(name)] == []
