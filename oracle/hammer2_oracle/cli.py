@@ -5,7 +5,9 @@ here, in one line on standard error.
 """
 
 import os
+import signal
 import sys
+import threading
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -17,6 +19,7 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support.optional import OPTIONAL
 
 COMMANDS: Final = {
     "resolve": "Decide one configuration, and say why.",
@@ -65,8 +68,27 @@ class CommandLine(click.Group):
 
     def invoke(self, ctx: click.Context) -> None:
         """Run the command, see that all it printed has left, and end with the status that it returned."""
-        with _endings():
+        with _endings(), _signals_as_interrupts():
             ctx.exit(super().invoke(ctx) or Status.AGREE)
+
+
+@contextmanager
+def _signals_as_interrupts() -> Iterator[None]:
+    """Treat SIGTERM and SIGHUP like Ctrl-C, so that a cancelled CI job still reports and cleans up."""
+    parent = os.getpid()
+
+    def interrupt(number: int, _frame: object) -> None:
+        if os.getpid() != parent:  # a pool ends its forked workers with SIGTERM
+            os._exit(128 + number)
+        raise KeyboardInterrupt
+
+    numbers = (signal.SIGTERM, signal.SIGHUP) if threading.current_thread() is threading.main_thread() else ()
+    before = {it: signal.signal(it, interrupt) for it in numbers if signal.getsignal(it) is signal.SIG_DFL}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
 
 
 @contextmanager
@@ -97,6 +119,9 @@ def _endings() -> Iterator[None]:
     except MemoryError:
         raise Ending(Status.UNDECIDED, "out of memory") from None
     except Exception as error:  # noqa: BLE001 - a defect must not end with the status that means "differ"
+        missing = (error.name or "").partition(".")[0] if isinstance(error, ImportError) else ""
+        if missing in OPTIONAL:
+            raise Ending(Status.BAD_INPUT, f"this command needs {missing}, which is not installed") from None
         traceback.print_exc()
         raise Ending(Status.INTERNAL_ERROR, f"internal error, please report it: {error!r}") from None
 

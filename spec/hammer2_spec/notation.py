@@ -15,7 +15,7 @@ TYPE_NUMBERS: Final = {pfs_type.name.lower(): int(pfs_type) for pfs_type in PfsT
 TYPE_NAMES: Final = {number: name for name, number in TYPE_NUMBERS.items()}
 
 
-INTEGER: Final = re.compile("-?(0|[1-9][0-9]{0,30}|0x[0-9a-fA-F]{1,30})")
+INTEGER: Final = re.compile("-?(0|[1-9][0-9]{0,30}|0[xX][0-9a-fA-F]{1,30})")
 """Longer ones are out of every range."""
 
 

@@ -1,5 +1,6 @@
 """What this program is called here, for lines that are to be pasted into a shell."""
 
+import os
 import shlex
 import shutil
 import sys
@@ -25,7 +26,15 @@ def python() -> str:
 
 def pasted(*words: str) -> str:
     """A call of the command line, to be pasted into a shell."""
-    return shlex.join([program(), *words])
+    return " ".join(map(quoted, [program(), *words]))
+
+
+def quoted(word: str) -> str:
+    """Quote a word for a POSIX shell, using printable characters only."""
+    if word.isprintable():
+        return shlex.quote(word)
+    escapes = (chr(it) if 32 <= it < 127 and it not in b"'\\" else f"\\{it:03o}" for it in os.fsencode(word))
+    return f"$'{''.join(escapes)}'"
 
 
 def from_here(path: str) -> str:

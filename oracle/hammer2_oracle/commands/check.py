@@ -45,7 +45,7 @@ def check(
     receipt: Path,
     as_json: bool,
 ) -> Status:
-    """Judge the records in FILE... (.jsonl or .jsonl.xz, .itf.json, - for standard input).
+    """Judge the records in FILE... (JSON or JSON Lines, compressed or not; - for standard input).
 
     A record says what an implementation was asked and what it answered, or what happened to a cluster; it agrees when
     the reference answers the same, or allows it.

@@ -11,10 +11,11 @@ import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform import report as reports
-from hammer2_oracle.conform.divergence import AnyDivergence, save, write_whole
+from hammer2_oracle.conform.divergence import AnyDivergence, save
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.report import Report
 from hammer2_oracle.conform.run import Plan, examine
+from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
@@ -47,12 +48,6 @@ def run(command: Sequence[str], plan: Plan, outputs: Outputs, as_json: bool) -> 
             report = examine(command, plan, lambda so_far: update(text=so_far.sentence))
     except Misbehaved as misbehaved:
         raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
-    except ModuleNotFoundError as missing:
-        if missing.name != "hypothesis":
-            raise
-        raise click.ClickException(
-            "random lives need hypothesis: install hammer2-cluster[testing], or say --lives 0"
-        ) from None
     except ValueError as error:
         raise click.ClickException(f"{shlex.join(command)} introduces itself with {error}") from None
     reproduce = reproduction(command, plan)
@@ -83,7 +78,7 @@ def _written(
     def write_page(path: Path) -> None:
         from hammer2_oracle.conform.page import page
 
-        write_whole(path, page(report, divergences, kept).encode())
+        write_whole(path, page(report, divergences, kept).encode(errors="backslashreplace"))
 
     works: list[Callable[[], None]] = [keep]
     works += [partial(write_junit, outputs.junit)] if outputs.junit else []

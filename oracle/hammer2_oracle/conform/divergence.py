@@ -1,8 +1,8 @@
 """The record of a reply that is not good: found once, kept in a file of its own, asked again as often as wanted."""
 
 import hashlib
+import json
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal, TypeAlias
 
@@ -21,7 +21,9 @@ from hammer2_oracle.conform.messages import (
     Step,
 )
 from hammer2_oracle.operations.record import AnyCall
-from hammer2_oracle.records.reading import Unreadable
+from hammer2_oracle.records.framing import json_texts
+from hammer2_oracle.records.reading import Lines, Unreadable
+from hammer2_oracle.terminal.files import write_whole
 from hammer2_spec.semantics import Semantics, parse
 
 ENDING: Final = ".divergence.json"
@@ -116,22 +118,9 @@ def save(divergences: Sequence[AnyDivergence], directory: Path) -> list[Path]:
         directory.mkdir(parents=True, exist_ok=True)
     paths = [directory / file_name(it) for it in divergences]
     for path, it in zip(paths, divergences, strict=True):
-        write_whole(path, msgspec.json.format(msgspec.json.encode(it), indent=1) + b"\n")
+        # Unlike msgspec, json round-trips command arguments that are not UTF-8.
+        write_whole(path, json.dumps(msgspec.to_builtins(it), indent=1).encode() + b"\n")
     return paths
-
-
-def write_whole(path: Path, content: bytes) -> None:
-    """Write a file that is there as a whole, or as it was before. Raises OSError, which names it."""
-    is_other = path.exists() and not path.is_file()  # a device, a pipe
-    unfinished = path if is_other else path.with_name(f".{path.name}.unfinished")
-    try:
-        unfinished.write_bytes(content)
-        unfinished.replace(path)
-    except OSError as error:
-        if not is_other:
-            with suppress(OSError):
-                unfinished.unlink(missing_ok=True)
-        raise OSError(error.errno, error.strerror, str(path)) from None
 
 
 def read(place: Path) -> Iterator[tuple[Path, AnyDivergence]]:
@@ -141,6 +130,8 @@ def read(place: Path) -> Iterator[tuple[Path, AnyDivergence]]:
         raise Unreadable(str(place), None, None, f"holds no divergence: expected files named *{ENDING}")
     for path in paths:
         try:
-            yield path, msgspec.json.decode(path.read_bytes(), type=AnyDivergence)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            with Lines(str(path)) as lines:
+                for _, text in json_texts(lines):
+                    yield path, msgspec.convert(json.loads(text), AnyDivergence, str_keys=True)
+        except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise Unreadable(str(path), None, None, f"is no divergence: {error}") from None

@@ -42,6 +42,8 @@ STRIDE: Final = 2**20
 """The number of a run is larger than the one before by at most so much: nobody can foretell it."""
 RESTARTS: Final = 20
 """How often an implementation is started anew before it is given up."""
+TIMEOUTS: Final = 3
+"""Number of timeouts that end the test. Two are enough to find the input that causes an endless loop."""
 
 DECODER: Final = msgspec.json.Decoder(Answered)
 STEP_DECODER: Final = msgspec.json.Decoder(Stepped)
@@ -85,7 +87,7 @@ class Examination:
 
     def __init__(self, command: Sequence[str], timeout: float, stride: int = STRIDE) -> None:
         self.command, self.timeout, self.stride = command, timeout, stride
-        self.restarts = 0
+        self.restarts = self._timeouts = 0
         self._number = 0
         self._implementation = Implementation(command, timeout)
         self.introduction: Introduction = self._implementation.introduction
@@ -163,11 +165,12 @@ class Examination:
         misbehaved = self._implementation.misbehaved
         try:
             answered = decoder.decode(line)
+            key = key_twice(line)
         except msgspec.ValidationError as error:
             raise misbehaved(Misbehaviour.WRONG_ANSWER, f"{error}: {shown(line)}") from None
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             raise misbehaved(Misbehaviour.GARBLED, shown(line)) from None
-        if (key := key_twice(line)) is not None:
+        if key is not None:
             raise misbehaved(Misbehaviour.KEY_TWICE, f"{key!r} in {shown(line)}")
         if answered.run != number:
             raise misbehaved(Misbehaviour.WRONG_NUMBER, f"run {answered.run}, expected {number}")
@@ -238,10 +241,13 @@ class Examination:
     def _restart(self) -> None:
         """Start anew; once that was done too often, the next question raises GivenUp."""
         self.restarts += 1
-        if self.restarts <= RESTARTS:
+        self._timeouts += self._implementation.timed_out
+        if self.restarts <= RESTARTS and self._timeouts < TIMEOUTS:
             self.renew()
 
     def _must_not_be_given_up(self) -> None:
+        if self._timeouts >= TIMEOUTS:
+            raise GivenUp(f"it has timed out {TIMEOUTS} times")
         if self.restarts > RESTARTS:
             raise GivenUp(f"it has been started anew {RESTARTS} times")
 

@@ -26,6 +26,8 @@ STOPPING_SECONDS: Final = 0.02
 """How often it is looked whether an implementation that was told to stop has ended."""
 LAST_WORDS_SECONDS: Final = 2.0
 """How long an implementation may take to end when it is told to."""
+WATCHDOG: Final = ("/bin/sh", "-c", 'read -r _; kill -s KILL -- "-$0"')
+"""Kills a process group when its own input closes, so that the port ends even if this process is killed."""
 
 
 class Misbehaviour(Enum):
@@ -70,6 +72,7 @@ class Implementation:
 
     def __init__(self, command: Sequence[str], timeout: float) -> None:
         self.timeout = timeout
+        self.timed_out = False
         self._out = bytearray()
         self._in = bytearray()
         self._owed = 0
@@ -83,6 +86,13 @@ class Implementation:
         except (OSError, ValueError) as error:
             reason = getattr(error, "strerror", None) or str(error)
             raise Misbehaved(Misbehaviour.NOT_STARTED, f"{command[0]}: {reason}") from None
+        self._watchdog = subprocess.Popen(  # noqa: S603 - a fixed script
+            [*WATCHDOG, str(self.process.pid)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            start_new_session=True,
+        )
         self._pipes = cast("tuple[IO[bytes], IO[bytes]]", (self.process.stdin, self.process.stdout))
         self._stdin, self._stdout = (pipe.fileno() for pipe in self._pipes)
         os.set_blocking(self._stdin, False)
@@ -105,7 +115,7 @@ class Implementation:
             if (key := key_twice(line)) is not None:
                 raise self.misbehaved(Misbehaviour.KEY_TWICE, f"{key!r} in {shown(line)}")
             return self._checked(introduction)
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise self.misbehaved(Misbehaviour.GARBLED, f"{shown(line)} is no introduction: {error}") from None
 
     def _checked(self, introduction: Introduction) -> Introduction:
@@ -154,6 +164,7 @@ class Implementation:
             if not ready:
                 if self.process.poll() is not None:  # and something that it has started holds the pipe
                     raise self._died()
+                self.timed_out = True
                 kind = Misbehaviour.SLOW if heard else Misbehaviour.SILENT
                 raise self.misbehaved(kind, f"no line within {self.timeout:g} s")
             for pipe, _ in ready:
@@ -196,7 +207,8 @@ class Implementation:
         if status is None:
             return "it closed its standard output"
         if status < 0:
-            return f"killed by {signal.Signals(-status).name}"
+            names = {it.value: it.name for it in signal.Signals}
+            return f"killed by {names.get(-status, f'signal {-status}')}"
         return f"exit status {status}"
 
     def misbehaved(self, kind: Misbehaviour, detail: str) -> Misbehaved:
@@ -231,17 +243,19 @@ class Implementation:
     def _drain(self) -> bool:
         """Take what it says now, as far as it is shown. Returns whether it may say more."""
         try:
-            while piece := os.read(self._stdout, PIECE):
-                self._in += piece[: SHOWN + 1]
-                del self._in[SHOWN + 1 :]
+            piece = os.read(self._stdout, PIECE)  # only once: a port may write without end
         except BlockingIOError:
             return True
-        return False
+        self._in += piece[: SHOWN + 1]
+        del self._in[SHOWN + 1 :]
+        return bool(piece)
 
     def end(self) -> None:
         """End the process and whatever it has started, at once."""
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.killpg(self.process.pid, signal.SIGKILL)
+        with self._watchdog:
+            self._watchdog.kill()
         self.process.wait()
         for pipe in self._pipes:
             with contextlib.suppress(OSError):

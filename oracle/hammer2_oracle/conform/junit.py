@@ -6,10 +6,12 @@ from pathlib import Path
 
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
-from hammer2_oracle.conform.divergence import AnyDivergence, Divergence, OperationDivergence, write_whole
+from hammer2_oracle.conform.divergence import AnyDivergence, Divergence, OperationDivergence
 from hammer2_oracle.conform.judging import Standing, bad
 from hammer2_oracle.conform.page import title
 from hammer2_oracle.conform.report import Report, drawn, in_counts
+from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.words import escaped
 
 
 def write(path: Path, report: Report, divergences: Sequence[AnyDivergence]) -> None:
@@ -42,8 +44,8 @@ def _what_differs(divergence: AnyDivergence) -> str:
 
 
 def printable(text: str) -> str:
-    """What an implementation says may hold what no XML may: that is written as Python would."""
-    return "".join(c if c.isprintable() or c == "\n" else repr(c)[1:-1] for c in text)
+    """Escape the characters that XML does not allow, keeping line ends."""
+    return "\n".join(map(escaped, text.split("\n")))
 
 
 def _campaigns(report: Report) -> list[TestCase]:

@@ -8,6 +8,7 @@ import msgspec
 from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.decision.record import OUTCOMES, Vector, path_name
 from hammer2_oracle.records.kinds import Contradiction, Difference, RecordKind
+from hammer2_proofs.support.optional import missing
 from hammer2_spec.configuration import Verdict
 from hammer2_spec.notation import draw as draw_slots
 from hammer2_spec.notation import format_flags, format_focus, format_nmasters
@@ -30,7 +31,7 @@ def judge(
 ) -> Iterator[tuple[int, list[Difference]]]:
     """Compare the answers of vectors with those of a decision."""
     suspects: Mapping[int, Verdict | None]
-    if len(vectors) > FEW:
+    if len(vectors) > FEW and not missing("numba", "llvmlite"):
         suspects = compiled_suspects(vectors, decision, semantics)
     else:
         suspects = dict.fromkeys(range(len(vectors)))

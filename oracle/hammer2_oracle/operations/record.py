@@ -201,27 +201,30 @@ class Filled(Changes, kw_only=True):
 
 
 class Call(Struct, forbid_unknown_fields=True, omit_defaults=True, tag_field="f"):
-    """A call on a layer below. ``fx`` are its effects, and no part of the call."""
+    """A call on a layer below. ``fx`` are its effects, and no part of the call.
+
+    Any pointer may be null: a faulty implementation can pass NULL, and that is a divergence, not a malformed record.
+    """
 
 
 class Kmalloc(Call, tag="kmalloc"):
     """A new cluster."""
 
-    cluster: Id
+    cluster: Pointer
 
 
 class Kfree(Call, tag="kfree"):
     """A cluster's end."""
 
-    cluster: Id
+    cluster: Pointer
 
 
 class Kprintf(Call, tag="kprintf"):
     """A message, and whom it is about."""
 
     msg: Literal["already_locked", "not_locked", "cparent_null", "parent_mismatch", "snapshot"]
-    cluster: Id | UnsetType = UNSET
-    chain: Id | UnsetType = UNSET
+    cluster: Pointer | UnsetType = UNSET
+    chain: Pointer | UnsetType = UNSET
     parent: Pointer | UnsetType = UNSET
     against: Pointer | UnsetType = UNSET
 
@@ -236,42 +239,42 @@ class Tsleep(Call, tag="tsleep"):
 class ChainRef(Call, tag="chain_ref"):
     """See ChainLayer.ref."""
 
-    chain: Id
+    chain: Pointer
     fx: Changes | UnsetType = UNSET
 
 
 class ChainDrop(Call, tag="chain_drop"):
     """See ChainLayer.drop."""
 
-    chain: Id
+    chain: Pointer
     fx: Changes | UnsetType = UNSET
 
 
 class ChainUnlock(Call, tag="chain_unlock"):
     """See ChainLayer.unlock."""
 
-    chain: Id
+    chain: Pointer
     fx: Changes | UnsetType = UNSET
 
 
 class ChainSetflush(Call, tag="chain_setflush"):
     """See ChainLayer.setflush."""
 
-    chain: Id
+    chain: Pointer
     fx: Changes | UnsetType = UNSET
 
 
 class Flush(Call, tag="flush"):
     """See ChainLayer.flush."""
 
-    chain: Id
+    chain: Pointer
     fx: Changes | UnsetType = UNSET
 
 
 class ChainLock(Call, tag="chain_lock"):
     """See ChainLayer.lock."""
 
-    chain: Id
+    chain: Pointer
     how: I32
     fx: Changes | UnsetType = UNSET
 
@@ -279,7 +282,7 @@ class ChainLock(Call, tag="chain_lock"):
 class ChainLookup(Call, tag="chain_lookup"):
     """See ChainLayer.lookup; cache: the slot's cache_index before."""
 
-    parent: Id
+    parent: Pointer
     key_next: U64
     key_beg: U64
     key_end: U64
@@ -291,8 +294,8 @@ class ChainLookup(Call, tag="chain_lookup"):
 class ChainNext(Call, tag="chain_next"):
     """See ChainLayer.next."""
 
-    parent: Id
-    chain: Id
+    parent: Pointer
+    chain: Pointer
     key_next: U64
     key_beg: U64
     key_end: U64
@@ -319,7 +322,7 @@ class ChainRename(Call, tag="chain_rename"):
     """See ChainLayer.rename."""
 
     parent: Pointer
-    chain: Id
+    chain: Pointer
     flags: I32
     bref: BlockrefRecord | None
     fx: Renamed | UnsetType = UNSET
@@ -329,7 +332,7 @@ class ChainDelete(Call, tag="chain_delete"):
     """See ChainLayer.delete."""
 
     parent: Pointer
-    chain: Id
+    chain: Pointer
     flags: I32
     fx: Changes | UnsetType = UNSET
 
@@ -337,7 +340,7 @@ class ChainDelete(Call, tag="chain_delete"):
 class ChainModify(Call, tag="chain_modify"):
     """See ChainLayer.modify."""
 
-    chain: Id
+    chain: Pointer
     flags: I32
     fx: Changes | UnsetType = UNSET
 
@@ -346,8 +349,8 @@ class ChainResize(Call, tag="chain_resize"):
     """See ChainLayer.resize."""
 
     ip: Pointer
-    parent: Id
-    chain: Id
+    parent: Pointer
+    chain: Pointer
     nradix: I32
     flags: I32
     fx: Changes | UnsetType = UNSET
@@ -356,25 +359,25 @@ class ChainResize(Call, tag="chain_resize"):
 class InodeRepoint(Call, tag="inode_repoint"):
     """See ChainLayer.inode_repoint."""
 
-    ip: Id
-    pip: None
-    cluster: Id
+    ip: Pointer
+    pip: Pointer
+    cluster: Pointer
 
 
 class Vsetisdirty(Call, tag="vsetisdirty"):
     """See ChainLayer.vsetisdirty."""
 
-    ip: Id
+    ip: Pointer
 
 
 class InodeCreate(Call, tag="inode_create"):
     """See ChainLayer.inode_create."""
 
-    dip: Annotated[str, Meta(pattern="^iroot:[0-9]+$(?!\n)", max_length=32)]
+    dip: Annotated[str, Meta(pattern="^iroot:[0-9]+$(?!\n)", max_length=32)] | None
     va_type: I32
     va_mode: I32
     name_len: U32
-    cluster: None
+    cluster: Pointer
     flags: I32
     fx: InodeCreated
 
@@ -382,14 +385,14 @@ class InodeCreate(Call, tag="inode_create"):
 class InodeUnlockEx(Call, tag="inode_unlock_ex"):
     """See ChainLayer.inode_unlock_ex."""
 
-    ip: Id
-    cluster: Id
+    ip: Pointer
+    cluster: Pointer
 
 
 class Uuidgen(Call, tag="uuidgen"):
     """See ChainLayer.uuidgen."""
 
-    chain: Id
+    chain: Pointer
     offset: U32
     count: Count
     fx: Filled
@@ -404,7 +407,7 @@ class Dirhash(Call, tag="dirhash"):
 class Adjreadcounter(Call, tag="adjreadcounter"):
     """See ChainLayer.adjreadcounter."""
 
-    chain: Id
+    chain: Pointer
     bytes: U32
 
 
@@ -414,13 +417,13 @@ class IoGetblk(Call, tag="io_getblk"):
     hmp: Pointer
     data_off: U64
     bytes: U32
-    cluster: Id
+    cluster: Pointer
 
 
 class Callback(Call, tag="callback"):
     """The caller's callback is called at once."""
 
-    cluster: Id
+    cluster: Pointer
     chain: Pointer
     lbase: I32
 

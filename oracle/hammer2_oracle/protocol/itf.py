@@ -14,51 +14,99 @@ from msgspec import ValidationError
 
 from hammer2_oracle.protocol import kind
 from hammer2_oracle.protocol.following import Rules
-from hammer2_oracle.protocol.notation import TIDS, WIDE, all_fields, field_of
-from hammer2_oracle.protocol.record import LIMITS, SAME, Cluster, Event, ProtocolTrace, require_whole
+from hammer2_oracle.protocol.notation import TIDS, WIDE, Form, all_fields, field_of
+from hammer2_oracle.protocol.record import (
+    LIMITS,
+    MOST,
+    MOST_WRITES,
+    SAME,
+    Cluster,
+    Event,
+    ProtocolTrace,
+    Value,
+    require_whole,
+)
 from hammer2_spec.protocol.state import ALTERNATIVES, INGREDIENTS, SEQUENCES, UNLIMITED, Phase, Setup, State
 
 ACTION: Final = "action"
-TITLE: Final = re.compile(r"([A-Za-z]+)(?:\(([0-9]+(?:, [0-9]+)*)\))?")
+TITLE: Final = re.compile(r"([A-Za-z]+)(?:\(([0-9]{1,9}(?:, [0-9]{1,9})*)\))?")
 TRACE: Final = msgspec.json.Decoder(dict[str, Any])
 
 
 def unmarked(value: Any) -> Any:  # noqa: ANN401 - any JSON
-    """A value of ITF as plain JSON: big integers and tuples without their marks."""
-    if isinstance(value, dict):
-        if value.keys() == {"#bigint"}:
-            return int(value["#bigint"])
-        if value.keys() == {"#tup"}:
-            return [unmarked(inner) for inner in value["#tup"]]
-        return {name: unmarked(inner) for name, inner in value.items()}
-    return [unmarked(inner) for inner in value] if isinstance(value, list) else value
+    """Convert an ITF value to plain JSON. A function over 0..n-1 or 1..n becomes a list. Raise ValidationError."""
+    if isinstance(value, list):
+        return [unmarked(inner) for inner in value]
+    if not isinstance(value, dict):
+        return value
+    match [*value.items()]:
+        case [("#bigint", str(digits))] if re.fullmatch("-?[0-9]{1,2000}", digits):
+            return int(digits)
+        case [("#tup" | "#set", list(items))]:
+            return unmarked(items)
+        case [("#map", list(pairs))]:
+            return _sequence(unmarked(pairs))
+    if any(name.startswith("#") and name != "#meta" for name in value):
+        raise ValidationError(f"Expected a decimal #bigint, a #tup, a #set or a #map, not {json.dumps(value)[:60]}")
+    return {name: unmarked(inner) for name, inner in value.items() if name != "#meta"}
+
+
+def _sequence(pairs: list[Any]) -> list[Any]:
+    found = dict(it for it in pairs if isinstance(it, list) and len(it) == 2 and type(it[0]) is int)
+    keys = sorted(found)
+    if keys not in ([*range(len(pairs))], [*range(1, len(pairs) + 1)]):
+        raise ValidationError("Expected a #map whose keys are consecutive integers from 0 or 1")
+    return [found[key] for key in keys]
 
 
 def decode(line: bytes) -> ProtocolTrace:
     """Read a whole ITF trace. Raises msgspec.DecodeError."""
-    meta, states = _parts(TRACE.decode(line))
+    itf = TRACE.decode(line)
+    meta, states = _parts(itf)
     try:
-        cluster = _cluster(meta["setup"], states[0])
+        cluster = _cluster(unmarked(meta["setup"]), states[0])
+        if cluster.writes > (most := max(MOST_WRITES, len(states))):
+            raise ValidationError(f"Expected at most {most} - at `$.#meta.setup.writes`")
         seen = [_seen(cluster, state, f"states[{number}]") for number, state in enumerate(states)]
         events = [Event(*_named(states[number], number), seen[number]) for number in range(1, len(states))]
     except (KeyError, TypeError, AttributeError) as error:
         raise ValidationError(f"Expected a trace of the protocol with its setup: {error!r}") from None
-    trace = ProtocolTrace(str(meta.get("description", "ITF")), cluster, events, seen[0])
+    trace = ProtocolTrace(str(meta.get("description", "ITF")), cluster, events + _closing(itf, seen), seen[0])
     require_whole(trace)
     return trace
 
 
+def _closing(itf: Mapping[str, Any], seen: Sequence[dict[str, Any]]) -> list[Event]:
+    """Return the step from the last state of a lasso to the start of its loop, unless the trace already has it."""
+    loop = unmarked(itf.get("loop"))
+    if loop is None:
+        return []
+    if type(loop) is not int or not 0 <= loop < len(seen):
+        raise ValidationError(f"Expected the index of a state, 0 to {len(seen) - 1} - at `$.loop`")
+    return [] if loop < len(seen) - 1 and seen[loop] == seen[-1] else [Event(seen=seen[loop])]
+
+
 def _parts(itf: dict[str, Any]) -> tuple[dict[str, Any], list[dict[str, Any]]]:
     """What is said about a trace, and its states."""
-    meta, states = unmarked(itf.get("#meta")), unmarked(itf.get("states"))
+    meta, states = itf.get("#meta"), unmarked(itf.get("states"))
     if not isinstance(meta, dict) or not isinstance(meta.get("setup"), dict):
         raise ValidationError("Expected the setup of the protocol - at `$.#meta.setup`")
     if not isinstance(states, list) or not states or not all(isinstance(state, dict) for state in states):
         raise ValidationError("Expected at least one state - at `$.states`")
+    declared = msgspec.convert(itf.get("vars"), set[str] | None)
+    for number, state in enumerate(states):
+        if declared is not None and (others := sorted(state.keys() - declared)):
+            raise ValidationError(f"Expected a variable that vars declares - at `$.states[{number}].{others[0]}`")
+    if "init" not in str(states[0].get(ACTION, "init")).lower():
+        raise ValidationError(f"Expected init - at `$.states[0].{ACTION}`")
     return meta, states
 
 
 def _cluster(setup: Mapping[str, Any], first: Mapping[str, Any]) -> Cluster:
+    if not 1 <= setup["masters"] <= MOST:
+        raise ValidationError(f"Expected 1 to {MOST} - at `$.#meta.setup.masters`")
+    if first.get("clients", setup["views"]) == []:
+        raise ValidationError("Expected at least one client - at `$.states[0].clients`")
     nodes, clients = first.get("nodes", [{}] * setup["masters"]), first.get("clients", [{}] * len(setup["views"]))
     if other := [name for name in ALTERNATIVES if setup.get(name)]:
         raise ValidationError(f"Expected the protocol as it is, not with {other[0]} - at `$.#meta.setup`")
@@ -90,20 +138,31 @@ def _seen(cluster: Cluster, state: Mapping[str, Any], place: str) -> dict[str, A
     """The variables of a state as fields of a record."""
     model, seen = cluster.model, {}
     narrow = model.setup._replace(rank_tids=True)
+    for name, value in model.initial[0]._asdict().items():
+        if isinstance(value, tuple) and len(state.get(name, value)) != len(value):
+            raise ValidationError(f"Expected a sequence of length {len(value)} - at `$.{place}.{name}`")
     for path, value in _paths(state):
         try:
             form = field_of(model.initial[0], path).form
-            seen[path] = form.write(narrow, value) if isinstance(value, int) and not isinstance(value, bool) else value
+            seen[path] = _written(form, narrow, value) if type(value) is int else msgspec.convert(value, Value)
         except ValueError as error:
             raise ValidationError(f"Expected {error} - at `$.{place}.{path.replace('.', '/')}`") from None
     return seen
+
+
+def _written(form: Form, setup: Setup, number: int) -> object:
+    """Convert an integer to the notation of records. Raise ValueError if that would lose some of it."""
+    written = form.write(setup, number)
+    if number < 0 or isinstance(written, bool) or form.read(setup, written) != number:
+        raise ValueError(f"a value that this field can have, not {number}")
+    return written
 
 
 def _paths(state: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
     for name, value in state.items():
         if name in (ACTION, "#meta"):
             continue
-        if isinstance(value, list):
+        if isinstance(value, list) and name in ("nodes", "clients", "soft"):
             yield from ((f"{name}[{i}].{inner}", it) for i, record in enumerate(value) for inner, it in record.items())
         else:
             yield name, value

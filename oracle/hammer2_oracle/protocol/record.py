@@ -16,6 +16,8 @@ from hammer2_spec.transition_system import Model
 
 MOST: Final = 64
 """Masters, slaves, clients."""
+MOST_WRITES: Final = 4096
+"""Writes that a trace can refer to, unless it has more events than this."""
 Few: TypeAlias = Annotated[int, Meta(ge=0, le=MOST)]
 Some: TypeAlias = Annotated[int, Meta(ge=1, le=MOST)]
 Number: TypeAlias = Annotated[int, Meta(ge=0, le=2**31 - 1)]
@@ -119,6 +121,9 @@ DECODER: Final = msgspec.json.Decoder(ProtocolTrace)
 def decode(line: bytes) -> ProtocolTrace:
     """Read one line, and see that what it speaks of is there. Raises msgspec.DecodeError."""
     trace = DECODER.decode(line)
+    # Each write takes a bit in every state. An event begins at most one, so a larger bound changes nothing.
+    if trace.cluster.writes > (enough := max(len(trace.events) + 1, MOST_WRITES)):
+        trace = msgspec.structs.replace(trace, cluster=msgspec.structs.replace(trace.cluster, writes=enough))
     require_whole(trace)
     return trace
 

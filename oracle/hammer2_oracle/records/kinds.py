@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from hammer2_cluster.decision.registry import Decision
+from hammer2_oracle.records.framing import LOG_LINE, json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable, key_twice
 from hammer2_spec.semantics import Semantics
 
@@ -87,7 +88,7 @@ def read_records(lines: Lines) -> Iterator[tuple[int, bytes, RecordKind, Any] | 
         Unreadable: the rest of the file cannot be read.
     """
     kind = None
-    for line in lines:
+    for number, line in json_texts(lines):
         try:
             if kind is None:
                 kind = recognise(line)
@@ -100,9 +101,10 @@ def read_records(lines: Lines) -> Iterator[tuple[int, bytes, RecordKind, Any] | 
             if (key := key_twice(line, record)) is not None:
                 raise msgspec.ValidationError(f"Object contains field `{key}` more than once")
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            yield explain(lines, line, kind, error)
+            cause = explain(lines, line, kind, error)
+            yield Unreadable(lines.file, number, cause.field, cause.reason)
         else:
-            yield lines.number, line, kind, record
+            yield number, line, kind, record
 
 
 def recognise(line: bytes) -> RecordKind:
@@ -135,6 +137,10 @@ def explain(lines: Lines, line: bytes, kind: RecordKind | None, error: Exception
     """Say in one line what is wrong with a line."""
     if not line.strip():
         return lines.unreadable("is empty, expected a JSON object")
+    if LOG_LINE.match(line):
+        return lines.unreadable("is a log line without a record; filter the log first, for example with grep '{'")
+    if line.startswith((b"#", b"//")):
+        return lines.unreadable("is a comment, which JSON does not allow; remove it")
     if isinstance(error, RecursionError):
         return lines.unreadable("is nested too deeply")
     if isinstance(error, UnicodeDecodeError):

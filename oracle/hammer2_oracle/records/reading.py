@@ -1,7 +1,6 @@
 """Lines of files that may be large, compressed, cut short or no text at all, within bounded memory."""
 
 import json
-import lzma
 import sys
 from collections import Counter
 from collections.abc import Iterator
@@ -12,18 +11,14 @@ from typing import BinaryIO, Final, Self
 import msgspec
 from msgspec import UNSET
 
+from hammer2_oracle.records.decoding import DecodingError, decoded
 from hammer2_oracle.terminal.words import shortened
 
 LINE_LIMIT: Final = 64 * 2**20
 """Bytes in a line at the most."""
-XZ_MEMORY_LIMIT: Final = 128 * 2**20
-"""Bytes of memory that decompression may take at the most; `xz -9` needs 65 MiB."""
 PIECE: Final = 2**18
 """Bytes that are read, or decompressed, at a time."""
 
-ITF_NAME: Final = ".itf.json"
-"""A file that is so named is one record, whatever lines it has."""
-XZ_MAGIC: Final = b"\xfd7zXZ\x00"
 ENCODE: Final = msgspec.json.Encoder().encode
 REST: Final = "from here on the file is not judged"
 BYTE_ORDER_MARK: Final = b"\xef\xbb\xbf"
@@ -43,7 +38,7 @@ class Lines:
     """The lines of one file, numbered from 1, without their line ends.
 
     Args:
-        file: its name; ``-`` is standard input. What begins like xz, or is named so, is decompressed.
+        file: its name; ``-`` is standard input. Compression and encoding are detected from the content.
 
     Raises:
         Unreadable: when it is opened or while it is read. Every line before has been delivered by then.
@@ -52,7 +47,6 @@ class Lines:
     def __init__(self, file: str) -> None:
         self.file = "standard input" if file == "-" else file
         self.named_xz = file.endswith(".xz")
-        self.is_one_record = file.endswith(ITF_NAME)
         self.number = 1
         """Of the line that is delivered next, or could not be."""
         self.bytes_read = 0
@@ -69,7 +63,7 @@ class Lines:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        if self.stream is not sys.stdin.buffer:
+        if self.stream is not getattr(sys.stdin, "buffer", None):
             self.stream.close()
 
     def unreadable_file(self, reason: str) -> Unreadable:
@@ -84,11 +78,11 @@ class Lines:
         pieces: list[bytes] = []
         size = 0
         for text in self._text():
-            *ends, rest = [text] if self.is_one_record else text.split(b"\n")
+            *ends, rest = text.split(b"\n")
             for end in ends:
                 if size + len(end) > LINE_LIMIT:
                     raise self.unreadable(f"the line is longer than {LINE_LIMIT >> 20} MiB; {REST}")
-                yield b"".join((*pieces, end)) if pieces else end
+                yield (b"".join((*pieces, end)) if pieces else end).removeprefix(BYTE_ORDER_MARK)
                 self.number += 1
                 pieces, size = [], 0
             if rest:
@@ -97,7 +91,7 @@ class Lines:
             if size > LINE_LIMIT:
                 raise self.unreadable(f"the line is longer than {LINE_LIMIT >> 20} MiB; {REST}")
         if pieces:
-            yield b"".join(pieces)
+            yield b"".join(pieces).removeprefix(BYTE_ORDER_MARK)
             self.number += 1
         if self.number == 1:
             raise self.unreadable_file("is empty, expected at least one record")
@@ -115,35 +109,10 @@ class Lines:
             yield piece
 
     def _text(self) -> Iterator[bytes]:
-        source = self._bytes()
-        first = b""
-        while len(first) < len(XZ_MAGIC) and (piece := next(source, b"")):
-            first += piece
-        if first.startswith(XZ_MAGIC) or self.named_xz:
-            yield from self._decompressed(first, source)
-            return
-        if first.startswith(BYTE_ORDER_MARK):
-            raise self.unreadable("begins with a byte order mark, expected JSON")
-        yield first
-        yield from source
-
-    def _decompressed(self, piece: bytes, source: Iterator[bytes]) -> Iterator[bytes]:
-        while piece:
-            decompressor = lzma.LZMADecompressor(lzma.FORMAT_XZ, XZ_MEMORY_LIMIT)
-            while not decompressor.eof:
-                try:
-                    yield decompressor.decompress(piece, PIECE)
-                except lzma.LZMAError as error:
-                    raise self.unreadable(f"the xz data cannot be read: {error}; {REST}") from None
-                piece = b""
-                if decompressor.needs_input and not decompressor.eof:
-                    piece = next(source, b"")
-                    if not piece:
-                        raise self.unreadable("the xz data ends too early: the file is cut short")
-            # Another stream may follow, after zero bytes.
-            piece = (decompressor.unused_data or next(source, b"")).lstrip(b"\0")
-            while not piece and (piece := next(source, b"")):
-                piece = piece.lstrip(b"\0")
+        try:
+            yield from decoded(self._bytes(), PIECE, must_be_xz=self.named_xz)
+        except DecodingError as error:
+            raise self.unreadable(f"{error}; {REST}") from None
 
 
 def key_twice(line: bytes, read: object = UNSET) -> str | None:
@@ -162,5 +131,5 @@ def key_twice(line: bytes, read: object = UNSET) -> str | None:
     def look(pairs: list[tuple[str, object]]) -> None:
         found.extend(key for key, count in Counter(key for key, _ in pairs).items() if count > 1)
 
-    json.loads(line, object_pairs_hook=look)
+    json.loads(line, object_pairs_hook=look, parse_int=str)
     return found[0] if found else None

@@ -1,13 +1,13 @@
 """What ``hammer2-cluster check`` prints."""
 
 import json
-import shlex
 from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
 import click
 
+from hammer2_cluster.core.program import quoted
 from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.records.check import Tally
 from hammer2_oracle.terminal.options import complain, reproduce
@@ -88,7 +88,7 @@ def reproduction(
     rows = [it.row for it in tally.divergences] or [row for row, _ in tally.undecided]
     if not rows:
         return None
-    line = shlex.quote(rows[0].text.decode())
+    line = quoted(rows[0].text.decode())
     return f"printf '%s\\n' {line} | {reproduce('check', decision, semantics, ['-'])}"
 
 

@@ -9,7 +9,7 @@ import click
 
 from hammer2_cluster.core.program import NAME, pasted
 from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, Decision
-from hammer2_oracle.terminal.words import shortened
+from hammer2_oracle.terminal.words import escaped, shortened
 from hammer2_spec.semantics import Semantics, describe, parse
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -109,4 +109,4 @@ def reproduce(command: str, decision: Decision, semantics: Semantics, arguments:
 def complain(message: str) -> None:
     """Print one line on standard error. Where that cannot be written, the exit status still says it."""
     with suppress(OSError):
-        click.echo(f"{NAME}: {shortened(' '.join(message.split()))}", err=True)
+        click.echo(f"{NAME}: {escaped(shortened(' '.join(message.split())))}", err=True)

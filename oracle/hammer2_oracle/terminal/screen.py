@@ -4,6 +4,8 @@ import sys
 
 import click
 
+from hammer2_oracle.terminal.words import escaped
+
 
 class Screen:
     """Standard output, line by line."""
@@ -16,8 +18,8 @@ class Screen:
             self._console = Console(highlight=False, markup=False, emoji=False, soft_wrap=True)
 
     def line(self, text: str = "", style: str = "") -> None:
-        """Print one line; the style is one of rich's and shows on a terminal only."""
+        """Print exactly one line, with control characters escaped. The rich style applies on a terminal only."""
         if self._console:
-            self._console.print(text, style=style)
+            self._console.print(escaped(text), style=style)
         else:
-            click.echo(text)
+            click.echo(escaped(text))

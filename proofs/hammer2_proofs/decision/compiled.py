@@ -26,6 +26,8 @@ import numba
 import numba.core.config
 import numpy as np
 
+from hammer2_proofs.support.paths import cache_home
+
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -82,8 +84,7 @@ def compiled(
 
 def cache_root() -> Path:
     """Where compiled code is kept: $HAMMER2_CACHE, or hammer2-cluster in the user's cache directory."""
-    user = os.environ.get("XDG_CACHE_HOME") or Path("~/.cache").expanduser()
-    return Path(os.environ.get("HAMMER2_CACHE") or Path(user) / "hammer2-cluster") / "decisions"
+    return cache_home() / "decisions"
 
 
 def _kept_in(directory: Path, function: FunctionType) -> Callable[..., Any]:

@@ -8,12 +8,16 @@ nothing, to compile or to run.
 import ast
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import groupby, pairwise
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from hammer2_proofs.explorer.layout import WORD_BITS, Key, Layout, alike_keys
 from hammer2_proofs.explorer.machine import Machine, place
 from hammer2_proofs.explorer.translate import CHOICE, Translator
 from hammer2_spec.transition_system import Action, Model
+
+if TYPE_CHECKING:
+    from hammer2_proofs.explorer.machine import Machine
+
 
 SEED = 0x9E3779B97F4A7C15
 FIRST = 0xD6E8FEB86659FD93
@@ -245,14 +249,18 @@ class Kernels:
         """The functions that the actions run."""
         return self._steps.functions
 
-    def load(self, *, keep: bool = True) -> Machine:
+    def load(self, *, keep: bool = True) -> "Machine":
         """The machine code, from the disk if it has been there before; without ``keep`` it is never put there."""
         if self._machine is None:
+            from hammer2_proofs.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
+
             self._machine = Machine(self.text, keep=keep)
         return self._machine
 
-    def begin(self) -> Machine:
+    def begin(self) -> "Machine":
         """What is there, else machine code that is made sooner and runs slower: enough for the first states."""
+        from hammer2_proofs.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
+
         is_there = self._machine is not None or place(self.text).exists()
         return self.load() if is_there else Machine(self.text, level=0)
 

@@ -10,8 +10,6 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from hammer2_proofs.explorer.machine import Machine
-
 TEXT = '''
 @entry
 def reverse(starts: ints, targets: links, states: int, begins: ints, at: ints, sources: links):
@@ -141,6 +139,8 @@ class Graph:
     """
 
     def __init__(self, starts: Array, targets: Array, goals: Array) -> None:
+        from hammer2_proofs.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
+
         self.starts, self.targets, self.goals = starts, targets, goals
         self.states = len(goals)
         self._machine = Machine(TEXT)

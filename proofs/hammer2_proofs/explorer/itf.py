@@ -9,18 +9,18 @@ from hammer2_spec.transition_system import Model
 EXACT = 2**53
 
 
-def value(thing: object) -> object:
-    """A value of a state in ITF: records as maps, tuples as lists, ints beyond 53 bits as #bigint."""
+def value(thing: object, exact: int = EXACT) -> object:
+    """Convert a value of a state to JSON. Integers from ``exact`` on become #bigint; ITF requires that of all."""
     if isinstance(thing, bool):
         return thing
     if isinstance(thing, IntEnum):
         return thing.name
     if isinstance(thing, int):
-        return thing if abs(thing) < EXACT else {"#bigint": str(thing)}
+        return thing if abs(thing) < exact else {"#bigint": str(thing)}
     if hasattr(thing, "_fields"):
-        return {name: value(inner) for name, inner in zip(thing._fields, thing, strict=True)}  # type: ignore[call-overload]  # a NamedTuple
+        return {name: value(inner, exact) for name, inner in zip(thing._fields, thing, strict=True)}  # type: ignore[call-overload]  # a NamedTuple
     if isinstance(thing, tuple):
-        return [value(inner) for inner in thing]
+        return [value(inner, exact) for inner in thing]
     raise TypeError(f"{thing!r} is no value of a state")
 
 
@@ -47,4 +47,4 @@ def export(model: Model[Any, Any], invariant: str, trace: Trace, cycle: Trace | 
 
 
 def _state(state: Any) -> dict[str, object]:  # noqa: ANN401  # a state of any model
-    return {name: value(inner) for name, inner in zip(state._fields, state, strict=True)}
+    return {name: value(inner, 0) for name, inner in zip(state._fields, state, strict=True)}

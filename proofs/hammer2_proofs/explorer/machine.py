@@ -7,6 +7,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
@@ -18,6 +19,7 @@ import numpy as np
 
 from hammer2_proofs.explorer import compiler
 from hammer2_proofs.explorer.machine_code import emitting, expressions, language, statements
+from hammer2_proofs.support.paths import cache_home
 
 KEPT_DAYS = 30
 """Machine code that has not been used for so long is removed when other code is made."""
@@ -27,10 +29,7 @@ SPEED_LEVEL = 1
 
 def cache_directory() -> Path:
     """Where machine code is kept: $HAMMER2_CACHE, or the user's cache directory."""
-    root = os.environ.get("HAMMER2_CACHE")
-    if root:
-        return Path(root) / "explorer"
-    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "hammer2-cluster" / "explorer"
+    return cache_home() / "explorer"
 
 
 @cache
@@ -84,13 +83,19 @@ def place(text: str, level: int = SPEED_LEVEL) -> Path:
 def kept(text: str, level: int = SPEED_LEVEL) -> bytes:
     """The object file of a text, from the disk if it has been there before."""
     path = place(text, level)
-    directory = path.parent
-    if path.exists():
+    with suppress(OSError):
         checksum, code = _split(path.read_bytes())
         if checksum == hashlib.sha256(code).digest():  # code that was cut short would take the process with it
             os.utime(path)
             return code
     code = made(text, level)
+    with suppress(OSError):  # the cache only saves time
+        _store(path, code)
+    return code
+
+
+def _store(path: Path, code: bytes) -> None:
+    directory = path.parent
     directory.mkdir(parents=True, exist_ok=True)
     old = time.time() - KEPT_DAYS * 86_400
     for other in directory.glob("*.o"):
@@ -100,7 +105,6 @@ def kept(text: str, level: int = SPEED_LEVEL) -> bytes:
     with tempfile.NamedTemporaryFile(dir=directory, suffix=".new", delete=False) as file:
         file.write(hashlib.sha256(code).digest() + code)
     Path(file.name).replace(path)
-    return code
 
 
 def _given(argument: object) -> object:

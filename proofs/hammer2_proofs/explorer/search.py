@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
@@ -26,8 +26,11 @@ from hammer2_proofs.explorer.generate import (
     mix,
 )
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
-from hammer2_proofs.explorer.machine import Machine
 from hammer2_spec.transition_system import Action, Model, sentence
+
+if TYPE_CHECKING:
+    from hammer2_proofs.explorer.machine import Machine
+
 
 MEBIBYTE = 2**20
 BUFFER = 2**14
@@ -70,7 +73,7 @@ class Found:
     model: Model[Any, Any]
     layout: Layout
     kernels: Kernels
-    machine: Machine
+    machine: "Machine"
     workers: int
     symmetry: bool
     setup: Numbers
@@ -144,7 +147,7 @@ class Pool:
         """Memory in use."""
         return self.known * (8 * self.words + 4) + 8 * len(self.table)
 
-    def make_room(self, machine: Machine, coming: int) -> None:
+    def make_room(self, machine: "Machine", coming: int) -> None:
         """Double the table until that many more states fit in."""
         size = len(self.table)
         while self.known + coming > FULLEST * size:

@@ -17,9 +17,8 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from enum import Enum
 from functools import cache
-from typing import Final, Literal, TypeAlias, get_args
+from typing import Any, Final, Literal, TypeAlias, get_args
 
-import cvc5
 import z3
 
 from hammer2_proofs.smt.values import Truth, Value, concrete, negation
@@ -28,7 +27,7 @@ Solver: TypeAlias = Literal["z3", "cvc5"]
 SOLVERS: Final[tuple[Solver, ...]] = get_args(Solver)
 
 TIMEOUT_SECONDS: Final = 900.0
-"""How long a solver may take for one question, in real time; the hardest takes about 10 s on an idle machine."""
+"""CPU time for one query; the hardest takes about 10 s on an idle machine."""
 
 WORKER: Final = ThreadPoolExecutor(max_workers=1)
 """The solvers work in a thread of their own: Ctrl-C must find Python at work, not code that takes no notice of it."""
@@ -98,7 +97,7 @@ class Result:
 
 
 def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TIMEOUT_SECONDS) -> Result:
-    """Ask a solver, within so many seconds of real time for each question.
+    """Ask a solver, within so many seconds of CPU time for each question.
 
     Raises NotReproduced, and KeyboardInterrupt on Ctrl-C: z3 stops at once, cvc5 when it has an answer.
     """
@@ -130,7 +129,7 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
     if obligation.goal is True:
         return result(Status.PROVED)
     question = [*obligation.hypotheses, negation(obligation.goal)]
-    found = ASK[solver](question, timeout)
+    found = _ask(solver, question, timeout)
     if isinstance(found, str):
         return result(Status.UNDECIDED, found)
     if found is None:
@@ -158,7 +157,7 @@ def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprR
 @cache
 def _possible(hypotheses: tuple[z3.BoolRef, ...], solver: Solver, timeout: float) -> bool | str:
     """Whether hypotheses can hold together, or why the solver gave up. Many obligations have the same ones."""
-    found = ASK[solver](hypotheses, timeout)
+    found = _ask(solver, hypotheses, timeout)
     return found if isinstance(found, str) else found is not None
 
 
@@ -178,6 +177,19 @@ Found: TypeAlias = Callable[[z3.ExprRef], z3.ExprRef] | str | None
 """A model, as a function of terms; None if there is none; or why the solver gave up."""
 
 
+def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float) -> Found:
+    """Query a solver. Solvers limit wall-clock time, so a query that was short of CPU time is repeated with more."""
+    limit = timeout
+    while True:
+        wall, cpu = time.monotonic(), time.process_time()
+        found = ASK[solver](conditions, limit)
+        if not isinstance(found, str) or time.monotonic() - wall < 0.9 * limit:
+            return found
+        if time.process_time() - cpu >= 0.9 * timeout:
+            return f"no answer within {timeout:g} s"
+        limit *= 2
+
+
 def _ask_z3(conditions: Sequence[Truth], timeout: float) -> Found:
     # The plain solver: on these goals several times faster than the one that z3 would choose and prepare.
     solver = z3.SimpleSolver()
@@ -195,6 +207,8 @@ def _ask_z3(conditions: Sequence[Truth], timeout: float) -> Found:
 
 
 def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
+    import cvc5  # noqa: PLC0415 - optional
+
     solver = cvc5.Solver(cvc5.TermManager())
     solver.setOption("tlimit-per", str(int(timeout * 1000)))
     solver.setOption("produce-models", "true")
@@ -214,7 +228,7 @@ def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
     return f"gave up: {answer}"
 
 
-def _model_of_cvc5(solver: cvc5.Solver, symbols: cvc5.SymbolManager) -> Found:
+def _model_of_cvc5(solver: Any, symbols: Any) -> Found:  # noqa: ANN401 - cvc5 has no types
     """A model of cvc5 as one of z3: the constants' values are handed over."""
     copy = z3.Solver()
     copy.set("ctrl_c", False)

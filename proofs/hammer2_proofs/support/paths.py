@@ -1,7 +1,10 @@
 """Locations of data files, in a checkout and in an installed package."""
 
+import os
 from pathlib import Path
 from typing import Final
+
+import platformdirs
 
 _PACKAGE: Final = Path(__file__).resolve().parents[1]
 
@@ -11,3 +14,8 @@ ROOT: Final = _PACKAGE.parent if INSTALLED else _PACKAGE.parents[1]
 """The checkout, or the directory that the packages are installed in."""
 DATA: Final = (_PACKAGE if INSTALLED else ROOT) / "data"
 RESULTS: Final = _PACKAGE / "results"
+
+
+def cache_home() -> Path:
+    """Return $HAMMER2_CACHE or the user's cache directory. It may be missing or read-only."""
+    return Path(os.environ.get("HAMMER2_CACHE") or platformdirs.user_cache_dir("hammer2-cluster"))

@@ -1,0 +1,114 @@
+"""Turn the bytes of a file into UTF-8 with LF line ends, piece by piece: decompress, then transcode."""
+
+import bz2
+import codecs
+import lzma
+import re
+import sys
+import zlib
+from collections.abc import Callable, Iterator
+from itertools import chain
+from typing import Any, Final
+
+if sys.version_info >= (3, 14):
+    from compression import zstd
+else:
+    from backports import zstd
+
+XZ_MEMORY_LIMIT: Final = 128 * 2**20
+"""Memory that decompression may use. `xz -9` needs 65 MiB, and zstd has the same limit by default."""
+XZ_MAGIC: Final = b"\xfd7zXZ\x00"
+
+
+class DecodingError(Exception):
+    """The rest of the file cannot be decoded."""
+
+
+class _Gzip:
+    """zlib's decompressor with the interface of the other three."""
+
+    def __init__(self) -> None:
+        self._inner = zlib.decompressobj(wbits=31)
+
+    def decompress(self, data: bytes, limit: int) -> bytes:
+        text = self._inner.decompress(self._inner.unconsumed_tail + data, limit)
+        self.eof, self.unused_data, self.needs_input = self._inner.eof, self._inner.unused_data, len(text) < limit
+        return text
+
+
+COMPRESSIONS: Final[dict[str, tuple[bytes, Callable[[], Any]]]] = {
+    "xz": (XZ_MAGIC, lambda: lzma.LZMADecompressor(lzma.FORMAT_XZ, XZ_MEMORY_LIMIT)),
+    "gzip": (rb"\x1f\x8b", _Gzip),
+    "zstd": (rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18", zstd.ZstdDecompressor),
+    "bzip2": (rb"BZh[1-9]", bz2.BZ2Decompressor),
+}
+ENCODINGS: Final = {
+    # A byte order mark, or the zero bytes of two leading ASCII characters.
+    "UTF-32LE": rb"\xff\xfe\0\0|([\t-~]\0\0\0){2}",
+    "UTF-32BE": rb"\0\0\xfe\xff|(\0\0\0[\t-~]){2}",
+    "UTF-16LE": rb"\xff\xfe|([\t-~]\0){2}",
+    "UTF-16BE": rb"\xfe\xff|(\0[\t-~]){2}",
+}
+ARCHIVES: Final = {
+    "zip": rb"PK\x03\x04",
+    "7z": rb"7z\xbc\xaf",
+    "lz4": rb"\x04\x22\x4d\x18",
+    "tar": rb"(?s).{256}\0ustar",
+}
+
+
+def decoded(pieces: Iterator[bytes], size: int, *, must_be_xz: bool = False) -> Iterator[bytes]:
+    """Yield the text, decompressing at most ``size`` bytes at a time. Raise DecodingError."""
+    head, pieces = _peek(pieces)
+    if name := _compression(head) or "xz" * must_be_xz:
+        head, pieces = _peek(_decompressed(name, pieces, size))
+        if inner := _compression(head):
+            raise DecodingError(f"is compressed twice ({inner} inside {name}); decompress it once first")
+    for archive, magic in ARCHIVES.items():
+        if re.match(magic, head):
+            raise DecodingError(f"is a {archive} archive; unpack it first")
+    if encoding := next((name for name, magic in ENCODINGS.items() if re.match(magic, head)), None):
+        pieces = _transcoded(encoding, pieces)
+    after_cr = False
+    for piece in filter(None, pieces):
+        yield (piece.removeprefix(b"\n") if after_cr else piece).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
+        after_cr = piece.endswith(b"\r")
+
+
+def _peek(pieces: Iterator[bytes]) -> tuple[bytes, Iterator[bytes]]:
+    head = b""
+    for piece in pieces:
+        head += piece
+        if len(head) >= 8:
+            break
+    return head, chain([head], pieces)
+
+
+def _compression(head: bytes) -> str | None:
+    return next((name for name, (magic, _) in COMPRESSIONS.items() if re.match(magic, head)), None)
+
+
+def _decompressed(name: str, source: Iterator[bytes], size: int) -> Iterator[bytes]:
+    piece = next(source)
+    while piece:
+        decompressor = COMPRESSIONS[name][1]()
+        while True:
+            try:
+                yield decompressor.decompress(piece, size)
+            except (lzma.LZMAError, zlib.error, zstd.ZstdError, OSError) as error:
+                raise DecodingError(f"the {name} data cannot be read: {error}") from None
+            if decompressor.eof:
+                break
+            piece = b""
+            if decompressor.needs_input and not (piece := next(source, b"")):
+                raise DecodingError(f"the {name} data ends too early: the file is cut short")
+        # Another stream may follow, after zero bytes.
+        piece = next(filter(None, (it.lstrip(b"\0") for it in chain([decompressor.unused_data], source))), b"")
+
+
+def _transcoded(encoding: str, pieces: Iterator[bytes]) -> Iterator[bytes]:
+    try:
+        yield from map(str.encode, codecs.iterdecode(pieces, encoding))
+    except UnicodeDecodeError as error:
+        yield error.object[: error.start].decode(encoding).encode()
+        raise DecodingError(f"is not valid {encoding}: {error.reason}") from None
