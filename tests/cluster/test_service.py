@@ -63,6 +63,7 @@ def get(service: Service, name: bytes, c: int = 0) -> bytes:
     return service.read(c, lambda: read_all(service.clients[c].filesystem, name))
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C02", "C05", "C07", "C85", "C97")
 @pytest.mark.timeout(1200)
 def test_a_hostile_day_ends_with_equal_nodes_and_everything_acknowledged(tmp_path: Path, run_seed: str) -> None:
@@ -254,6 +255,7 @@ def test_a_node_that_hangs_while_another_one_is_away_keeps_nobody_waiting_for_ev
     service.close()
 
 
+@pytest.mark.slow
 def test_a_large_flush_takes_its_time_and_costs_nobody_anything() -> None:
     devices: list[Device] = [MemoryDevice(1 << 24) for _ in range(3)]
     Store.make(devices, [PfsType.MASTER] * 3, Ids())
@@ -353,6 +355,7 @@ def test_who_was_idle_while_nodes_came_and_went_writes_at_once() -> None:
         assert get(service, b"d", 1) == BIG
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C05", "C85")
 def test_clients_that_write_all_the_time_take_turns_and_none_of_them_fails() -> None:
     with serving(new_devices()) as service:
@@ -385,6 +388,7 @@ def test_a_node_that_takes_too_long_with_the_last_step_of_the_opening_takes_no_p
         assert service.clients[0].root.array[2].chain is None, "or it would be written through two memories"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_there", [True, False])
 def test_what_nodes_have_promised_stays_promised_in_the_next_service(is_there: bool) -> None:
     devices = new_devices()
@@ -442,6 +446,7 @@ def test_a_service_that_is_closed_writes_nothing_more() -> None:
             at_once(device_of(service, n).write(0, bytes(1024)))
 
 
+@pytest.mark.slow
 def test_a_pass_that_is_given_up_while_its_source_begins_it_pins_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(new_devices(), grace=5) as service:
         put(service, b"c", BIG)

@@ -126,6 +126,7 @@ def test_the_worst_status_is_the_one_that_outranks_the_others() -> None:
     assert [int(status) for status in (Status.AGREE, Status.DIFFER, Status.BAD_INPUT, Status.UNDECIDED)] == [0, 1, 2, 3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unbuffered", ["", "1"])
 @pytest.mark.parametrize("arguments", [["--help"], ["check", str(GOLDEN)], ["resolve", "--no-pfs", "--json"]])
 def test_a_full_disk_gets_one_line(arguments: list[str], unbuffered: str) -> None:
@@ -148,6 +149,7 @@ def test_whoever_reads_may_stop_at_any_time_and_nothing_is_said(arguments: list[
     assert errors == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("redirection", "status"), [(">&-", 2), ("2>&-", 0), ("<&-", 2)])
 def test_closed_standard_streams_are_no_crash(redirection: str, status: int) -> None:
     command = f"exec {shlex.quote(str(COMMAND))} check {'-' if '<' in redirection else GOLDEN} {redirection}"

@@ -5,6 +5,8 @@ import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import pytest
+
 from hammer2_proofs.decision import (
     completeness,
     counting,
@@ -224,6 +226,7 @@ def test_every_law_of_counting_is_proved() -> None:
     }
 
 
+@pytest.mark.slow
 def test_both_solvers_prove_what_is_promised_of_both() -> None:
     assert SOLVERS == ("z3", "cvc5")
     assert {obligation.solvers for obligation in induction.obligations()} == {SOLVERS}

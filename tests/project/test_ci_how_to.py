@@ -52,6 +52,7 @@ def place(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_the_commands_for_every_change_find_a_mistake_and_say_when_it_is_fixed(place: Path) -> None:
     examine, again, *_ = commands()
     assert ran(examine, place).returncode == Status.DIFFER
@@ -64,6 +65,7 @@ def test_the_commands_for_every_change_find_a_mistake_and_say_when_it_is_fixed(p
     assert " FIXED" in fixed.stdout
 
 
+@pytest.mark.slow
 def test_the_commands_for_every_night_keep_a_record_and_what_was_found(place: Path) -> None:
     _, _, night, begin, _ = commands()
     assert ran(begin, place).returncode == Status.AGREE  # the first night
@@ -78,6 +80,7 @@ def test_the_commands_for_every_night_keep_a_record_and_what_was_found(place: Pa
     assert len((place / "kept" / "campaigns.jsonl").read_text().splitlines()) == 2
 
 
+@pytest.mark.slow
 def test_the_adapter_keeps_what_it_has_found(tmp_path: Path) -> None:
     [block] = re.findall(r"(?ms)^    # test_my_port\.py\n(.*?)^(?=\S)", HOW_TO.read_text())
     decision, quickly = "Verdict(*Verdict(Outcome.OK, None, 77, 0))", "phases=[Phase.reuse, Phase.generate], database="

@@ -45,6 +45,7 @@ def test_the_examples_print_what_they_show(name: str, commands: int, tmp_path: P
         assert finished.stderr == ""
 
 
+@pytest.mark.slow
 def test_the_front_page_shows_what_the_commands_print() -> None:
     shown = examples(ROOT / "README.md")
     assert len(shown) == 2

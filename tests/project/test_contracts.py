@@ -123,6 +123,7 @@ def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[
     )
 
 
+@pytest.mark.slow
 def test_the_store_keeps_what_small_functions_require() -> None:
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:xdist", "tests/cluster/store/test_parts.py"]
     environment = os.environ | {"ICONTRACT_SLOW": "1"}
@@ -171,6 +172,7 @@ def planted(tmp_path: Path, planted_list: str) -> Planted:
     return made
 
 
+@pytest.mark.slow
 def test_what_is_confirmed_passes_and_the_last_line_says_so(planted: Planted) -> None:
     status, said = planted.run()
     assert status == 0
@@ -182,6 +184,7 @@ def test_what_is_confirmed_passes_and_the_last_line_says_so(planted: Planted) ->
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "after", "status", "expected"),
     [

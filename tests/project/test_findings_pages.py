@@ -47,6 +47,7 @@ def test_what_fails_without_a_repair_is_known_of_each_and_has_what_its_page_draw
             assert protocol_rows()[number]["sentence"].rpartition(": ")[2] in kept["fail"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", ["F31", "P22", "P26"])
 def test_what_fails_without_a_repair_is_found_again(number: str) -> None:
     assert needs.search_needs(number) | {"sources": ""} == stored_needs()[number] | {"sources": ""}

@@ -107,6 +107,7 @@ def suite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_a_failure_is_found_again_by_the_printed_command_and_by_the_next_campaign(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "kept" / "campaigns.jsonl"
     finished = run_script(kept, "--seed", "5", "-n0", str(suite))
@@ -131,6 +132,7 @@ def test_a_failure_is_found_again_by_the_printed_command_and_by_the_next_campaig
     assert fuzz.failing_before(kept) == [command]
 
 
+@pytest.mark.slow
 def test_a_failure_is_mended_when_the_saved_example_passes_and_not_when_something_else_is_drawn(suite: Path) -> None:
     suite.write_text(MACHINE)
     command = f"{sys.executable} -m pytest {suite} --hypothesis-profile=fuzz --hypothesis-seed=5"
@@ -156,6 +158,7 @@ def test_what_is_mended_or_can_not_be_replayed_is_not_repeated_again(tmp_path: P
     assert fuzz.failing_before(kept) == [fuzz.FAILS, fuzz.UNFINISHED, "another"]
 
 
+@pytest.mark.slow
 def test_the_time_is_kept_to_and_what_could_not_be_repeated_in_it_stays_on_the_list(
     suite: Path, tmp_path: Path
 ) -> None:
@@ -173,6 +176,7 @@ def test_the_time_is_kept_to_and_what_could_not_be_repeated_in_it_stays_on_the_l
     assert fuzz.failing_before(kept) == earlier.failing
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", ["5", "6", "7"])
 def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_nothing_has_passed(
     suite: Path, tmp_path: Path, seed: str
@@ -187,6 +191,7 @@ def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_
     assert finished.stdout.splitlines()[-1] == "fuzz: undecided; tests passed: 0, whole rounds: 0"
 
 
+@pytest.mark.slow
 def test_what_had_failed_when_the_time_was_up_is_reported(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(FAILS_AND_HANGS)
@@ -198,6 +203,7 @@ def test_what_had_failed_when_the_time_was_up_is_reported(suite: Path, tmp_path:
     assert "test_numbers.py::test_takes_long_to_make_small --hypothesis-seed=5 --hypothesis-profile=fuzz" in command
 
 
+@pytest.mark.slow
 def test_each_round_has_an_order_of_its_own_so_that_every_test_gets_its_turn(suite: Path) -> None:
     suite.write_text("".join(f"def test_{number}(): pass\n" for number in range(9)))
 
@@ -212,6 +218,7 @@ def test_each_round_has_an_order_of_its_own_so_that_every_test_gets_its_turn(sui
     assert sorted(first) == sorted(second) == order(5, "test")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_stopped_from_outside_it_ends_its_tests_and_leaves_a_record(
     suite: Path, tmp_path: Path, number: signal.Signals

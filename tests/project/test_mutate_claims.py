@@ -25,6 +25,7 @@ def test_each_mutant_can_be_made_and_its_test_is_a_check_of_its_claim() -> None:
         assert removal.check in {check.name for check in every[removal.claim]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "status", "said"),
     [

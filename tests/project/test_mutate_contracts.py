@@ -27,6 +27,7 @@ def ends():
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("what", "found"),
     [

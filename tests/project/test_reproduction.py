@@ -53,6 +53,7 @@ def suite(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_every_failure_has_a_command_that_repeats_it_and_nothing_else(suite: Path) -> None:
     options = "--hypothesis-seed=7 --hypothesis-profile=fuzz"
     printed = run(f"{sys.executable} -m pytest test_planted.py {options}", suite)
@@ -69,6 +70,7 @@ def draws(printed: str) -> list[str]:
     return [line for line in printed.splitlines() if line.startswith("drew ")]
 
 
+@pytest.mark.slow
 def test_the_seed_is_printed_and_decides_what_is_drawn(suite: Path) -> None:
     first, second, other = (
         run(f"{sys.executable} -m pytest test_planted.py -k drawn -s {seed}", suite)

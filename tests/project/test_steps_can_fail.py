@@ -150,6 +150,7 @@ def run(copy: Path, command: Sequence[str]) -> tuple[int, str]:
     return done.returncode, done.stdout + done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", PLANTS)
 def test_a_mistake_in_what_it_looks_at_turns_the_step_red(copy: Path, step: str) -> None:
     plant = PLANTS[step]

@@ -5,6 +5,8 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
@@ -31,6 +33,7 @@ def script(text: str) -> tuple[str, str]:
     return "set -e\n" + "".join(commands), "".join(expected)
 
 
+@pytest.mark.slow
 def test_what_the_tutorial_prints_is_what_happens(tmp_path: Path) -> None:
     needs("a C compiler with json-c")
     commands, expected = script(TUTORIAL.read_text())

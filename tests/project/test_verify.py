@@ -120,6 +120,7 @@ def test_any_other_ending_is_a_failure(ending: str) -> None:
     assert result.said.startswith("ended with")
 
 
+@pytest.mark.slow
 def test_a_step_that_does_not_end_is_stopped_and_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(verify, "MINIMUM_SECONDS", 2)
     hangs = "import subprocess, sys; print('so far 7'); subprocess.run([sys.executable, '-c', 'while True: pass'])"
@@ -147,6 +148,7 @@ def test_a_budget_overrun_is_reported_but_machines_differ_so_it_is_no_failure() 
     )[1].replace("\n", " ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_an_interrupt_sums_up_what_was_found_by_then_and_what_was_not_run(number: signal.Signals) -> None:
     slow = Step("slow", ("python", "-c", "import time; print('found 2 so far'); time.sleep(60)"), 60)
@@ -187,6 +189,7 @@ def test_steps_that_run_at_once_are_printed_and_counted_in_their_order(
     assert capfd.readouterr().out.split("\n")[:3] == ["first", "second", "working"]
 
 
+@pytest.mark.slow
 def test_an_interrupt_ends_all_steps_that_run_at_once() -> None:
     slow = Step("slow", ("python", "-c", "import time; print('found 2 so far'); time.sleep(60)"), 60)
     threading.Timer(1.5, os.kill, (os.getpid(), signal.SIGINT)).start()
@@ -197,6 +200,7 @@ def test_an_interrupt_ends_all_steps_that_run_at_once() -> None:
     assert "2 undecided, 1 not run" in screen.splitlines()[-1]
 
 
+@pytest.mark.slow
 def test_a_second_interrupt_does_not_wait_for_a_step_that_ignores_the_first() -> None:
     stubborn = "import signal, time; signal.signal(signal.SIGINT, signal.SIG_IGN); print('never'); time.sleep(60)"
     for seconds in (1.5, 2):
@@ -208,6 +212,7 @@ def test_a_second_interrupt_does_not_wait_for_a_step_that_ignores_the_first() ->
     assert "1 undecided, 1 not run" in screen.splitlines()[-1]
 
 
+@pytest.mark.slow
 def test_a_step_that_ignores_an_interrupt_is_ended_after_the_seconds_of_grace(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(verify, "GRACE_SECONDS", 1)
     stubborn = "import signal, time; signal.signal(signal.SIGINT, signal.SIG_IGN); print('never'); time.sleep(60)"
@@ -217,6 +222,7 @@ def test_a_step_that_ignores_an_interrupt_is_ended_after_the_seconds_of_grace(mo
     assert "interrupted: never" in row(screen, "stubborn")
 
 
+@pytest.mark.slow
 def test_nothing_that_a_step_started_outlives_it(tmp_path: Path) -> None:
     mark = tmp_path / "still here"
     later = f"import time, pathlib; time.sleep(2); pathlib.Path({str(mark)!r}).touch()"
@@ -275,6 +281,7 @@ def test_the_list_shows_every_step_without_running_it() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_a_claim_that_loses_its_checks_turns_it_red(tmp_path: Path) -> None:
     for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "docs", "tests"):
         shutil.copytree(verify.ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))

@@ -356,6 +356,7 @@ AMOUNT = {"fuzz": Amount(1, 200, 200), "nightly": Amount(50, 10_000, 200)}.get(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.hypothesis
 @pytest.mark.claims("C80", "C90", "C97")
 @pytest.mark.timeout(3600)

@@ -62,6 +62,7 @@ TestOriginal = Original.TestCase
 TestOriginal.settings = FEW
 
 
+@pytest.mark.slow
 def test_a_wrong_adapter_fails_with_the_smallest_cluster_and_the_rule() -> None:
     with pytest.raises(AssertionError) as failed:
         run_state_machine_as_test(ErrorsForgotten, settings=QUICKLY)
@@ -90,6 +91,7 @@ def test_what_only_shows_without_a_focus_before_is_found() -> None:
         run_state_machine_as_test(SlaveFirst, settings=settings(FEW, max_examples=1_000, phases=[Phase.generate]))
 
 
+@pytest.mark.slow
 def test_most_random_clusters_have_a_pfs_and_most_members_no_error() -> None:
     have_pfs, are_sound = Counter[bool](), Counter[bool]()
 

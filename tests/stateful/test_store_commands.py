@@ -279,6 +279,7 @@ class Lives(RuleBasedStateMachine):
             assert said_by("fsck", self.store).exit_code == 0, said_by("fsck", self.store).output
 
 
+@pytest.mark.slow
 @pytest.mark.hypothesis
 @pytest.mark.claims("C80", "C94", "C97")
 def test_whoever_works_with_a_store_what_was_acknowledged_stays_and_what_was_deleted_stays_away() -> None:

@@ -374,16 +374,19 @@ class FilesAreADictionary(RuleBasedStateMachine):
             assert content_of(self.store, self.filesystem) == self.files
 
 
+@pytest.mark.slow
 def test_chains_are_a_dictionary() -> None:
     run_state_machine_as_test(ChainsAreADictionary, settings=STEPS)
 
 
+@pytest.mark.slow
 def test_files_are_a_dictionary() -> None:
     run_state_machine_as_test(
         FilesAreADictionary, settings=settings(STEPS, max_examples=STEPS.max_examples // 3, stateful_step_count=25)
     )
 
 
+@pytest.mark.slow
 def test_names_whose_hashes_collide_are_told_apart(monkeypatch: pytest.MonkeyPatch) -> None:
     def three_hashes(name: bytes) -> int:
         return 1 << 63 | (sum(name) % 3) << 16 | 0x8000

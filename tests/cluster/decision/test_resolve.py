@@ -28,6 +28,7 @@ ZFLAGS = [flag for flag in ClusterFlag if flag & CLUSTER_ZFLAGS]
 MASTER = Slot(True, PfsType.MASTER, 5, 0)
 
 
+@pytest.mark.slow
 def test_the_seed_and_its_specification_agree_with_every_recorded_call() -> None:
     outcomes: Counter[str] = Counter()
     with lzma.open(RECORDING, "rt", encoding="utf-8") as rows:
@@ -42,6 +43,7 @@ def test_the_seed_and_its_specification_agree_with_every_recorded_call() -> None
     assert set(outcomes) == {"ok", "kkassert:L510", "kkassert:L520"}
 
 
+@pytest.mark.slow
 def test_the_implementation_is_its_specification_whatever_is_repaired() -> None:
     met: Counter[str] = Counter()
 
@@ -61,6 +63,7 @@ def test_the_implementation_is_its_specification_whatever_is_repaired() -> None:
     assert {name: met[name] for name in wanted if not met[name]} == {}
 
 
+@pytest.mark.slow
 def test_every_property_holds_when_repaired() -> None:
     met: Counter[str] = Counter()
 

@@ -99,6 +99,7 @@ def losses_of(exposed: Sequence[Write], seed: int) -> Iterator[Loss]:
     yield from random_losses(exposed, seed, RANDOM_LOSSES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2] if THOROUGH else [1])
 def test_after_any_crash_the_content_is_that_of_the_last_flush_or_the_one_in_progress(seed: int) -> None:
     workload = work(seed, flushes=48 if THOROUGH else 12)
@@ -177,6 +178,7 @@ def test_what_a_header_leads_to_is_durable_before_the_header_is_there() -> None:
         assert all(isinstance(entries[n - 1], Sync) for n in places)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_a_crash_of_all_nodes_undoes_a_flush_on_all_or_on_none(nodes: int) -> None:
     devices = memory(nodes, SIZE)
@@ -211,6 +213,7 @@ def labels_on_each(images: Sequence[MemoryDevice]) -> list[set[bytes]]:
     return [{root.inode.name for root in found} for found in roots]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["made", "removed"])
 def test_a_crash_leaves_a_snapshot_on_all_nodes_or_on_none_and_it_can_be_done_again(change: str) -> None:
     devices = memory(3, SIZE)
@@ -273,6 +276,7 @@ def test_a_flush_that_one_node_confirmed_is_done_on_all_even_if_that_node_goes_a
         assert content_of(store, store.mount()) == {b"a": b"new"}
 
 
+@pytest.mark.slow
 def test_a_node_that_flushes_when_others_have_confirmed_is_whole_after_any_crash() -> None:
     devices = memory(3, SIZE)
     make(devices, radixes=[10, 11, 12]).close()

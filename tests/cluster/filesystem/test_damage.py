@@ -62,6 +62,7 @@ def all_that_is_read(device: MemoryDevice, labels: dict[bytes, Files]) -> dict[t
     return found
 
 
+@pytest.mark.slow
 def test_a_corrupt_block_gives_the_right_data_or_an_error_that_names_it() -> None:
     """Each block in turn, whatever it holds, and every file is read."""
     devices, files, then = small_cluster(1)
@@ -106,6 +107,7 @@ def at_is_unused(image: MemoryDevice, at: int) -> bool:
     return freemap.counts[at // 1024] in (0, 255)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("node", [0, 1, 2])
 def test_one_corrupt_node_of_three_hides_nothing(node: int) -> None:
     devices, files, _ = small_cluster(3)

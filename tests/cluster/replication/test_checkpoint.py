@@ -152,6 +152,7 @@ def version_on(image: bytes) -> Tree:
     return tree_of(at_once(open_volume(MemoryDevice(SIZE, image))))
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C92", "C97")
 def test_after_any_crash_of_the_target_little_is_copied_again_and_its_version_was_the_old_one_or_the_new(
     media: Media,
@@ -190,6 +191,7 @@ def test_a_session_that_begins_during_a_pass_with_checkpoints_does_not_end_the_r
     assert equal_nodes(cluster, (0, 1, 2))
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C92", "C97")
 @pytest.mark.parametrize("seed", range(30 if THOROUGH else 3))
 def test_however_often_the_target_crashes_and_whatever_is_written_meanwhile_little_is_copied_again(seed: int) -> None:
@@ -324,6 +326,7 @@ PROCESSES = multiprocessing.get_context("forkserver")
 MANY = 2 * CHECKPOINT_EVERY
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C92")
 def test_a_resynchronization_that_is_killed_half_way_goes_on_from_there(tmp_path: Path) -> None:
     devices = [FileDevice.make(tmp_path / f"{n}.img", 1 << 23) for n in range(3)]

@@ -340,6 +340,7 @@ def is_sound(store: Path) -> bool:
     return not report["differences"] and all(not node["problems"] for node in report["nodes"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", ["gone", "damaged", "well", "failing"])
 @pytest.mark.parametrize("node", [0, 3])
 def test_an_image_is_replaced_whatever_has_become_of_the_old_one(store: Path, node: int, lost: str) -> None:
@@ -374,6 +375,7 @@ def test_a_replacement_that_was_interrupted_is_taken_up_by_resync(store: Path) -
     assert good("get", store, "g") == b"meanwhile"
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C97")
 def test_an_image_that_has_been_replaced_does_not_vote_when_it_is_put_back(store: Path) -> None:
     old = (store / "1.img").read_bytes()
@@ -393,6 +395,7 @@ def test_an_image_that_has_been_replaced_does_not_vote_when_it_is_put_back(store
     assert is_sound(store)
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C97")
 def test_old_images_do_not_outvote_a_node_that_knows_what_has_replaced_them(store: Path) -> None:
     images = [store / "1.img", store / "2.img"]

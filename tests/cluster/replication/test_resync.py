@@ -384,6 +384,7 @@ def test_two_nodes_are_resynchronized_at_once() -> None:
     assert all_equal(cluster)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [0, 2])
 def test_a_pass_whose_source_or_target_is_lost_can_be_begun_again(lost: int) -> None:
     for moment in range(5, 60, 6):
@@ -568,6 +569,7 @@ def test_the_identity_of_a_nodes_pfs_is_never_copied() -> None:
     assert {identity.pfs_type for identity in identities} == {PfsType.MASTER}
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C97")
 def test_random_writes_and_losses_end_with_equal_nodes() -> None:
     for seed in range(12):

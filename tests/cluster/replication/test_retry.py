@@ -124,6 +124,7 @@ def test_who_waits_for_a_time_fails_after_it_and_holds_nothing(name: str, lost: 
     assert not world.what_is_held([1] if lost == "disconnected" else None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WITH_PARENTS)
 def test_an_operation_that_is_cancelled_at_any_point_releases_everything(name: str) -> None:
     for instant in (True, False):

@@ -944,6 +944,7 @@ def test_a_recovery_that_has_lost_all_who_have_the_last_version_ends_at_once() -
     assert cluster.sim.now < GRACE
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C06", "C87", "C97")
 @pytest.mark.parametrize("time_passes", [True, False])
 def test_what_a_slow_node_has_of_a_cancelled_write_is_part_of_no_later_version(time_passes: bool) -> None:

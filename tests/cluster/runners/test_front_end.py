@@ -345,6 +345,7 @@ def test_a_late_member_that_found_something_else_leaves_the_cluster_and_is_repor
     assert not world.what_is_held()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("one", "other"), [(climb, climb), (climb, scan), (scan, lock_and_modify)])
 def test_two_clients_that_go_up_and_down_never_wait_for_each_other_in_a_circle(one: Program, other: Program) -> None:
     for seed in range(150):

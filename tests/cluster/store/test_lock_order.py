@@ -107,6 +107,7 @@ def explore(programs: Sequence[Program]) -> tuple[int, int]:
     return len(seen), ends
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C02")
 def test_two_clients_three_nodes_parent_and_child_never_wait_for_each_other_in_any_schedule() -> None:
     states, ends = explore([both, both])

@@ -140,6 +140,7 @@ def test_of_two_records_of_a_step_the_last_counts_that_speaks_of_these_sources()
     assert Evidence().of(PROVED) is Outcome.PASSED
 
 
+@pytest.mark.slow
 def test_evidence_for_other_sources_is_stale_and_says_so() -> None:
     evidence.write(has_run("protocol-proofs", sources="others"), evidence.KEPT)
     shown = run("C86")
@@ -148,6 +149,7 @@ def test_evidence_for_other_sources_is_stale_and_says_so() -> None:
     assert "stale: other sources: protocol-proofs" in run().stdout.splitlines()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [
@@ -183,6 +185,7 @@ def test_data_that_a_step_names_is_part_of_what_it_speaks_of() -> None:
     assert stored not in evidence.files_of(("hammer2-cluster", "prove", "protocol"))
 
 
+@pytest.mark.slow
 def test_a_check_is_shown_with_the_mutants_that_it_has_noticed() -> None:
     name = "a_slave_is_the_focus_only_where_no_master_will_do"
     has_run("teeth", noticed={name: ["resolve.py:57: `a < b` became `a <= b`"]})
@@ -215,6 +218,7 @@ def test_the_worst_check_of_a_claim_decides_and_none_is_worse(outcomes: list[Out
     assert status_of([Standing("C36", [], [(PROVED, outcome) for outcome in outcomes], {})]) is expected
 
 
+@pytest.mark.slow
 def test_where_all_has_passed_the_claims_stand_and_say_how() -> None:
     every = [check for its in known().values() for check in its]
     have_run({f"{it.by}::{it.name}": "passed" for it in every if it.means is Means.TEST})
@@ -226,6 +230,7 @@ def test_where_all_has_passed_the_claims_stand_and_say_how() -> None:
     assert told["C96"] == "explored to bounds and tested"
 
 
+@pytest.mark.slow
 def test_what_was_explored_is_known_before_the_tests_have_run_and_how_far() -> None:
     for step in {check.by for its in known().values() for check in its if check.means is not Means.TEST}:
         has_run(step, said=f"{step}: 5 states")
@@ -242,6 +247,7 @@ def test_what_was_explored_is_known_before_the_tests_have_run_and_how_far() -> N
     assert run("C96").exit_code == Status.DIFFER
 
 
+@pytest.mark.slow
 def test_the_page_of_claims_is_current(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(evidence, "KEPT", KEPT)
     assert claims.PAGE.read_text() == claims.page(), "python tools/claims.py"
@@ -258,6 +264,7 @@ def test_a_claim_is_shown_with_all_that_checks_it() -> None:
     assert "  properties: not run" in lines
 
 
+@pytest.mark.slow
 def test_json_says_the_same() -> None:
     told = json.loads(run("--json").stdout)
     assert [it["claim"] for it in told["claims"]] == list(CLAIMS)

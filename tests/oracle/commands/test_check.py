@@ -74,6 +74,7 @@ def another(field: str, row: dict[str, Json], random_choice: random.Random) -> J
     return random_choice.choice([one for one in candidates[field] if one != now])
 
 
+@pytest.mark.slow
 def test_the_recorded_calls_agree_with_the_seed() -> None:
     result = run(GOLDEN)
     assert result.exit_code == Status.AGREE
@@ -247,6 +248,7 @@ def test_what_was_read_when_an_interrupt_came_is_judged(tmp_path: Path, monkeypa
     assert summary["status"] == Status.DIFFER
 
 
+@pytest.mark.slow
 def test_xz_is_recognised_however_it_comes_in() -> None:
     command = [*PROGRAM, "check", "--records", "90992", "-"]
     with GOLDEN.open("rb") as file, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as judge:
@@ -308,6 +310,7 @@ def test_the_exit_status_is_right_even_where_nobody_can_be_told(tmp_path: Path) 
     assert ended.returncode == Status.BAD_INPUT
 
 
+@pytest.mark.slow
 def test_the_seed_is_not_the_repaired_decision() -> None:
     summary = judged("--semantics", "repaired", GOLDEN)
     assert summary["semantics"] == "repaired"

@@ -166,6 +166,7 @@ def test_a_finding_of_the_protocol_shows_its_shortest_counterexample(number: str
     assert shlex.split(command)[:3] == [program(), "explore", row["model"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", ["F12", "P24", "V08"])
 def test_a_finding_is_found_again_by_its_search(number: str) -> None:
     found = json.loads(printed(number, "--again", "--json"))["again"]

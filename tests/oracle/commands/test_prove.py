@@ -103,6 +103,7 @@ def test_what_is_vacuous_is_no_proof() -> None:
     assert (answers["status"], answers["vacuous"], answers["proved"]) == (Status.DIFFER, 1, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("made", [["true", "hard"]], indirect=True)
 @pytest.mark.usefixtures("made")
 @pytest.mark.parametrize("solver", ["z3", "cvc5", "both"])
@@ -113,6 +114,7 @@ def test_a_solver_that_gives_up_is_undecided(solver: str) -> None:
     assert answers["reproduce"] == f"{program()} prove --solver {solver} --timeout 2 'made: too hard'"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("made", [["hard", "false"]], indirect=True)
 @pytest.mark.usefixtures("made")
 def test_refuted_outranks_undecided() -> None:
@@ -244,6 +246,7 @@ def test_every_obligation_has_a_solver_that_must_prove_it() -> None:
         Obligation("nothing", (), X > 0, solvers=())
 
 
+@pytest.mark.slow
 def test_ctrl_c_says_what_was_found_by_then_and_in_a_pipe_there_is_no_progress() -> None:
     process = subprocess.Popen(
         [PROGRAM, "prove", "equivalence"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
@@ -259,6 +262,7 @@ def test_ctrl_c_says_what_was_found_by_then_and_in_a_pipe_there_is_no_progress()
     assert output.splitlines()[-1].startswith(f"Reproduce with: {program()} prove")
 
 
+@pytest.mark.slow
 def test_progress_is_shown_on_a_terminal() -> None:
     shown, _ = shown_on_a_terminal([str(PROGRAM), "prove", "equivalence: votes_for, 0"])
     assert "lifting the sources" in shown

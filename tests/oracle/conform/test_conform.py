@@ -79,6 +79,7 @@ def test_a_right_implementation_is_green(semantics: str) -> None:
     assert not found["divergences"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("missing", RESOLVE_REPAIRS)
 def test_claiming_a_repair_that_is_missing_is_found(missing: str) -> None:
     found = examined(f"-{missing}", "repaired")
@@ -91,6 +92,7 @@ def test_claiming_a_repair_that_is_missing_is_found(missing: str) -> None:
     assert first["got"] != first["expected"]
 
 
+@pytest.mark.slow
 def test_whose_answers_differ_is_said() -> None:
     found = examined("repaired", "seed")
     assert list(found["like"]) == ["the repaired decision"]
@@ -117,6 +119,7 @@ def test_what_is_undefined_in_the_original_may_be_anything() -> None:
     assert found["undefined"] > 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "said"),
     [
@@ -146,6 +149,7 @@ def test_every_misbehaviour_has_a_verdict_of_its_own(how: str, said: str) -> Non
     assert any(it.startswith(said) for it in details), details
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "said"),
     [
@@ -169,6 +173,7 @@ def test_an_introduction_with_a_key_twice_is_none(twice: str) -> None:
         Implementation([sys.executable, "-c", f"print({who!r}); input()"], 30)
 
 
+@pytest.mark.slow
 def test_an_implementation_that_always_fails_is_given_up_and_what_it_did_is_told() -> None:
     found = examined("repaired", "repaired", "exit", "0")
     assert found["stopped"] == "it has been started anew 20 times"
@@ -187,6 +192,7 @@ def test_after_a_breach_everything_is_asked_all_the_same() -> None:
     assert any(isinstance(reply, Misbehaved) for _, reply in asked)
 
 
+@pytest.mark.slow
 def test_a_breach_that_nobody_is_to_blame_for_alone_is_a_breach() -> None:
     found = examined("repaired", "repaired", "dies-of-many", options=["--slots", "1", "--lives", "0"])
     assert (found["status"], found["stopped"]) == (Status.DIFFER, None)
@@ -199,6 +205,7 @@ def test_a_breach_that_nobody_is_to_blame_for_alone_is_a_breach() -> None:
         assert it["stable"] is False
 
 
+@pytest.mark.slow
 def test_a_reason_that_says_nothing_is_none() -> None:
     found = examined("repaired", "repaired", "empty-reason")
     assert found["status"] == Status.DIFFER
@@ -239,6 +246,7 @@ def test_the_numbers_of_runs_cannot_be_foretold() -> None:
     assert len({*numbers[0], *numbers[1]}) == 6
 
 
+@pytest.mark.slow
 def test_one_that_has_ended_is_told_from_one_that_is_silent_whoever_holds_its_pipe() -> None:
     port = "import os, sys, time; os.fork() or time.sleep(60); sys.exit(3)"
     words = [str(PROGRAM), "conform", "--timeout", "2", "--", sys.executable, "-c", port]
@@ -270,6 +278,7 @@ def test_skipping_and_failing_are_counted_with_their_reasons(how: str, standing:
         assert found["divergences"][0]["detail"] == "out of memory"
 
 
+@pytest.mark.slow
 def test_what_only_random_questions_find_is_shrunk() -> None:
     found = examined("repaired", "repaired", "high-tids", options=["--seed", "3", "--lives", "300"])
     [divergence] = found["divergences"]
@@ -278,6 +287,7 @@ def test_what_only_random_questions_find_is_shrunk() -> None:
     assert divergence["question"]["s"][2][1] > 2**63
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("field", Verdict._fields)
 def test_an_answer_that_is_wrong_in_one_field_alone_is_found(field: str) -> None:
     found = examined("repaired", "repaired", field)
@@ -305,6 +315,7 @@ def test_an_implementation_that_skips_everything_has_passed_nothing() -> None:
     assert (found["status"], found["agrees"]) == (Status.UNDECIDED, 0)
 
 
+@pytest.mark.slow
 def test_ctrl_c_ends_the_examination_and_says_so() -> None:
     words = [str(PROGRAM), "conform", "--slots", "3", "--json", "--", *FAKE, "seed"]
     process = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -366,6 +377,7 @@ def test_an_unstable_answer_is_called_so() -> None:
     assert not found["divergences"][0]["stable"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("after", "made_smaller"), [("50", True), ("1500", False)])
 def test_what_goes_wrong_only_after_many_other_questions_is_not_stable(after: str, made_smaller: bool) -> None:
     """Neither where making it smaller takes as many, nor where it does not: then it is kept as it was asked."""
@@ -375,6 +387,7 @@ def test_what_goes_wrong_only_after_many_other_questions_is_not_stable(after: st
     assert any(it["question"]["s"] == [] for it in found["divergences"]) == made_smaller
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fake", "said"),
     [
@@ -401,6 +414,7 @@ def test_a_command_that_is_not_there_is_one_line() -> None:
     )
 
 
+@pytest.mark.slow
 def test_one_that_does_not_stop_has_not_passed() -> None:
     found = examined("seed", "seed", "never-stops", options=IMPATIENT)
     assert found["status"] == Status.DIFFER
@@ -417,6 +431,7 @@ def test_standard_error_passes_through() -> None:
     assert "is its own affair" in conform("seed").stderr
 
 
+@pytest.mark.slow
 def test_a_person_sees_the_slots_and_the_rules_and_can_do_it_again() -> None:
     finished = conform("repaired", "seed")
     text = finished.stdout
@@ -465,6 +480,7 @@ SMALL = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("has", "claimed"), [("seed", "repaired"), ("repaired", "seed"), ("-fresh_focus", "repaired")])
 def test_the_smallest_cluster_that_goes_wrong_in_each_way_is_kept_and_told_how_many_others(
     has: str, claimed: str
@@ -552,6 +568,7 @@ def test_every_part_is_asked_by_the_seed_that_is_given(monkeypatch: pytest.Monke
     seed.assert_called_once_with(4711)
 
 
+@pytest.mark.slow
 def test_the_seed_alone_decides_what_is_asked() -> None:
     """Neither what else is loaded, nor where it lies in memory."""
     loaded = ((), ("hammer2_oracle.store.directory", "hammer2_spec.claims"))

@@ -65,6 +65,7 @@ def assert_green(report: Report) -> None:
 # ---- right ones
 
 
+@pytest.mark.slow
 def test_a_right_port_in_c_is_green_in_all_modes(c_port: str) -> None:
     for plan in (QUICK, QUICK._replace(slots=2, lives=0), QUICK._replace(semantics=SEED), QUICK._replace(infer=True)):
         report = examine([c_port], plan)
@@ -140,6 +141,7 @@ def test_a_cluster_in_c_is_asked_what_it_declares_and_skips_what_it_does_not_do(
     assert who["started"]["language"] == "C"  # type: ignore[index]  # an object
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_every_mistake_of_the_port_in_c_is_found(c_port: str, mistake: int) -> None:
     report = examine([c_port, str(mistake)], QUICK._replace(slots=2, lives=100))
@@ -175,6 +177,7 @@ def test_a_port_in_c_that_breaks_the_protocol_is_told_how(c_port: str, how: str,
     assert str(report.tally.first[0].reply).startswith(said)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "said"),
     [("silent", "does not answer: "), ("slow", "does not come to the end of an answer: ")],
@@ -229,6 +232,7 @@ def differs(mutant: Mutant, asked: list[Configuration]) -> bool:
         return False
 
 
+@pytest.mark.slow
 def test_one_mutant_of_every_family_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(campaigns, "edges", lambda: iter(()))
     asked = [*campaigns.smoke(), *campaigns.small(1)]

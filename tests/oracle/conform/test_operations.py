@@ -84,6 +84,7 @@ def test_a_right_implementation_is_green(semantics: str) -> None:
     assert all(report.tally.campaigns[name] for name in list(report.tally.campaigns)[1:3])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "field"),
     [
@@ -133,6 +134,7 @@ class GoodDays:
         return None if said_by(REPAIRED, self.performances[case]) == self._said[case] else ""
 
 
+@pytest.mark.slow
 def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
     judge = GoodDays()
     coverage = coverage_of(judge)
@@ -173,6 +175,7 @@ def test_one_that_lies_about_what_it_has_mended_is_found() -> None:
     assert record.like == ["the original"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "said"),
     [
@@ -244,6 +247,7 @@ def kept(*words: str) -> tuple[Report, list[AnyDivergence]]:
     return report, records(report, [*PORT, *words], "conform ...")
 
 
+@pytest.mark.slow
 def test_divergences_are_kept_drawn_and_replayed(tmp_path: Path) -> None:
     report, divergences = kept("repaired", "repaired", "wrong-argument")
     schema = json.loads((ROOT / "docs" / "reference" / "divergence.schema.json").read_text())
@@ -262,6 +266,7 @@ def test_divergences_are_kept_drawn_and_replayed(tmp_path: Path) -> None:
     assert page(report, divergences, []).count("<section>") == len(divergences)
 
 
+@pytest.mark.slow
 def test_all_that_is_said_has_the_published_form() -> None:
     performance: Performance = next(it for it in good_days(REPAIRED, 20) if it.calls)
     run = RunOperation(1, performance.question)
@@ -272,6 +277,7 @@ def test_all_that_is_said_has_the_published_form() -> None:
         jsonschema.validate({"run": 1, "call": {"f": "chain_eat", "chain": 1}}, SCHEMA)
 
 
+@pytest.mark.slow
 def test_what_is_mended_is_inferred_from_operations() -> None:
     plan = QUICK._replace(infer=True, programs=28, lives=5)
     report = examined("-moved_parent,-fresh_focus", "repaired", plan=plan)
@@ -281,6 +287,7 @@ def test_what_is_mended_is_inferred_from_operations() -> None:
     assert "its answers are those of -fresh_focus,-moved_parent" in list(lines(report, []))
 
 
+@pytest.mark.slow
 def test_an_answer_that_no_repairs_explain_is_a_divergence() -> None:
     report = examined("repaired", "repaired", "wrong-outcome", plan=QUICK._replace(infer=True, programs=1, lives=0))
     assert (report.status, report.described) == (Status.DIFFER, "repaired")
@@ -292,6 +299,7 @@ EVERY_FLIP = [(base, name) for base in (SEED, REPAIRED) for name in Semantics._f
 FLIPS = EVERY_FLIP if NIGHTLY else [(SEED, "believed_writes"), (REPAIRED, "abstaining_members")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("base", "name"), FLIPS)
 def test_a_repair_that_is_there_or_missing_is_told(base: Semantics, name: str) -> None:
     has = base._replace(**{name: not getattr(base, name)})
@@ -332,6 +340,7 @@ PORTED_FIRST = (
 )  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_port_of_some_operations_is_judged_by_what_these_show() -> None:
     heard = [Heard(it, said_by(SEED, it)) for it in questions() if it.question.op in PORTED_FIRST]
     found = infer(heard, claimed=REPAIRED).semantics

@@ -78,6 +78,7 @@ def test_what_is_skipped_is_skipped_with_its_reason(tmp_path: Path) -> None:
     assert [it.get("message") for it in suite.iter("skipped")] == ["not written yet"] * 5
 
 
+@pytest.mark.slow
 def test_what_stopped_it_is_an_error(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "repaired", "repaired", "exit", "0")
     assert [it.get("message") for it in suite.iter("error")] == ["it has been started anew 20 times"]
@@ -144,6 +145,7 @@ EIGHT = Configuration(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [390, 1200])
 def test_in_a_real_browser_nothing_is_wider_than_the_window(tmp_path: Path, width: int) -> None:
     needs("chromium")

@@ -55,6 +55,7 @@ def replayed(place: Path | str, *fake: str) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.slow
 def test_every_divergence_is_one_record_of_the_published_form() -> None:
     files = examine("repaired", "seed")
     assert len(files) == 7
@@ -76,6 +77,7 @@ def test_the_same_divergence_is_kept_once() -> None:
     assert file_name(msgspec.structs.replace(divergence, semantics="repaired")) != files[0].name
 
 
+@pytest.mark.slow
 def test_what_still_fails_is_drawn_and_what_is_mended_is_fixed() -> None:
     files = examine("repaired", "seed")
     again = called("replay", "divergences")
@@ -105,6 +107,7 @@ def test_what_broke_the_protocol_is_asked_again_too() -> None:
     assert replayed(file, "repaired")["fixed"] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "then"),
     [("exit", "was given up before it was asked this again"), ("tires", "went wrong only now and then")],

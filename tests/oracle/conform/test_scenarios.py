@@ -100,6 +100,7 @@ def test_a_right_cluster_is_green() -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C05", "C34", "C90", "C97")
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("words", [[], ["itself"]])
@@ -139,6 +140,7 @@ def test_a_wrong_cluster_breaks_its_sentence_and_no_step_can_be_spared(how: str)
     examination.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["unflushed", "votes-at-once"])
 def test_random_programs_find_it_too(how: str) -> None:
     examination = Examination([*PORT, how], 30)
@@ -149,6 +151,7 @@ def test_random_programs_find_it_too(how: str) -> None:
     assert len(judgement.asked.steps) <= 8
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "said"),
     [
@@ -172,6 +175,7 @@ def test_what_goes_wrong_again_and_again_is_counted_but_told_once() -> None:
     assert [(len(it.program.scenario.nodes), len(it.asked.steps)) for it in found(report)] == [(1, 1), (3, 1), (3, 1)]
 
 
+@pytest.mark.slow
 def test_what_was_found_before_it_was_given_up_is_told() -> None:
     examination = Examination([*PORT, "dies"], 30)
     judgement = search(examination, 20, 1, lambda _: None)

@@ -38,6 +38,7 @@ def traces() -> list[Trace]:
     return [decode(line) for line in lines()]
 
 
+@pytest.mark.slow
 def test_every_public_trace_agrees_and_they_cover_every_operation() -> None:
     seen: set[str] = set()
     steps = 0
@@ -101,6 +102,7 @@ def decodable_edit(document: dict[str, Any], path: tuple[Any, ...]) -> bytes | N
     return None
 
 
+@pytest.mark.slow
 def test_any_single_change_to_outcome_call_argument_result_or_state_is_noticed_at_that_step() -> None:
     rng = random.Random(20150330)
     noticed: dict[str, int] = {}
@@ -121,6 +123,7 @@ def test_any_single_change_to_outcome_call_argument_result_or_state_is_noticed_a
     assert min(noticed[part] for part in ("outcome", "calls", "result", "state")) > EDITS // 20
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["calls", "state"])
 def test_what_is_left_out_or_comes_twice_is_noticed_at_that_step(part: str) -> None:
     rng = random.Random(part)

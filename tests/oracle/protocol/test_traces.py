@@ -226,6 +226,7 @@ def test_too_many_states_are_undecided_and_it_is_said_how_far_it_came(
     assert (said["skipped"], said["undecided"][0]["step"]) == (1, 5)
 
 
+@pytest.mark.slow
 def test_ten_times_the_events_take_ten_times_the_time_and_no_more_memory() -> None:
     trace, lottery = walked("one client", 3_000), random.Random(11)
     gaps = [with_gaps(it, lottery, action=0, index=0.2, field=0.5) for it in trace.events]

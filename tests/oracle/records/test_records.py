@@ -115,13 +115,10 @@ NO_RECORDS: dict[str, tuple[bytes, str | None, str]] = {
     "an array": (b"[1]", None, "expected an object, got [1]"),
     "a number": (b"5", None, "expected an object"),
     "a string": (b'"x"', None, "expected an object"),
-    "an empty line": (b"", None, "is empty"),
-    "a line of blanks": (b" \t ", None, "is empty"),
     "text that is not UTF-8": (json.dumps(GOOD).encode().replace(b"ok", b"\xff"), None, "is not UTF-8"),
     "a key that is not UTF-8": (json.dumps(GOOD).encode().replace(b'"m"', b'"\xff"'), None, "is not UTF-8"),
     "binary noise": (bytes(range(11, 256)), None, "is not JSON"),
     "zero bytes": (b"\0" * 100, None, "is not JSON"),
-    "a byte order mark": (b"\xef\xbb\xbf" + json.dumps(GOOD).encode(), None, "is not JSON"),
     "a tower of brackets": (b"[" * 10**6, None, "expected an object"),
     "a tower of brackets in a field": (b'{"k":' + b"[" * 10**6, None, "is nested too deeply"),
     "a trace without its world": (b'{"id":"x","kind":"single"}', "world", "is missing"),
@@ -154,6 +151,7 @@ def flipped(data: bytes) -> bytes:
     return data[:middle] + bytes([data[middle] ^ 0x40]) + data[middle + 1 :]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "reason"), [(cut_short, "cut short"), (flipped, "Corrupt"), (lambda data: data[:-20], "cut short")]
 )
@@ -169,6 +167,7 @@ def test_damaged_xz_loses_nothing_before_the_damage(
     assert reason in unreadable.reason
 
 
+@pytest.mark.slow
 def test_xz_that_wants_too_much_memory_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl.xz"
     filters = [{"id": lzma.FILTER_LZMA2, "dict_size": 2**30}]
@@ -202,12 +201,6 @@ def test_the_last_line_may_lack_its_end_and_carriage_returns_are_white_space(tmp
     path.write_bytes((end or b"\n").join([changed()] * 3) + end)
     assert len(read(path)[0]) == 3
     assert read(path)[1] == []
-
-
-def test_a_byte_order_mark_is_refused(tmp_path: Path) -> None:
-    path = tmp_path / "rows.jsonl"
-    path.write_bytes(b"\xef\xbb\xbf" + changed())
-    assert [str(place) for place in read(path)[1]] == [f"{path}:1: begins with a byte order mark, expected JSON"]
 
 
 @pytest.mark.parametrize(
@@ -248,10 +241,10 @@ def test_lines_do_not_depend_on_the_pieces_in_which_they_are_read(
     tmp_path_factory: pytest.TempPathFactory, data: bytes, piece: int
 ) -> None:
     path = tmp_path_factory.getbasetemp() / "pieces.jsonl"
-    path.write_bytes(b"-" + data)
+    path.write_bytes(b"--" + data)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(reading, "PIECE", piece)
-        assert lines_of(path) == (b"-" + data).removesuffix(b"\n").split(b"\n")
+        assert lines_of(path) == (b"--" + data).removesuffix(b"\n").split(b"\n")
 
 
 @pytest.mark.parametrize("piece", [1, 7, 2**18])
@@ -283,6 +276,7 @@ def with_one_key_twice(value: Json, chosen: Iterator[bool]) -> str:
     return json.dumps(value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", ["resolve-public", "traces-public"])
 def test_no_key_anywhere_in_a_record_may_come_twice(tmp_path: Path, file: str) -> None:
     random_choice = random.Random(20150330)

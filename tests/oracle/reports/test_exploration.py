@@ -160,6 +160,7 @@ def headed(options: Sequence[str]) -> tuple[str, dict[str, Any]]:
     return explored(*few).stdout.splitlines()[0], json.loads(explored(*few, "--json").stdout)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", MODELS)
 def test_every_bound_is_printed_for_people_and_for_machines(model: str) -> None:
     for options in ([], OTHERS[model]):
@@ -188,6 +189,7 @@ def test_every_switch_that_is_on_is_told(name: str) -> None:
     assert not any(told.startswith("with") for told in parameters(build(name, {}, frozenset())))
 
 
+@pytest.mark.slow
 def test_what_is_no_field_of_the_setup_is_told_to_people_and_machines_and_in_the_itf(tmp_path: Path) -> None:
     itf = tmp_path / "trace.itf.json"
     options = ["protocol", "--soft-masters", "1", "--with", "operations", "--with", "cold"]

@@ -202,6 +202,7 @@ def lose_header(image: Path, *, newest: bool) -> None:
     image.write_bytes(content)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("newest", [True, False])
 def test_a_node_that_lost_headers_stays_out_until_it_is_replaced(store: Path, newest: bool) -> None:
     for content in (b"old", b"new"):

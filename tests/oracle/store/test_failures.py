@@ -145,6 +145,7 @@ def test_a_resynchronization_copies_what_changed_and_nothing_else(store: Path) -
     assert resync(store)[1]["copied"] == 0, "there is nothing left to do"
 
 
+@pytest.mark.slow
 def test_on_a_terminal_a_resynchronization_shows_how_far_it_is(store: Path) -> None:
     good("fail", store, "1", "--how", "disconnect")
     devices = [FileDevice(store / f"{n}.img") for n in (0, 2)]
@@ -230,6 +231,7 @@ def spoil(store: Path, node: int, content: bytes) -> None:
     (store / f"{node}.img").write_bytes(image)
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C81", "C90", "C92")
 @pytest.mark.parametrize("reader", [["get"], ["fsck"]])
 def test_what_a_node_could_not_read_is_queued_and_copied_to_it_anew(store: Path, reader: list[str]) -> None:

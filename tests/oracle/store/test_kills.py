@@ -25,6 +25,7 @@ PROCESSES.set_forkserver_preload([write_files.__module__])
 """Each process begins with everything imported, where this is run from the root of the project."""
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(KILLS * 5)
 def test_nothing_acknowledged_is_lost_when_the_process_is_killed(tmp_path: Path) -> None:
     """A process puts files one by one and says so on a pipe around each flush; SIGKILL comes at a random moment."""
@@ -71,6 +72,7 @@ def write_until_killed(directory: Path, run_: int, seconds: float) -> tuple[int,
     return told[-1], (len(told) - 1) // 2
 
 
+@pytest.mark.slow
 def test_nothing_acknowledged_is_lost_when_the_command_is_killed(tmp_path: Path) -> None:
     """The same with the real command: what it returned for is there, the last one wholly or not at all."""
     chance = random.Random(20150330)

@@ -157,6 +157,7 @@ def test_an_interrupted_call_is_no_answer_to_the_next_one(below: Hanging, monkey
     device.close()
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C02", "C85")
 @pytest.mark.parametrize("call", ["__init__", "read", "write", "sync"])
 def test_the_commands_of_a_store_go_on_without_a_node_whose_medium_hangs(

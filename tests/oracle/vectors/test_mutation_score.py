@@ -81,6 +81,7 @@ def test_one_that_takes_too_long_is_inconclusive(monkeypatch: pytest.MonkeyPatch
     assert found.sentence == "0 of 1 mutants of the specification killed, 0 survive, 1 inconclusive"
 
 
+@pytest.mark.slow
 def test_the_command_writes_it_beside_the_vectors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from click.testing import CliRunner
 
@@ -148,6 +149,7 @@ def test_most_mutants_of_the_protocol_are_killed_by_its_traces(monkeypatch: pyte
     assert result.properties
 
 
+@pytest.mark.slow
 def test_most_mutants_of_the_operations_are_killed_by_their_traces(
     monkeypatch: pytest.MonkeyPatch, quick_vectors: Path
 ) -> None:

@@ -65,6 +65,7 @@ def manifest_of(directory: Path) -> dict[str, Any]:
     return made
 
 
+@pytest.mark.slow
 def test_what_must_be_accepted_is_right_and_what_must_be_rejected_is_not(directory: Path) -> None:
     files = manifest_of(directory)["files"]
     assert min(file["records"] for file in files) > 10
@@ -90,6 +91,7 @@ def test_the_manifest_says_what_the_files_hold(directory: Path) -> None:
             assert len({json.dumps(trace) for trace in traces}) == len(traces)
 
 
+@pytest.mark.slow
 def test_it_is_the_same_to_the_byte_when_it_is_made_again(directory: Path, tmp_path: Path) -> None:
     command: list[str | Path] = [PROGRAM, "vectors", "--out", tmp_path]
     subprocess.run(command, env={**os.environ, "PYTHONHASHSEED": "2"}, capture_output=True, check=True)
@@ -120,6 +122,7 @@ def test_decisions_and_operations_take_every_branch_that_can_be_taken(directory:
     assert all(re.fullmatch(r"\w+\.py:\d+:\d+ \w+(: (true|false))?", it) for it in cannot)
 
 
+@pytest.mark.slow
 def test_worlds_to_which_no_program_leads_are_told_where_they_show_something() -> None:
     cases = [case for case in every_case()[:20] if case.program_name in ("lock", "resize", "climb")]
     found = telling_performances([], REPAIRED, cases)
@@ -132,6 +135,7 @@ def test_worlds_to_which_no_program_leads_are_told_where_they_show_something() -
     assert len(reasons(every_way(SEED), SEED)) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("semantics", [SEED, REPAIRED, parse("+ranked_soft,+fresh_focus"), parse("-sound_votes")])
 def test_decisions_take_every_branch_under_every_semantics(semantics: Semantics) -> None:
     found = decision_branches(sets.resolve_vectors(semantics, "quick"), semantics)
@@ -325,6 +329,7 @@ def test_a_right_implementation_gets_a_receipt_that_agrees(directory: Path, tmp_
         assert checked(tmp_path / "receipt.jsonl")["agreed"] == 1
 
 
+@pytest.mark.slow
 def test_a_wrong_implementation_accepts_what_is_wrong_and_not_what_is_right(directory: Path, tmp_path: Path) -> None:
     finished = ran(directory, tmp_path, str(PORTS / "operations_port.py"), "seed", "seed", "wrong-state")
     assert finished.exit_code == Status.DIFFER
@@ -352,6 +357,7 @@ def test_a_tid_that_is_taken_for_signed_is_told(directory: Path) -> None:
     assert any(resolve(*as_signed(it), SEED) != resolve(*it, SEED) for it in asked)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "after", "breach"),
     [

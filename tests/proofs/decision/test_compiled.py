@@ -53,6 +53,7 @@ def count_in_a_new_process(directory: Path) -> tuple[int, bool]:
     return int(result), compilations != "0"
 
 
+@pytest.mark.slow
 def test_a_warm_start_compiles_nothing_and_a_change_anywhere_is_compiled_anew(tmp_path: Path) -> None:
     outer, inner = tmp_path / "outer.py", tmp_path / "inner.py"
     outer.write_text(OUTER)
@@ -75,6 +76,7 @@ def test_a_warm_start_compiles_nothing_and_a_change_anywhere_is_compiled_anew(tm
     assert count_in_a_new_process(tmp_path) == (6, False)
 
 
+@pytest.mark.slow
 def test_damaged_files_in_the_cache_do_no_harm(tmp_path: Path) -> None:
     (tmp_path / "outer.py").write_text(OUTER)
     (tmp_path / "inner.py").write_text(INNER)
@@ -86,6 +88,7 @@ def test_damaged_files_in_the_cache_do_no_harm(tmp_path: Path) -> None:
     assert count_in_a_new_process(tmp_path) == (6, False)
 
 
+@pytest.mark.slow
 def test_without_a_place_for_the_cache_everything_works(tmp_path: Path) -> None:
     (tmp_path / "outer.py").write_text(OUTER)
     (tmp_path / "inner.py").write_text(INNER)

@@ -124,6 +124,7 @@ def test_the_search_visits_every_configuration_once() -> None:
     assert absent == {(TYPES[0], 3, 0)}, "an absent slot looks like a perfect master"
 
 
+@pytest.mark.slow
 def test_a_small_campaign_compares_what_it_should() -> None:
     tally = Tally()
     run(Campaign("small", 2, (0, 1), (SEED, REPAIRED), 0), tally)
@@ -194,6 +195,7 @@ def test_a_decision_that_counts_with_tids_or_errors_is_not_compared_by_rank(
     assert f"more than the order of tids and of errors decides: resolve.py:1: slot.{field} + 1" in result.stdout
 
 
+@pytest.mark.slow
 def test_a_mistake_is_found_in_machine_code_and_confirmed_by_cpython() -> None:
     decide = wrong(*MISTAKES[1][:2])
     *_, last = compare(1, (0, 1), SEED, decide, cache=False)

@@ -40,6 +40,7 @@ def refuted(program: types.ModuleType, count: int, about: str = "") -> dict[str,
     return {result.name: result.detail for result in results if result.status is Status.REFUTED}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", range(5))
 def test_resolve_is_its_specification(count: int) -> None:
     for obligation in equivalence.obligations(counts=[count]):
@@ -47,6 +48,7 @@ def test_resolve_is_its_specification(count: int) -> None:
             assert discharge(obligation, solver).status is Status.PROVED, (obligation.name, solver)
 
 
+@pytest.mark.slow
 def test_the_obligations_are_about_every_size_every_function_and_every_field() -> None:
     names = [obligation.name for obligation in equivalence.obligations()]
     assert len(set(names)) == len(names)
@@ -136,6 +138,7 @@ def test_a_planted_bug_is_refuted_by_an_obligation_that_names_what_is_wrong(bug:
     assert all(f"{name.partition(',')[0]}(" in detail for detail in culprits)
 
 
+@pytest.mark.slow
 def test_a_bug_that_needs_eight_slots_is_found() -> None:
     program = planted(
         "slot.tid == tid:\n            nmasters += 1", "slot.tid == tid:\n            nmasters = min(nmasters + 1, 7)"

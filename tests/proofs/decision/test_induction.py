@@ -47,6 +47,7 @@ def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluste
 # What is proved. The complete run, in both solvers, is that of `hammer2-cluster prove`.
 
 
+@pytest.mark.slow
 @both
 def test_the_decision_is_right_for_any_number_of_slots(semantics: Semantics) -> None:
     assert not_proved(any_number_of_slots(semantics)) == {}
@@ -151,6 +152,7 @@ def test_none_used_as_a_number_is_refuted(tmp_path: Path) -> None:
 # Seen to fail: the invariants.
 
 
+@pytest.mark.slow
 @both
 @pytest.mark.parametrize("function", ["votes_for", "quorum", "choose"])
 def test_no_part_of_an_invariant_can_be_spared(semantics: Semantics, function: str) -> None:

@@ -19,6 +19,7 @@ ANY_SEMANTICS = st.lists(st.booleans(), min_size=len(Semantics._fields), max_siz
 )
 
 
+@pytest.mark.slow
 @EVERY_DECISION
 @given(st.lists(configurations(), max_size=60), ANY_SEMANTICS)
 def test_machine_code_and_cpython_decide_the_same(
@@ -28,6 +29,7 @@ def test_machine_code_and_cpython_decide_the_same(
     assert [verdict_of(answer) for answer in answers] == [decision.implementation(*one, semantics) for one in many]
 
 
+@pytest.mark.slow
 @settings(max_examples=1000)
 @given(configurations(), ANY_SEMANTICS)
 def test_the_dumb_twin_decides_the_same(configuration: Configuration, semantics: Semantics) -> None:

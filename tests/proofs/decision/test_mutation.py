@@ -92,6 +92,7 @@ def test_a_mutant_that_is_wrong_under_one_repair_alone_is_refuted_there(mutation
     assert fate.kill.call.semantics not in (SEED, REPAIRED)
 
 
+@pytest.mark.slow
 def test_z3_finds_the_call_that_refutes_and_the_next_mutant_is_tried_with_it(mutation: Mutation) -> None:
     teeth = Teeth(nothing_known())
     [first, second] = chosen(mutation, "`slot.tid > tid` became `slot.tid < tid`", "`slot.tid > tid` became `False`")
@@ -102,6 +103,7 @@ def test_z3_finds_the_call_that_refutes_and_the_next_mutant_is_tried_with_it(mut
     assert fate.outcome is Outcome.REFUTED
 
 
+@pytest.mark.slow
 def test_equivalent_mutants_are_proved_equivalent(mutation: Mutation) -> None:
     equivalent = (
         "`slot.tid > tid` became `slot.tid >= tid`",
@@ -169,6 +171,7 @@ def proved(mutant: Mutant) -> bool:
         return False
 
 
+@pytest.mark.slow
 def test_no_mutant_that_a_call_refutes_is_proved_equivalent(mutation: Mutation, calls: Bank) -> None:
     some = [mutant for mutant in mutation.mutants[::100] if calls.kill(load(mutant).resolve)]
     assert len(some) > 6
@@ -181,6 +184,7 @@ def test_a_mutant_that_is_wrong_for_one_slot_only_is_not_proved_equivalent(mutat
     assert not proved(wrong)
 
 
+@pytest.mark.slow
 def test_a_mutant_that_calls_with_another_argument_is_not_proved_equivalent(mutation: Mutation) -> None:
     wrong = [m for m in mutation.mutants if "votes_for(slot.error," in m.text or "outranks(slot, error, " in m.text]
     assert len(wrong) >= 4
@@ -191,6 +195,7 @@ def test_the_lemmas_of_the_proofs_are_proved() -> None:
     assert mutant_proof.unproved_lemmas() == ()
 
 
+@pytest.mark.slow
 def test_a_false_lemma_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mutant_proof, "LEMMAS", {"votes_for": two_at_the_most})
     assert mutant_proof.unproved_lemmas.__wrapped__() == ("two_at_the_most",)

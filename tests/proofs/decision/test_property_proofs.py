@@ -88,6 +88,7 @@ def test_an_example_of_two_configurations_is_run_by_the_original() -> None:
     assert not judged.holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -107,6 +108,7 @@ def test_a_property_that_does_not_hold_is_not_proved() -> None:
     assert judgement(prop, parse("repaired,-sound_votes")).standing is Standing.REFUTED
 
 
+@pytest.mark.slow
 def test_what_is_assumed_of_counting_does_not_contradict_itself() -> None:
     for prop in PROPERTIES:
         asked = question(prop, REPAIRED, 2, 0, counting.Counts())
@@ -155,6 +157,7 @@ NO_ACCESS = NAMED["an_error_grants_no_access"]
 FOCUS_AT_QUORUM = NAMED["a_focused_master_or_slave_is_at_the_tid_of_the_quorum"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("prop", "tampered", "said"),
     [

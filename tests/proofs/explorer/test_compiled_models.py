@@ -254,6 +254,7 @@ def judged(name: str) -> tuple[frozenset[str], frozenset[str]]:
     return frozenset(broken), frozenset(reached)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "depth", "workers", "symmetry"),
     [
@@ -273,6 +274,7 @@ def test_sentences_break_and_witnesses_show_as_early_as_in_plain_python(
     assert twin.broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXPLORED)
 def test_every_state_is_judged_as_in_plain_python(name: str) -> None:
     broken, reached = judged(name)

@@ -34,6 +34,7 @@ def counts(found: Found) -> tuple[object, ...]:
     return found.states, found.transitions, found.depth, found.hash, found.actions, found.complete
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tids", "symmetry", "states", "transitions", "depth"),
     [
@@ -570,6 +571,7 @@ explore()
     assert "16384 MiB cannot be had here: give a smaller limit of memory" in refused.stderr
 
 
+@pytest.mark.slow
 def test_ctrl_c_ends_the_command_undecided_with_what_was_found() -> None:
     command = [sys.executable, "-m", "hammer2_oracle.commands.explore", "protocol", "--clients", "2", "--writes", "3"]
     ours, terminal = pty.openpty()

@@ -153,6 +153,7 @@ def test_a_mutant_differs_from_the_original_in_one_place(module: ModuleType) -> 
         assert same_before >= mutant.line - 1, mutant.description
 
 
+@pytest.mark.slow
 def test_two_runs_give_the_same_mutants_in_the_order_of_the_text(of_resolve: Mutation) -> None:
     one, other = of_resolve.mutants, mutate(resolve).mutants
     assert one == other

@@ -75,6 +75,7 @@ def test_a_survivor_is_planted_again_and_found_and_one_whose_text_has_changed_is
     assert (status, said.startswith("gone")) == (1, True), "it says nothing any more"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("function", "scenarios", "by"),
     [

@@ -59,6 +59,7 @@ def every_mutant() -> list[Mutant]:
     return mutants()
 
 
+@pytest.mark.slow
 def test_code_that_only_a_repair_selects_is_not_left_under_the_seed(seed_code: Code) -> None:
     repaired = code_of(REPAIRED, list(OPERATIONS))
     assert "believed" in repaired.functions["membership"]

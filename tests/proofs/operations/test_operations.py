@@ -41,6 +41,7 @@ ONLY_A_RESULT = {"reported_delete"}
 OPERATION_REPAIRS = [name for name in Semantics._fields if name not in RESOLVE_REPAIRS]
 
 
+@pytest.mark.slow
 def test_repaired_operations_keep_every_rule_whatever_the_layer_below_answers() -> None:
     """Every seventh case: `make verify` has all, with more such answers, and fails where one is never given."""
     coverage = Coverage()
@@ -48,6 +49,7 @@ def test_repaired_operations_keep_every_rule_whatever_the_layer_below_answers() 
     assert coverage.runs > 2000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", sorted(PROGRAMS.keys() - MOST_QUESTIONS))
 def test_on_one_node_and_on_two_masters_every_single_run_of_a_program_keeps_the_rules(program: str) -> None:
     worlds = {name: WORLDS[name] for name in ("a master", "two masters")}
@@ -57,12 +59,14 @@ def test_on_one_node_and_on_two_masters_every_single_run_of_a_program_keeps_the_
     assert coverage.complete
 
 
+@pytest.mark.slow
 def test_they_keep_every_rule_whoever_is_late() -> None:
     coverage = Coverage()
     assert not [str(broken) for broken in search(late_cases(PROGRAMS, WORLDS)[::3], REPAIRED, 0, coverage)]
     assert coverage.runs > 1000
 
 
+@pytest.mark.slow
 def test_a_search_that_goes_up_without_its_focus_keeps_every_rule_whatever_else_is_bad() -> None:
     went_up = {
         "scan": "three masters, indirect blocks on two",
@@ -115,6 +119,7 @@ def stored() -> dict[str, Trace]:
     return {trace.id.split(":")[0].split()[1]: trace for trace in traces}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("repair", Semantics._fields)
 def test_each_repair_is_needed_with_all_others_in_force(repair: str) -> None:
     found = evidence(repair)
@@ -433,6 +438,7 @@ class Clients(RuleBasedStateMachine):
             GIVEN.update(self.client.model.given)
 
 
+@pytest.mark.slow
 @pytest.mark.hypothesis
 def test_any_sequence_of_operations_on_clusters_that_share_chains_keeps_the_rules() -> None:
     from hypothesis.stateful import run_state_machine_as_test

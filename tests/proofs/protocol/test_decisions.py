@@ -41,6 +41,7 @@ def decided_anew() -> Iterator[None]:
             yield
 
 
+@pytest.mark.slow
 def test_the_decision_agrees_with_the_protocol_in_every_state_of_a_small_cluster(
     model: Model[Setup, State], states: list[State]
 ) -> None:
@@ -59,6 +60,7 @@ def always(flag: ClusterFlag) -> Changed:
     return lambda verdict: verdict._replace(flags=verdict.flags | flag)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("decided_anew")
 @pytest.mark.parametrize(
     ("changed", "noticed"),

@@ -17,6 +17,7 @@ from hammer2_spec.transition_system import replaced
 SMALL = SETUP._replace(masters=2, views=(0b11, 0b11), writes=1, elections=2, faults=1, free_epochs=False, endless=False)
 
 
+@pytest.mark.slow
 def test_the_sentences_hold_in_every_reachable_state_of_a_small_cluster() -> None:
     model = protocol(SMALL)
     seen = {*model.initial}
@@ -58,6 +59,7 @@ def selected(text: str, **without: bool) -> list[Obligation]:
     return [it for it in obligations(wanted, SETUP._replace(**without)) if wanted(it.name)]  # type: ignore[arg-type]  # switches
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["Win keeps: ", "SyncFinish: ", "Heal keeps: a tid has one content", "so that "])
 def test_what_the_actions_keep_is_proved(text: str) -> None:
     asked = selected(text)
@@ -65,6 +67,7 @@ def test_what_the_actions_keep_is_proved(text: str) -> None:
     assert {discharge(it).status for it in asked} == {Status.PROVED}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ingredient", "text"),
     [

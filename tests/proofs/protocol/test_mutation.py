@@ -23,6 +23,7 @@ def changed(function: object, old: str, new: str) -> ast.FunctionDef:
     return body
 
 
+@pytest.mark.slow
 def test_what_is_chosen_runs_and_nothing_else() -> None:
     model = mutation.EXPLORATIONS[0].model
     early = changed(writing.acknowledge, "replies(m, s, c) < needed(m, s, c)", "replies(m, s, c) < 0")
@@ -40,6 +41,7 @@ def test_what_is_chosen_runs_and_nothing_else() -> None:
     assert found[2].actions["Acknowledge"] == 0
 
 
+@pytest.mark.slow
 def test_a_mutant_of_what_sentences_use_too_does_not_change_the_sentences() -> None:
     model = mutation.EXPLORATIONS[0].model
     minority = changed(state.majority, "m.masters // 2 + 1", "1")
@@ -50,6 +52,7 @@ def test_a_mutant_of_what_sentences_use_too_does_not_change_the_sentences() -> N
     assert "what a read returned is known" in found.stepped
 
 
+@pytest.mark.slow
 def test_a_mutant_of_the_tree_is_noticed_where_there_are_tids_enough_for_a_write_after_a_snapshot() -> None:
     careless = changed(tree.lose_source, "s.snapshot != s.tids or ", "")
     verdicts = {}
@@ -87,6 +90,7 @@ def test_bounds_and_absent_ingredients_make_no_mutant(function: object, old: str
     assert (folding.shape(text) == folding.shape(text.replace(old, new))) == same
 
 
+@pytest.mark.slow
 def test_a_variant_that_reaches_its_end_does_not_go_on_in_another() -> None:
     model = mutation.EXPLORATIONS[0].model
     endless = changed(writing.acknowledge, "return s._replace(known=s.known | client.content)", "pass")

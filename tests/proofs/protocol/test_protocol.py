@@ -65,6 +65,7 @@ def without(bounds: Setup, ingredient: str) -> Setup:
     return bounds._replace(**{ingredient: False})  # type: ignore[arg-type]  # one of the switches
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bounds", "slaves", "states", "transitions", "depth"),
     [
@@ -106,6 +107,7 @@ SHORTEST_WITHOUT = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ingredient", SHORTEST_WITHOUT)
 def test_without_an_ingredient_one_client_breaks_the_protocol_as_another_program_found(ingredient: str) -> None:
     """One client, two writes, two elections, faults unlimited, and not the rules that serve progress only."""
@@ -115,6 +117,7 @@ def test_without_an_ingredient_one_client_breaks_the_protocol_as_another_program
     assert min(shortest.values()) == min(SHORTEST_WITHOUT[ingredient].values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ingredient", "steps"),
     [("promise", 12), ("refuse_lower_epochs", 18), ("blank_is_no_evidence", 12), ("volatile_is_evidence", 12)],
@@ -152,6 +155,7 @@ SCENARIOS: dict[str, dict[str, object]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_compiled_and_plain_protocol_agree_in_every_scenario(scenario: str) -> None:
     values: dict[str, object] = {"views": (0b11,), "faults": 1, **SCENARIOS[scenario]}
@@ -175,6 +179,7 @@ def reachable(model: Model[Setup, State]) -> set[State]:
     return seen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("masters", "slaves", "changes"),
     [(3, 0, {}), (2, 2, {"elections": 0}), (3, 0, {"flush_before_ack": False}), (3, 0, {"check_predecessor": False})],
@@ -215,6 +220,7 @@ def forget_that_it_was_written(_m: Setup, s: State, c: int, k: int) -> State | N
     return s._replace(soft=replaced(s.soft, k, soft._replace(written=False)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("planted", "steps"), [(follow_over_its_own_writes, 8), (forget_that_it_was_written, 2)])
 def test_a_soft_master_that_follows_over_its_own_writes_is_noticed(
     planted: Callable[..., State | None], steps: int
@@ -229,6 +235,7 @@ def test_a_soft_master_that_follows_over_its_own_writes_is_noticed(
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("rank_tids", [False, True])
 def test_compiled_and_plain_protocol_agree(symmetry: bool, rank_tids: bool) -> None:
@@ -251,6 +258,7 @@ def endless(**changes: bool) -> Setup:
     )
 
 
+@pytest.mark.slow
 def test_once_faults_stop_all_nodes_become_synchronized_even_if_clients_write_for_ever() -> None:
     found = search(protocol(endless()))
     assert found.complete
@@ -264,6 +272,7 @@ def test_clients_that_write_for_ever_never_come_to_the_end_of_an_epoch() -> None
     assert max(sequence_of(client.tid) for state in states for client in state.clients) < SEQUENCES - 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", ["exclusive_pass", "replacement_first"])
 def test_without_a_rule_of_precedence_endless_writes_starve_a_node(rule: str) -> None:
     failures = check(search(protocol(endless(**{rule: False}))))
@@ -289,6 +298,7 @@ def test_a_master_with_new_media_comes_back_because_its_client_has_to_record_it_
         }
 
 
+@pytest.mark.slow
 def test_only_eligible_nodes_as_evidence_is_safe_but_no_way_leads_back_from_a_common_outage() -> None:
     bounds = setup(writes=1, faults=2, disabled_is_evidence=False)
     found = search(protocol(bounds), symmetry=True)
@@ -387,6 +397,7 @@ def two_sessions_may_write(m: Setup, s: State) -> bool:
     return may_write(m, s, 0) and may_write(m, s, 1)
 
 
+@pytest.mark.slow
 def test_never_may_two_sessions_write_at_once_and_where_they_may_they_need_not_share_a_master() -> None:
     """What the protocol has is more than the sentence demands; it forbids something only without the majority."""
     bounds = setup(views=(0b011, 0b110), writes=1, elections=1, faults=1, losses=0, rank_tids=False)

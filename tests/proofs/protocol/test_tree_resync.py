@@ -29,6 +29,7 @@ def with_step(
     return replace(model, actions=tuple(replace(it, step=step) if it.name == name else it for it in model.actions))
 
 
+@pytest.mark.slow
 def test_the_tree_is_copied_soundly_and_at_last() -> None:
     found = search(tree(2))
     assert (found.states, found.transitions, found.depth) == (265_883, 1_001_940, 31)
@@ -58,6 +59,7 @@ def test_with_three_tids_there_may_be_a_write_after_the_snapshot_which_no_pass_c
     }
 
 
+@pytest.mark.slow
 def test_compiled_and_plain_tree_agree() -> None:
     found, twin = search(tree(1), few=0), reference.explore(tree(1))
     assert (found.states, found.hash, found.actions) == (twin.states, twin.hash, twin.actions)
@@ -101,6 +103,7 @@ def test_a_leaf_that_has_a_mark_may_get_its_tid_first() -> None:
     assert not found.broken
 
 
+@pytest.mark.slow
 def test_a_tid_that_went_astray_must_be_taken_back() -> None:
     found = search(tree(2, "lower_tids"))
     assert not found.broken

@@ -23,6 +23,7 @@ def verified(monkeypatch: pytest.MonkeyPatch, run: Run, *options: str) -> Result
     return CliRunner().invoke(verification.main, options)
 
 
+@pytest.mark.slow
 def test_what_holds_and_is_counted_as_before_passes(monkeypatch: pytest.MonkeyPatch) -> None:
     assert key(SMALL) in recorded()
     assert verified(monkeypatch, SMALL).exit_code == verification.HOLDS
@@ -44,6 +45,7 @@ def test_a_run_that_was_never_recorded_is_no_success(monkeypatch: pytest.MonkeyP
     assert "1 not recorded" in result.stdout
 
 
+@pytest.mark.slow
 def test_a_witness_that_is_not_reached_or_an_action_never_taken_is_red_unless_it_is_listed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -66,6 +68,7 @@ def test_progress_is_checked_where_it_is_promised(monkeypatch: pytest.MonkeyPatc
     assert "fair cycles avoid for ever: all nodes are synchronized" in result.stdout
 
 
+@pytest.mark.slow
 def test_progress_that_leaves_successors_out_is_no_success(monkeypatch: pytest.MonkeyPatch) -> None:
     def leaving_one_out(model: Model[Any, Any], **options: Any) -> Found:  # those of a search
         return replace(search(model, **options), outside=1)
@@ -76,6 +79,7 @@ def test_progress_that_leaves_successors_out_is_no_success(monkeypatch: pytest.M
     assert "1 successors left out" in result.stdout
 
 
+@pytest.mark.slow
 def test_only_what_never_came_to_its_end_may_go_as_far_as_memory_carries(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(verification, "DEEP_MEMORY", 2**20)
     assert key(RECORDED) in recorded()

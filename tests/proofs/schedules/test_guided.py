@@ -24,6 +24,7 @@ def first_wrong(scenario: Scenario, seed: int, runs: int) -> Counterexample | No
     return next(filter(None, islice(guided(scenario, seed), runs)), None)
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("scenario", GUIDED, ids=lambda it: it.name)
 @settings(max_examples=1, phases=[Phase.reuse, Phase.generate])
@@ -34,6 +35,7 @@ def test_guided_runs_break_nothing(scenario: Scenario, seed: int) -> None:
         pytest.fail(f"after {len(wrong.moves)} steps: {wrong.what}\ndrawn by: {command(scenario, wrong.moves)}")
 
 
+@pytest.mark.slow
 def test_they_find_what_the_record_of_a_new_medium_is_for_and_the_steps_show_it_again() -> None:
     weak = replace(EVERY["media-are-lost"], without="record_replacement")
     wrong = first_wrong(weak, 0, 2000)

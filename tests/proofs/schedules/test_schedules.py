@@ -60,11 +60,13 @@ def test_every_kind_of_write_is_judged_alike(changes: dict[str, Any]) -> None:
     assert found.what == plant.shows
 
 
+@pytest.mark.slow
 def test_without_them_the_same_search_ends_well() -> None:
     found = search(PLANTS["flush-on-a-write-disabled-node"].scenario, seconds=2)
     assert found.counterexample is None
 
 
+@pytest.mark.slow
 def test_steps_that_break_nothing_are_left_out_of_a_counterexample() -> None:
     plant = PLANTS["copies-nothing"]
     with plant.planted():
@@ -200,10 +202,12 @@ def test_pruned_and_unpruned_searches_meet_the_same(scenario: Scenario) -> None:
     assert comparison.pruned.schedules < comparison.unpruned.schedules
 
 
+@pytest.mark.slow
 def test_silent_steps_in_any_order_end_the_same() -> None:
     assert soundness.reduction_agrees(soundness.REDUCED[0])
 
 
+@pytest.mark.slow
 def test_a_reduction_that_loses_something_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     every = World.moves
 
@@ -227,6 +231,7 @@ def test_a_step_that_is_taken_at_once_and_is_seen_beyond_its_node_is_a_violation
     assert found.counterexample.what == "a step that may be taken before all others is seen beyond its node"
 
 
+@pytest.mark.slow
 def test_without_an_ingredient_of_the_protocol_the_code_breaks_a_promise() -> None:
     tooth = bite("flush_before_ack", 5)
     assert (tooth.verdict, tooth.scenario) == ("found", "fault")
@@ -263,6 +268,7 @@ def test_what_is_wrong_only_when_a_run_is_over_is_a_counterexample_too(monkeypat
     assert found.what == "something is left"
 
 
+@pytest.mark.slow
 def test_with_all_repairs_the_hunt_for_them_finds_nothing_and_it_must_find_what_is_planted(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -387,6 +393,7 @@ def test_a_local_counts_as_long_as_it_may_be_read() -> None:
     assert not {"on", "later"} & alive
 
 
+@pytest.mark.slow
 def test_the_code_visits_only_states_of_the_protocol_and_what_it_never_does_is_told() -> None:
     found = search(TWO_CLIENTS)
     beside = visited(found)

@@ -135,6 +135,7 @@ def test_guided_runs_go_on_while_a_repair_is_neither_found_nor_explained(monkeyp
     assert [(it.verdict, it.schedules) for it in teeth_of] == [("idle", 2), ("undecided", 6)]
 
 
+@pytest.mark.slow
 def test_guided_runs_are_without_the_repair(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
     monkeypatch.setattr(ablation, "MOST_ROUNDS", 1)

@@ -19,6 +19,7 @@ TURNS = st.lists(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=RUNS, deadline=None)
 @given(st.sampled_from(WALKS), TURNS)
 def test_a_run_that_is_drawn_at_random_breaks_nothing(scenario: Scenario, turns: list[Turn]) -> None:
@@ -47,6 +48,7 @@ def test_equal_seeds_walk_equal_ways() -> None:
     assert any(not str(move).isdigit() for move in way())
 
 
+@pytest.mark.slow
 def test_walks_meet_every_kind_of_fault() -> None:
     met: set[str] = set()
 

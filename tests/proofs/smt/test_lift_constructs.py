@@ -683,6 +683,7 @@ def points(inputs: Sequence[Input]) -> Iterator[tuple[Value, ...]]:
     return product(*(each.values for each in inputs))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_a_construct_means_what_it_means_to_python(name: str) -> None:
     function, inputs = CASES[name]
