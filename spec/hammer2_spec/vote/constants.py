@@ -1,0 +1,49 @@
+"""Constants of DragonFly BSD f875a8eec7 (2020-07-24). Error codes and cluster flags differ from those of 2015."""
+
+from typing import Final
+
+TOP: Final = 2**64 - 1
+"""The largest key and tid. As the key of a call, it is a wildcard."""
+
+# Node types
+SLAVE: Final = 3
+SOFT_SLAVE: Final = 4
+SOFT_MASTER: Final = 5
+MASTER: Final = 6
+SUPROOT: Final = 8
+VOTERS: Final = (MASTER, SUPROOT)
+
+# Return codes
+OK: Final = 0
+EIO: Final = 0x1
+ECHECK: Final = 0x2
+ENOENT: Final = 0x40
+EINPROGRESS: Final = 0x800
+EDEADLK: Final = 0x10000
+ESRCH: Final = 0x20000
+NO_AGREEMENT: Final = (EINPROGRESS, EDEADLK, ESRCH)
+
+# Slot flags
+INVALID: Final = 1
+FEMOD: Final = 2
+NULL: Final = 4
+
+# Cluster flags
+LOCKED: Final = 0x4
+HARD: Final = 0x300
+"""WRHARD and RDHARD."""
+RDHARD: Final = 0x200
+WRSOFT: Final = 0x1000
+RDSOFT: Final = 0x2000
+NOSOFT: Final = 0x8000
+MSYNCED: Final = 0x10000
+SSYNCED: Final = 0x20000
+ZFLAGS: Final = HARD | WRSOFT | RDSOFT | MSYNCED | SSYNCED
+
+# Chains
+INODE: Final = 1
+PFSBOUNDARY: Final = 0x400000
+
+# Modes of collect
+NOWAIT: Final = 1
+WAITALL: Final = 2
