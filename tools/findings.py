@@ -350,12 +350,12 @@ def measured(number: str) -> dict[str, Any]:
 @click.option("--measure", is_flag=True, help="Find each again, and keep how long that takes.")
 def main(*, measure: bool) -> None:
     """Write the pages of the findings."""
-    if measure:
-        kept = {}
-        for number in titles():
+    if wanted := [number for number in titles() if measure or number not in efforts()]:
+        kept = dict(efforts())
+        for number in wanted:
             kept[number] = measured(number)
             click.echo(f"{number}  {kept[number]['cpu_seconds']:6.1f} CPU-seconds  {titles()[number]}")
-        EFFORT.write_text(json.dumps(kept, indent=1) + "\n", encoding="utf-8")
+        EFFORT.write_text(json.dumps({it: kept[it] for it in titles()}, indent=1) + "\n", encoding="utf-8")
         efforts.cache_clear()
     written = pages()
     PAGES.mkdir(parents=True, exist_ok=True)

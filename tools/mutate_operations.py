@@ -44,7 +44,7 @@ from hammer2_proofs.operations.mutation import (
 from hammer2_proofs.operations.probes import STATEMENT_KIND, Place, modules
 from hammer2_proofs.operations.properties import Properties
 from hammer2_proofs.support.options import sample_option, seed_option
-from hammer2_spec.semantics import REPAIRED, SEED, describe
+from hammer2_spec.semantics import REPAIRED_2, SEED, describe
 
 GOLDEN: Final = Path(__file__).parents[1] / "data" / "golden" / "traces-public.jsonl.xz"
 FLOOR: Final = 95
@@ -112,7 +112,7 @@ def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], p
     """Print which mutants a judge notices by what, which not, and how many; the fate of each that was judged."""
     fates = run_mutants(fates_of(judge, coverage, chosen, processes), len(chosen))
     for fate in sorted(fates, key=lambda fate: fate.mutant.description):
-        if judge.semantics == REPAIRED and (check := check_of(fate.operation)):
+        if judge.semantics == REPAIRED_2 and (check := check_of(fate.operation)):
             print_result(check, fate.mutant.description)
         elif fate.outcome is not Outcome.KILLED:
             print(f"  {fate.outcome.value}: {fate.mutant.description} ({fate.mutant.function}; {fate.tried} cases)")

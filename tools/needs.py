@@ -23,7 +23,10 @@ from hammer2_proofs.operations.search import Coverage, cases, search
 from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
-from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS
+from hammer2_spec.semantics import (
+    RESOLVE_REPAIRS,
+    all_but,
+)
 
 STORED: Final = Path(__file__).parent.parent / "data" / "findings" / "needs.json"
 MEMORY: Final = 64 * 1024 * 1024
@@ -61,7 +64,7 @@ def _of_the_operations(repair: str) -> Needs:
     example, every, coverage = found.counterexample, cases(PROGRAMS, WORLDS), Coverage()
     if example.answers:
         every = [case for case in every if case.program_name == example.program]
-    without = REPAIRED._replace(**{repair: False})
+    without = all_but(repair)
     fail = sorted({it.rule for it in search(every, without, len(example.answers), coverage)})
     programs = f"the program {example.program!r}" if example.answers else f"{len(PROGRAMS)} programs"
     return {"fail": fail, "seen": f"{counted(coverage.runs, 'run')} of {programs} in {len(WORLDS)} worlds"}
@@ -91,7 +94,7 @@ def main(some: tuple[str, ...], *, check: bool) -> None:
         click.echo(f"{number}  {found['seen']}: {'; '.join(found['fail'])}")
         if not check:
             stored[number] = found
-            STORED.write_text(json.dumps(stored, indent=1) + "\n", encoding="utf-8")
+            STORED.write_text(json.dumps(dict(sorted(stored.items())), indent=1) + "\n", encoding="utf-8")
         elif found != stored.get(number):
             different.append(number)
     if check:

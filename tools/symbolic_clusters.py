@@ -18,7 +18,7 @@ from crosshair.util import CrosshairUnsupported
 from hammer2_cluster.core.objects import Blockref, Chain, Cluster, Pfs
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.runners.sequential import Straight
-from hammer2_spec.semantics import REPAIRED, SEED
+from hammer2_spec.semantics import REPAIRED_2, SEED, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, NMASTERS_MAX, TID_MAX, ChainFlag
 
 MEMBERS = 2
@@ -164,7 +164,12 @@ class _NoNodes:
 def make_runner(make: SymbolicFactory) -> Straight:
     """A straight runner without nodes, with all repairs or none."""
     layer: Any = _NoNodes()
-    return Straight(layer, REPAIRED if make.space.smt_fork(desc="is_repaired") else SEED)
+    return Straight(layer, make_semantics(make))
+
+
+def make_semantics(make: SymbolicFactory) -> Semantics:
+    """Choose all repairs or none."""
+    return REPAIRED_2 if make.space.smt_fork(desc="is_repaired") else SEED
 
 
 def with_words(signature: Signature) -> Signature:
@@ -181,3 +186,4 @@ register_type(Chain, make_chain)
 register_type(Cluster, make_cluster)
 register_type(FlagWord, lambda make: flag_word(make, WORD_BITS, "word"))
 register_type(Runner, make_runner)
+register_type(Semantics, make_semantics)

@@ -163,6 +163,8 @@ class Model:
         self.flushed: dict[Chain, bytes] = {}
         """What the medium holds of chains that were written."""
         self.types = tuple(PfsType.SUPROOT if nmasters is None else spec.type for spec in specs)
+        self.nmasters = nmasters or 0
+        """The number of masters that a quorum is a majority of."""
         self.pfs = None if nmasters is None else Pfs(0, self.types + (0,) * (8 - len(specs)), nmasters)
         self.spmp = Pfs(0 if nmasters is None else 1, (PfsType.SUPROOT,) + (0,) * 7, 0)
         self.inodes = [Inode(n, vp=n != 1) for n in range(3)]
@@ -248,7 +250,7 @@ class Model:
         """Others write to the directory, and the last node misses it, if a quorum of masters does without."""
         root = self.nodes[-1].root
         masters = [n for n in self.nodes if self.types[n.number] == PfsType.MASTER and self.may_be_written(n.root)]
-        if self.pfs is not None and root in [n.root for n in masters[self.pfs.pfs_nmasters // 2 + 1 :]]:
+        if self.pfs is not None and root in [n.root for n in masters[self.nmasters // 2 + 1 :]]:
             root.bref.mirror_tid -= 1
             self.behind.add(root)
 
@@ -257,7 +259,7 @@ class Model:
         if self.pfs is None:
             return None
         tids = [node.spec.tid for node in self.nodes if node.spec.type == PfsType.MASTER]
-        majority = self.pfs.pfs_nmasters // 2 + 1
+        majority = self.nmasters // 2 + 1
         return max((tid for tid in tids if tids.count(tid) >= majority), default=None)
 
     def deliver(self) -> None:

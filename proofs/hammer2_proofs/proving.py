@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from hammer2_proofs.decision import completeness, counting, equivalence, induction, sizes
+from hammer2_proofs.decision import completeness, counting, equivalence, induction, master_count, sizes
 from hammer2_proofs.decision.property_proofs import all_properties
 from hammer2_proofs.protocol import induction as protocol_induction
 from hammer2_proofs.smt.obligations import Obligation, Result, Solver, Status, Wanted, discharge
@@ -18,6 +18,7 @@ FAMILIES: Final[Mapping[str, Callable[[Semantics, Wanted], Iterator[Obligation]]
     "sizes": lambda _, wanted: sizes.obligations(wanted),
     "completeness": lambda _, wanted: completeness.obligations(wanted),
     "properties": all_properties,
+    "master-count": lambda _, wanted: master_count.obligations(wanted),
     "protocol": lambda _, wanted: protocol_induction.obligations(wanted),
 }
 """Where obligations come from. Only the properties are asked under one semantics; the others speak of all, or of none,

@@ -110,8 +110,8 @@ CLAIMS: dict[str, Claim] = {
     "C17": Claim(
         "Accessors",
         "1254-1276",
-        "rdata returns the data of the focus after a read that locking started has completed. wdata returns "
-        "it without waiting, and only for a modified cluster. Neither may be used to read block tables.",
+        "rdata: the data of the focus after a read that locking started has completed; wdata: "
+        "the same without waiting, and only for a modified cluster. Neither may be used to read block tables.",
     ),
     "C20": Claim(
         "Life cycle",

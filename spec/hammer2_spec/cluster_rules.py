@@ -162,3 +162,8 @@ def members_agree_on_what_they_found(cluster: ClusterView) -> bool:
 def has_members(cluster: ClusterView) -> bool:
     """At least one slot holds a chain."""
     return bool(chains_of(cluster))
+
+
+def access_needs_a_focus(cluster: ClusterView) -> bool:
+    """A cluster without a focus is neither readable nor writable (C25, C41)."""
+    return cluster.focus is not None or not (can_be_read(cluster) or can_be_written(cluster))

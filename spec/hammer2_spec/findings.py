@@ -632,4 +632,38 @@ FINDINGS: dict[str, Finding] = {
             "locked on all nodes, and searched from there."
         ),
     ),
+    "F44": Finding(
+        repair="counted_masters",
+        title="Quorums do not intersect when pfs_nmasters is too low",
+        lines="409",
+        claims=("C05", "C34"),
+        story=(
+            "The size of a quorum is computed from pfs_nmasters alone, and makefs stores 0 there. One master then "
+            "forms a quorum however many are mounted: two masters at different tids are writable, and two clients "
+            "that reach different masters can both write."
+        ),
+        mended="The count is raised to the number of nodes that are configured as masters, reachable or not.",
+    ),
+    "F45": Finding(
+        repair="isolated_errors",
+        title="The accessors consult and change members that have an error",
+        lines="118-133, 161-220",
+        claims=("C02", "C35"),
+        story=(
+            "need_resize and isunlinked include a member that could not be read, so that member can change their "
+            "answer. set_chainflags and clr_chainflags change it, and setflush schedules it for a flush."
+        ),
+        mended="These operations treat a member with an error as absent.",
+    ),
+    "F46": Finding(
+        repair="cleared_access",
+        title="An unlocked cluster still claims to be readable and writable",
+        lines="586-618",
+        claims=("C25", "C41"),
+        story=(
+            "Unlocking clears the focus but leaves WRHARD, RDHARD and the other flags of the decision. A caller that "
+            "tests these flags goes on to dereference a NULL focus."
+        ),
+        mended="Unlocking clears the six flags of the decision. The error stays for the caller.",
+    ),
 }

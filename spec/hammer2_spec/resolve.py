@@ -27,6 +27,14 @@ def majority(pfs_nmasters: int | None) -> int:
     return 0 if pfs_nmasters is None else pfs_nmasters // 2 + 1
 
 
+def votes_needed(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics) -> int:
+    """Return the size of a quorum. With counted_masters, every slot configured as a master counts, present or not."""
+    if semantics.counted_masters and pfs_nmasters is not None:
+        configured = len({i for i, slot in enumerate(slots) if slot.type == PfsType.MASTER})
+        return majority(configured) if configured > pfs_nmasters else majority(pfs_nmasters)
+    return majority(pfs_nmasters)
+
+
 def votes_at(slots: Sequence[Slot], voters: AbstractSet[int], tid: int) -> int:
     """How many voters are at a tid."""
     return len({i for i in voters if slots[i].tid == tid})
@@ -36,13 +44,14 @@ def quorum(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics
     """What the masters agree on (L414-430): the highest tid that is believed, and how many vote for it."""
     masters = members(slots, pfs_nmasters, PfsType.MASTER)
     voters = {i for i in masters if slots[i].error == 0} if semantics.sound_votes else masters
+    needed = votes_needed(slots, pfs_nmasters, semantics)
     if semantics.majority_tid:
-        believed = {i for i in masters if votes_at(slots, voters, slots[i].tid) >= majority(pfs_nmasters)}
+        believed = {i for i in masters if votes_at(slots, voters, slots[i].tid) >= needed}
     else:
         believed = masters
     tid = max((slots[i].tid for i in believed), default=0)
     nmasters = votes_at(slots, voters, tid) if believed else 0
-    return Quorum(tid, nmasters, len(masters), nmasters >= majority(pfs_nmasters))
+    return Quorum(tid, nmasters, len(masters), nmasters >= needed)
 
 
 def outranks(one: Slot, other: Slot) -> bool:

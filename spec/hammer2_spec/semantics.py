@@ -1,7 +1,8 @@
-"""Which of the seed's mistakes are mended: one named switch for each repair.
+"""Select which defects of the original are repaired: one named switch per repair.
 
-``SEED`` is the C as written, bug for bug; ``REPAIRED`` has every repair. A value between the two describes an
-implementation that has some of the fixes: ``parse("seed,+majority_tid")``, ``parse("repaired,-fresh_focus")``.
+``SEED`` is the original, bug for bug. A named set of repairs never changes its meaning, because records and ports
+refer to it: ``REPAIRED`` is the first set, and ``REPAIRED_2`` has every repair. Other values describe an implementation
+with some repairs: ``parse("seed,+majority_tid")``, ``parse("repaired,-fresh_focus")``.
 """
 
 from typing import NamedTuple
@@ -144,13 +145,36 @@ class Semantics(NamedTuple):
     searches_from_above: bool = False
     """Before a search that goes up, all slots are let go and the directory is locked on all nodes (L833, L928)."""
 
+    # Added by repaired-2.
+
+    counted_masters: bool = False
+    """A quorum is a majority of the configured masters even if pfs_nmasters is lower than their number (L409)."""
+
+    isolated_errors: bool = False
+    """The accessors neither consult nor change a member that has an error (L118-133, L161-220)."""
+
+    cleared_access: bool = False
+    """Unlocking clears the flags of the decision together with the focus (L602-612)."""
+
 
 RESOLVE_REPAIRS = Semantics._fields[:8]
-"""The switches of the decision; the others belong to the operations."""
+"""The switches of the decision for a given number of masters."""
+VERSION_2_REPAIRS = ("counted_masters", "isolated_errors", "cleared_access")
 
 SEED = Semantics()
-REPAIRED = Semantics(*(True for _ in Semantics._fields))
-BASES = {"seed": SEED, "repaired": REPAIRED}
+REPAIRED = Semantics(*(name not in VERSION_2_REPAIRS for name in Semantics._fields))
+REPAIRED_2 = Semantics(*(True for _ in Semantics._fields))
+BASES = {"seed": SEED, "repaired": REPAIRED, "repaired-2": REPAIRED_2}
+
+
+def is_repaired(semantics: Semantics) -> bool:
+    """Return whether this is one of the complete sets of repairs."""
+    return semantics in (REPAIRED_2, REPAIRED)
+
+
+def all_but(repair: str) -> Semantics:
+    """Return the set that introduced a repair, without that repair."""
+    return (REPAIRED_2 if repair in VERSION_2_REPAIRS else REPAIRED)._replace(**{repair: False})
 
 
 def parse(text: str) -> Semantics:
@@ -172,5 +196,6 @@ def describe(semantics: Semantics) -> str:
         if semantics == base:
             return name
     added = [f"+{name}" for name, on in zip(Semantics._fields, semantics, strict=True) if on]
-    taken = [f"-{name}" for name, on in zip(Semantics._fields, semantics, strict=True) if not on]
-    return min(",".join(added), ",".join(taken), key=len)
+    base = "repaired-2" if any(getattr(semantics, name) for name in VERSION_2_REPAIRS) else "repaired"
+    taken = [f"-{name}" for name, on in BASES[base]._asdict().items() if on and not getattr(semantics, name)]
+    return min(",".join(added), ",".join([base, *taken]).removeprefix("repaired,"), key=len)

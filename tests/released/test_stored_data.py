@@ -40,7 +40,7 @@ def test_the_store_opens_whole(tmp_path, modified):
     if modified:
         run("store", "reconnect", store, 2)
         run("store", "resync", store)
-        run("store", "put", store, "new", slash)
+        run("store", "put", store, slash, "new")
         live["new"] = slash.read_bytes()
     assert contents(store) == live
     assert contents(store, "--snapshot", "before") == snapshot

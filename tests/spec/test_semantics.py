@@ -10,7 +10,8 @@ from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe, parse
 
 def test_the_bases_have_no_repair_and_every_repair() -> None:
     assert not any(parse("seed"))
-    assert all(parse("repaired"))
+    assert parse("repaired") == Semantics(*[True] * 43), "a released set never changes"
+    assert all(parse("repaired-2"))
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from hammer2_cluster.decision import resolve as kernel
 from hammer2_spec import resolve as specification
 from hammer2_spec.configuration import Configuration, Outcome, Verdict, validate
 from hammer2_spec.properties import served
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics, is_repaired
 
 
 def the_configuration_is_valid(configuration: Configuration) -> bool:
@@ -23,7 +23,7 @@ def the_verdict_is_the_specified_one(configuration: Configuration, semantics: Se
 
 def resolve_always_ends_when_repaired(configuration: Configuration, semantics: Semantics, result: Verdict) -> bool:
     """With all repairs no assertion fires."""
-    return semantics != REPAIRED or served(configuration, result)
+    return not is_repaired(semantics) or served(configuration, result)
 
 
 @icontract.require(the_configuration_is_valid, enabled=True)

@@ -34,11 +34,22 @@ def votes_for(tid: int, slots: Sequence[Slot], pfs_nmasters: int | None, semanti
     return nmasters
 
 
+def configured_masters(slots: Sequence[Slot]) -> int:
+    """Count the slots whose node is a master, whether or not its chain is present."""
+    count = 0
+    for slot in slots:
+        if slot.type == PfsType.MASTER:
+            count += 1
+    return count
+
+
 def quorum(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics) -> Quorum:
     """Pass 1, the masters (L407-429): the tid that they agree on."""
     nquorum = 0
     if pfs_nmasters is not None:
         nquorum = pfs_nmasters // 2 + 1
+        if semantics.counted_masters and configured_masters(slots) > pfs_nmasters:
+            nquorum = configured_masters(slots) // 2 + 1
 
     quorum_tid = 0
     nmasters = 0

@@ -1,6 +1,7 @@
 """Reading a cluster, and flags on all of its chains (L118-238, L1254-1276).
 
-All but setflush look at memory only, so they are plain functions: nothing can wait.
+All but setflush look at memory only, so they are plain functions: nothing can wait. With the repair isolated_errors,
+a chain that has an error counts as absent.
 """
 
 from dataclasses import replace
@@ -11,10 +12,13 @@ from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.operations.contracts import always, before, cluster_must_be
 from hammer2_cluster.operations.membership import writable
 from hammer2_spec import cluster_rules as rules
+from hammer2_spec.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag, enc_check
 
 
-def _members(cluster: Cluster) -> list[Chain]:
+def _members(cluster: Cluster, semantics: Semantics) -> list[Chain]:
+    if semantics.isolated_errors:
+        return [chain for _, chain in cluster.members() if chain.error == 0]
     return [chain for _, chain in cluster.members()]
 
 
@@ -23,23 +27,23 @@ def _written(on: Runner, cluster: Cluster) -> list[Chain]:
     return [chain for i, chain in cluster.members() if i in slots]
 
 
-def _flags(cluster: Cluster | None) -> list[int]:
-    return [] if cluster is None else [chain.flags for chain in _members(cluster)]
+def _flags(cluster: Cluster | None, semantics: Semantics) -> list[int]:
+    return [] if cluster is None else [chain.flags for chain in _members(cluster, semantics)]
 
 
 @always(
-    lambda cluster, bytes, result: (
-        result == (0 if all((chain.bytes - bytes) % 2**32 == 0 for chain in _members(cluster)) else 1)
+    lambda cluster, bytes, semantics, result: (
+        result == (0 if all((chain.bytes - bytes) % 2**32 == 0 for chain in _members(cluster, semantics)) else 1)
     ),
     "0 if every chain has the size, else 1",
 )
-def need_resize(cluster: Cluster | None, bytes: int) -> int:
+def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED) -> int:
     """1 if the size of some present chain is not so many bytes, else 0 (L118-133).
 
     bytes: signed 32-bit. Raises NullDereference for NULL.
     """
     unsigned = bytes & 0xFFFFFFFF  # C compares the int with a u_int (L129)
-    return int(any(chain.bytes != unsigned for _, chain in deref(cluster).members()))
+    return int(any(chain.bytes != unsigned for chain in _members(deref(cluster), semantics)))
 
 
 @always(lambda cluster, result: result == cluster.focus.bref.type, "the focus tells")
@@ -73,39 +77,39 @@ def bref(cluster: Cluster | None) -> Blockref:
 
 
 @always(
-    lambda cluster, result: (
-        result == (ChainFlag.UNLINKED if any(flags & ChainFlag.UNLINKED for flags in _flags(cluster)) else 0)
+    lambda cluster, semantics, result: (
+        result == (ChainFlag.UNLINKED if any(flags & ChainFlag.UNLINKED for flags in _flags(cluster, semantics)) else 0)
     ),
     "UNLINKED if one of the chains is, else 0",
 )
-def isunlinked(cluster: Cluster | None) -> int:
+def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
     """The UNLINKED bit (8) if it is set on any present chain, else 0 (L161-181). The cluster need not be locked.
 
     Raises NullDereference for NULL.
     """
-    is_unlinked = any(chain.flags & ChainFlag.UNLINKED for _, chain in deref(cluster).members())
+    is_unlinked = any(chain.flags & ChainFlag.UNLINKED for chain in _members(deref(cluster), semantics))
     return ChainFlag.UNLINKED if is_unlinked else 0
 
 
 @before("flags", _flags)
 @always(
-    lambda cluster, flags, OLD: _flags(cluster) == [was | flags for was in OLD.flags],
+    lambda cluster, flags, semantics, OLD: _flags(cluster, semantics) == [was | flags for was in OLD.flags],
     "every chain has the flags, and those that it had",
 )
-def set_chainflags(cluster: Cluster | None, flags: int) -> None:
+def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
     """Set flags (unsigned 32-bit) on every present chain (L183-194). Raises NullDereference for NULL."""
-    for _, chain in deref(cluster).members():
+    for chain in _members(deref(cluster), semantics):
         chain.flags |= flags
 
 
 @before("flags", _flags)
 @always(
-    lambda cluster, flags, OLD: _flags(cluster) == [was & ~flags for was in OLD.flags],
+    lambda cluster, flags, semantics, OLD: _flags(cluster, semantics) == [was & ~flags for was in OLD.flags],
     "no chain has the flags, and all keep their others",
 )
-def clr_chainflags(cluster: Cluster | None, flags: int) -> None:
+def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
     """Clear flags (unsigned 32-bit) on every present chain (L196-207). Raises NullDereference for NULL."""
-    for _, chain in deref(cluster).members():
+    for chain in _members(deref(cluster), semantics):
         chain.flags &= ~flags
 
 
@@ -116,6 +120,8 @@ async def setflush(on: Runner, cluster: Cluster | None) -> None:
     items = cluster.array
 
     async def setflush_member(i: int) -> None:
+        if on.semantics.isolated_errors and deref(items[i].chain).error:
+            return
         on.chains.setflush(deref(items[i].chain))
 
     await on.tell(cluster, setflush_member)

@@ -12,7 +12,7 @@ import icontract
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.runner import Runner
 from hammer2_spec.cluster_rules import ClusterView
-from hammer2_spec.semantics import REPAIRED, SEED
+from hammer2_spec.semantics import SEED, is_repaired
 
 Operation = TypeVar("Operation", bound=Callable[..., Any])
 Rule = Callable[[ClusterView], bool]
@@ -29,7 +29,7 @@ def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
         for rule in reversed(rules):
 
             def holds(on: Runner, cluster: Cluster | None, rule: Rule = rule) -> bool:
-                return on.semantics != REPAIRED or cluster is None or rule(cluster)
+                return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
             operation = icontract.require(holds, description=_sentence(rule), enabled=True)(operation)
         return operation
@@ -44,7 +44,7 @@ def ocluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
         for rule in reversed(rules):
 
             def holds(on: Runner, ocluster: Cluster | None, rule: Rule = rule) -> bool:
-                return on.semantics != REPAIRED or ocluster is None or rule(ocluster)
+                return not is_repaired(on.semantics) or ocluster is None or rule(ocluster)
 
             operation = icontract.require(holds, description=_sentence(rule), enabled=True)(operation)
         return operation
@@ -59,7 +59,7 @@ def cparent_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
         for rule in reversed(rules):
 
             def holds(on: Runner, cparent: Cluster | None, rule: Rule = rule) -> bool:
-                return on.semantics != REPAIRED or cparent is None or rule(cparent)
+                return not is_repaired(on.semantics) or cparent is None or rule(cparent)
 
             operation = icontract.require(holds, description=_sentence(rule), enabled=True)(operation)
         return operation
@@ -74,7 +74,7 @@ def success_means(*rules: Rule) -> Callable[[Operation], Operation]:
         for rule in reversed(rules):
 
             def holds(on: Runner, cluster: Cluster | None, result: int, rule: Rule = rule) -> bool:
-                return on.semantics != REPAIRED or result != 0 or cluster is None or rule(cluster)
+                return not is_repaired(on.semantics) or result != 0 or cluster is None or rule(cluster)
 
             operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
         return operation
@@ -89,7 +89,7 @@ def failure_means(*rules: Rule) -> Callable[[Operation], Operation]:
         for rule in reversed(rules):
 
             def holds(on: Runner, cluster: Cluster | None, result: int, rule: Rule = rule) -> bool:
-                return on.semantics != REPAIRED or result == 0 or cluster is None or rule(cluster)
+                return not is_repaired(on.semantics) or result == 0 or cluster is None or rule(cluster)
 
             operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
         return operation
@@ -104,7 +104,7 @@ def a_chain_means(*rules: Rule) -> Callable[[Operation], Operation]:
         for rule in reversed(rules):
 
             def holds(on: Runner, cluster: Cluster | None, result: object, rule: Rule = rule) -> bool:
-                return on.semantics != REPAIRED or result is None or cluster is None or rule(cluster)
+                return not is_repaired(on.semantics) or result is None or cluster is None or rule(cluster)
 
             operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
         return operation
@@ -119,7 +119,7 @@ def leaves_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
         for rule in reversed(rules):
 
             def holds(on: Runner, cluster: Cluster | None, rule: Rule = rule) -> bool:
-                return on.semantics != REPAIRED or cluster is None or rule(cluster)
+                return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
             operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
         return operation
@@ -154,7 +154,7 @@ def returns_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
 
             def holds(on: Runner, result: Any, rule: Rule = rule) -> bool:  # noqa: ANN401 - a cluster, or a tuple
                 cluster = result[0] if isinstance(result, tuple) else result
-                return on.semantics != REPAIRED or cluster is None or rule(cluster)
+                return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
             operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
         return operation

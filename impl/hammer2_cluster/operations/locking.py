@@ -15,7 +15,7 @@ from hammer2_cluster.operations.contracts import (
 from hammer2_cluster.operations.life_cycle import ref
 from hammer2_spec import cluster_rules as rules
 from hammer2_spec.configuration import ABSENT, FOREIGN, Outcome, Slot
-from hammer2_spec.vocabulary import BrefType, ClusterFlag, PfsType, Resolve
+from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType, Resolve
 
 KEY_BITS = 64
 """Of a key: there are at most so many block tables below each other."""
@@ -57,6 +57,15 @@ def type_of(cluster: Cluster, i: int) -> int:
     return PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[i]
 
 
+def nmasters_of(on: Runner, cluster: Cluster) -> int | None:
+    """Return the number of masters that a quorum is a majority of, or None without a PFS."""
+    if cluster.pmp is None:
+        return None
+    if on.semantics.counted_masters:  # the PFS also knows the masters that this cluster has no chain or slot for
+        return max(cluster.pmp.pfs_nmasters, cluster.pmp.pfs_types.count(PfsType.MASTER))
+    return cluster.pmp.pfs_nmasters
+
+
 def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
     """The cluster as resolve sees it."""
     return [
@@ -74,9 +83,8 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
     Raises KernelAssert L408, L510 or L520, with the cluster as it stands at that moment; NullDereference for NULL.
     """
     cluster = deref(cluster)
-    nmasters = None if cluster.pmp is None else cluster.pmp.pfs_nmasters
     kept, prior = (None, None) if on.semantics.fresh_focus or cluster.focus is None else (cluster.focus, FOREIGN)
-    verdict = decide(slots_of(on, cluster), nmasters, prior, cluster.flags, on.semantics)
+    verdict = decide(slots_of(on, cluster), nmasters_of(on, cluster), prior, cluster.flags, on.semantics)
     cluster.focus = kept if verdict.focus == prior else cluster.array[deref(verdict.focus)].chain
     cluster.error = verdict.error
     cluster.flags = verdict.flags
@@ -145,7 +153,14 @@ async def unlock(on: Runner, cluster: Cluster | None) -> None:
             items[i].chain = None
 
     await on.tell(cluster, unlock_member)
-    cluster.focus = None
+    forget_decision(on, cluster)
     cluster.refs -= 1
     if last:
         on.chains.kfree(cluster)
+
+
+def forget_decision(on: Runner, cluster: Cluster) -> None:
+    """Clear the focus of a cluster that is being unlocked and, with cleared_access, the flags of the decision."""
+    cluster.focus = None
+    if on.semantics.cleared_access:
+        cluster.flags &= ~CLUSTER_ZFLAGS

@@ -9,7 +9,7 @@ from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.operations.contracts import cluster_must_be, cparent_must_be, returns_a_cluster_that
 from hammer2_cluster.operations.life_cycle import copy, drop
-from hammer2_cluster.operations.locking import inode_of, lock, resolve, type_of, unlock
+from hammer2_cluster.operations.locking import inode_of, lock, nmasters_of, resolve, type_of, unlock
 from hammer2_cluster.operations.membership import (
     SOFT_AND_SUPROOT,
     carry,
@@ -90,16 +90,12 @@ def identity_of(chain: Chain) -> Element | None:
     return None if inode.bref.flags & BrefFlag.PFSROOT else element(inode)
 
 
-def _what_holds(cluster: Cluster, said: Mapping[int, Said], focus_slot: int | None) -> list[Said]:
+def _what_holds(on: Runner, cluster: Cluster, said: Mapping[int, Said], focus_slot: int | None) -> list[Said]:
     """What a majority of masters says, or under a focus that is soft or the super-root's that member; [] if nothing."""
     if focus_slot is not None and type_of(cluster, focus_slot) in SOFT_AND_SUPROOT:
         return [said[focus_slot]] if focus_slot in said else []
     votes = Counter(what for i, what in said.items() if type_of(cluster, i) == PfsType.MASTER)
-    return [what for what, n in votes.items() if n >= _masters_needed(cluster)]
-
-
-def _masters_needed(cparent: Cluster) -> int:
-    return majority(None if cparent.pmp is None else cparent.pmp.pfs_nmasters)
+    return [what for what, n in votes.items() if n >= majority(nmasters_of(on, cluster))]
 
 
 class Answer(NamedTuple):
@@ -162,7 +158,7 @@ class Match:
     def outvoted(self) -> Sequence[int] | None:
         """The members that found something else than what holds; they are struck out. None if nothing holds."""
         found = self._found_there()
-        winners = _what_holds(self._cparent, found, self.focus_slot)
+        winners = _what_holds(self._on, self._cparent, found, self.focus_slot)
         if not winners:
             return None
         winner = winners.pop()
@@ -191,7 +187,7 @@ class Match:
             if type_of(cparent, i) == PfsType.MASTER and (chain is None or not chain.error):
                 votes[what, None if chain is None else chain.bref.mirror_tid] += 1
         most = max(votes.values(), default=0)
-        needed = _masters_needed(cparent)
+        needed = majority(nmasters_of(self._on, cparent))
         return most >= needed or most + len(late) < needed
 
     def holds_something(self) -> bool:
@@ -390,7 +386,7 @@ async def next(  # noqa: A001 - the original's name
 async def _leave_who_moved(on: Runner, child: Cluster, cparent: Cluster, focus_slot: int | None) -> bool:
     """Remove the members that are in another directory than what holds from both clusters. False if nothing holds."""
     directories = {i: identity_of(above) for i, above in cparent.members() if not above.error}
-    holds = _what_holds(child, directories, focus_slot)
+    holds = _what_holds(on, child, directories, focus_slot)
     for i in [i for i, directory in directories.items() if holds and directory not in holds]:
         await remove(on, cparent, i)
         await remove(on, child, i)

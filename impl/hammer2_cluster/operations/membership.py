@@ -6,7 +6,7 @@ from hammer2_cluster.core.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.decision.resolve import quorum
-from hammer2_cluster.operations.locking import resolve, slots_of, type_of
+from hammer2_cluster.operations.locking import nmasters_of, resolve, slots_of, type_of
 from hammer2_spec.vocabulary import CLUSTER_WROK, ClusterFlag, Error, PfsType
 
 QUORUM_TYPES = frozenset({PfsType.MASTER, PfsType.SLAVE})
@@ -19,7 +19,7 @@ SOFT_AND_SUPROOT = SOFT_TYPES | {PfsType.SUPROOT}
 def believed(on: Runner, cluster: Cluster) -> list[int]:
     """The members that may be believed: without error and, masters and slaves, at the tid of a quorum."""
     slots = slots_of(on, cluster)
-    agreed = quorum(slots, None if cluster.pmp is None else cluster.pmp.pfs_nmasters, on.semantics)
+    agreed = quorum(slots, nmasters_of(on, cluster), on.semantics)
     return [
         i
         for i, slot in enumerate(slots)

@@ -24,7 +24,7 @@ from hammer2_cluster.operations.membership import (
     write_access,
 )
 from hammer2_spec import cluster_rules as rules
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import Semantics, is_repaired
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, ChainFlag, Error, InodeFlag, Modify, OpFlag
 
 INODE_PFS_SUBTYPE = 0x003
@@ -86,7 +86,10 @@ async def resize(
 @success_means(rules.can_be_written, rules.the_focus_is_modified)
 @always(
     lambda on, cluster, flags, result: (
-        on.semantics != REPAIRED or result != 0 or flags & Modify.OPTDATA or rules.the_focus_can_be_written(cluster)
+        not is_repaired(on.semantics)
+        or result != 0
+        or flags & Modify.OPTDATA
+        or rules.the_focus_can_be_written(cluster)
     ),
     "its data is there, unless that is optional",
 )
@@ -120,7 +123,10 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
 @a_chain_means(rules.can_be_written, rules.the_focus_is_modified)
 @always(
     lambda on, cluster, flags, result: (
-        on.semantics != REPAIRED or result is None or flags & Modify.OPTDATA or rules.the_focus_can_be_written(cluster)
+        not is_repaired(on.semantics)
+        or result is None
+        or flags & Modify.OPTDATA
+        or rules.the_focus_can_be_written(cluster)
     ),
     "its data is there, unless that is optional",
 )

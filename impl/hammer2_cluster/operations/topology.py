@@ -25,7 +25,7 @@ from hammer2_cluster.operations.membership import (
     write_access,
 )
 from hammer2_spec import cluster_rules as rules
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import is_repaired
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Delete, Error
 
 
@@ -47,7 +47,7 @@ def _cluster_to_create(
 
 @cparent_must_be(rules.is_locked)
 @always(
-    lambda on, result: on.semantics != REPAIRED or result[0] != 0 or rules.can_be_written(result[1]),
+    lambda on, result: not is_repaired(on.semantics) or result[0] != 0 or rules.can_be_written(result[1]),
     "without an Error, what was created can be written",
 )
 async def create(

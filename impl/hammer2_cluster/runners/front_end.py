@@ -22,7 +22,7 @@ from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT, Cancelled, Patience
 from hammer2_cluster.core.runner import Answer, Step, Until
-from hammer2_cluster.operations.locking import resolve, tid_of
+from hammer2_cluster.operations.locking import forget_decision, nmasters_of, resolve, tid_of
 from hammer2_cluster.operations.lookups import identity_of
 from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT, release
 from hammer2_cluster.runners.node import Errand, Fenced, Suspended, suspended
@@ -152,7 +152,7 @@ class FrontEnd:
         if pmp is None or SOFT_AND_SUPROOT.intersection(pmp.pfs_types):
             return None
         masters = [(i, item) for i, item in enumerate(cluster.array) if pmp.pfs_types[i] == PfsType.MASTER]
-        needed = majority(pmp.pfs_nmasters)
+        needed = majority(nmasters_of(self, cluster))
 
         def enough(_answered: Collection[int]) -> bool:
             chains = [item.chain for i, item in masters if not item.owes and i not in without]
@@ -275,7 +275,7 @@ class FrontEnd:
         self._send(cluster, let_go, range(len(cluster.array)), False, (), None)
         if unlocks:
             cluster.flags &= ~ClusterFlag.LOCKED
-            cluster.focus = None
+            forget_decision(self, cluster)
         if last:
             self.chains.kfree(cluster)
 

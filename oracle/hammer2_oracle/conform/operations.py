@@ -13,7 +13,12 @@ from hammer2_oracle.conform.hypotheses import as_said, like
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import Standing
 from hammer2_oracle.conform.messages import ASKED, AskedCall, Done, GivenWorld, OperationQuestion
-from hammer2_oracle.conform.operation_case import MOST_LOST, NOTHING, Performance
+from hammer2_oracle.conform.operation_case import (
+    MOST_LOST,
+    NOTHING,
+    Performance,
+    world_of,  # noqa: F401 - released under this name
+)
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.operations.replay import compare_result, compare_state

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.decision.resolve import pfs_type, quorum, resolve, votes_for
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.configuration import Configuration, Outcome, Quorum, Slot, Verdict
+from hammer2_spec.master_count import with_raised_count
 from hammer2_spec.notation import format_focus
 from hammer2_spec.resolve import majority
 from hammer2_spec.semantics import Semantics
@@ -55,8 +56,10 @@ class Explanation(NamedTuple):
 
 def explain(configuration: Configuration, semantics: Semantics) -> Explanation:
     """Decide a valid configuration, and say why."""
-    slots, pfs_nmasters, _, _ = configuration
     verdict = resolve(*configuration, semantics)
+    if semantics.counted_masters:
+        configuration = with_raised_count(configuration)
+    slots, pfs_nmasters, _, _ = configuration
     agreed = quorum(slots, pfs_nmasters, semantics)
     return Explanation(
         verdict,

@@ -8,7 +8,7 @@ from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Counterexample, Coverage, cases, search
 from hammer2_proofs.support.paths import DATA
 from hammer2_spec.findings import FINDINGS
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import all_but
 
 STORED: Final = DATA / "findings" / "operations.jsonl"
 """One trace for each repair, recorded with all other repairs in force."""
@@ -26,7 +26,7 @@ class Evidence(NamedTuple):
 
 def evidence(repair: str) -> Evidence | None:
     """The smallest counterexample with all repairs but one; None if there is none within bounds."""
-    without = REPAIRED._replace(**{repair: False})
+    without = all_but(repair)
     every = cases(PROGRAMS, WORLDS)
     found = next(search(every, without, MOST_BAD, Coverage()), None)
     if found is None:

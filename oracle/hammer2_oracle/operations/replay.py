@@ -188,13 +188,13 @@ def _resize(r: Replay, a: Args) -> Args:
 
 OPERATE: Final[dict[str, Callable[[Replay, Args], object]]] = {
     "env": Replay.environment,
-    "need_resize": lambda r, a: accessors.need_resize(r.cluster(a.cluster), a.bytes),
+    "need_resize": lambda r, a: accessors.need_resize(r.cluster(a.cluster), a.bytes, r.on.semantics),
     "type": lambda r, a: accessors.type(r.cluster(a.cluster)),
     "modified": lambda r, a: accessors.modified(r.cluster(a.cluster)),
     "bref": lambda r, a: accessors.bref(r.cluster(a.cluster)),
-    "isunlinked": lambda r, a: accessors.isunlinked(r.cluster(a.cluster)),
-    "set_chainflags": lambda r, a: accessors.set_chainflags(r.cluster(a.cluster), a.flags),
-    "clr_chainflags": lambda r, a: accessors.clr_chainflags(r.cluster(a.cluster), a.flags),
+    "isunlinked": lambda r, a: accessors.isunlinked(r.cluster(a.cluster), r.on.semantics),
+    "set_chainflags": lambda r, a: accessors.set_chainflags(r.cluster(a.cluster), a.flags, r.on.semantics),
+    "clr_chainflags": lambda r, a: accessors.clr_chainflags(r.cluster(a.cluster), a.flags, r.on.semantics),
     "setflush": lambda r, a: r.run(accessors.setflush(r.on, r.cluster(a.cluster))),
     "setmethod_check": lambda r, a: accessors.setmethod_check(r.on, r.cluster(a.cluster), a.check_algo),
     "from_chain": lambda r, a: life_cycle.from_chain(r.on, r.world.chain(a.chain)),

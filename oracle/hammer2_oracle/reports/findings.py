@@ -25,7 +25,7 @@ from hammer2_spec.claims import CLAIMS
 from hammer2_spec.configuration import FOREIGN
 from hammer2_spec.findings import FINDINGS, Finding
 from hammer2_spec.properties import PROPERTIES, AnyProperty
-from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
+from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, all_but, describe
 from hammer2_spec.vocabulary import PfsType
 
 WIDTH: Final = 110
@@ -128,7 +128,7 @@ def stored_trace(repair: str) -> list[str]:
                 ),
                 f"last step  {steps[last]}, outcome {outcome}; before it:",
                 *(f"    {line}" for line in draw_before(trace, last)),
-                f"$ sed -n {number}p {file} | {pasted('check', '--semantics', f'-{repair}', '-')}",
+                f"$ sed -n {number}p {file} | {pasted('check', '--semantics', describe(all_but(repair)), '-')}",
             ]
     raise click.ClickException(f"{STORED} has no trace for {repair}: {python()} tools/store_findings.py")
 

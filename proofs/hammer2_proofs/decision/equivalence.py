@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 import hammer2_cluster.decision.resolve
 import hammer2_spec.resolve
-from hammer2_proofs.decision.inputs import any_configuration, any_quorum, any_semantics
+from hammer2_proofs.decision.inputs import any_configuration, any_quorum, any_switches
 from hammer2_proofs.smt.lift import Demanded, Lifter, Stand
 from hammer2_proofs.smt.obligations import NotReproduced, Obligation, Read, Solver
 from hammer2_proofs.smt.values import Truth, Value, bit_and, disjunction, equal, negation
@@ -75,7 +75,7 @@ def obligations(
 def _pairs(program: ModuleType, configuration: Mapping[str, Value], *, whole: bool) -> Iterator[Pair]:
     specification = hammer2_spec.resolve
     passes: Cut = {program.quorum: specification.quorum, program.choose: specification.choose}
-    every = {**configuration, "semantics": any_semantics()}
+    every = {**configuration, "semantics": any_switches()}
     view = {name: every[name] for name in ("slots", "pfs_nmasters", "semantics")}
     agreed = any_quorum()
     quorum_fields = ("ttlmasters", "tid", "nmasters", "reached")

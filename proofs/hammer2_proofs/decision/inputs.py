@@ -57,3 +57,8 @@ def any_verdict(name: str) -> Verdict:
 def any_semantics(least: Collection[str] = ()) -> Semantics:
     """Any switches of the decision, but with at least these repairs; those of the operations are off."""
     return SEED._replace(**{name: name in least or z3.Bool(name) for name in RESOLVE_REPAIRS})
+
+
+def any_switches() -> Semantics:
+    """Return symbolic values for every switch that the decision reads, including counted_masters."""
+    return any_semantics()._replace(counted_masters=z3.Bool("counted_masters"))

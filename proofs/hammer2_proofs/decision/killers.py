@@ -7,7 +7,13 @@ from typing import NamedTuple
 
 from hammer2_spec import resolve as specification
 from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot, Verdict
-from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
+from hammer2_spec.semantics import (
+    REPAIRED,
+    REPAIRED_2,
+    RESOLVE_REPAIRS,
+    SEED,
+    Semantics,
+)
 from hammer2_spec.vocabulary import MAXCLUSTER, TID_MAX, PfsType
 
 TYPES = (
@@ -73,7 +79,7 @@ def bank(seed: int, larger: int = 3000) -> Bank:
     configurations = [*_smallest(), *sorted((_larger(draw) for _ in range(larger)), key=_size)]
     ends = [asked(c, semantics) for c in configurations for semantics in (REPAIRED, SEED)]
     between = [asked(c, _between(draw)) for c in configurations for _ in range(2)]
-    return Bank(ends + between)
+    return Bank(ends + between + [asked(c, REPAIRED_2) for c in configurations])
 
 
 def _smallest() -> Iterator[Configuration]:

@@ -16,7 +16,7 @@ from typing import Final, TypeAlias, get_type_hints
 import z3
 
 from hammer2_cluster.decision import resolve as original
-from hammer2_proofs.decision.inputs import Inputs, any_configuration, any_quorum, any_semantics
+from hammer2_proofs.decision.inputs import Inputs, any_configuration, any_quorum, any_switches
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
 from hammer2_spec.configuration import ABSENT, Configuration, Quorum, Slot, Verdict
@@ -157,7 +157,7 @@ def _arguments(inputs: Inputs) -> dict[str, Value]:
     tid, error = z3.Ints("tid error")
     return {
         **inputs.configuration._asdict(),
-        "semantics": any_semantics(),
+        "semantics": any_switches(),
         "agreed": any_quorum(),
         "slot": one,
         "tid": tid,

@@ -117,9 +117,14 @@ def decide(
     voting = 0
     believed = 0
     if pfs_nmasters is not None:
-        deciding = spokesmen(slots, pfs_nmasters, semantics)
+        configured = 0
+        for i in range(len(slots)):
+            if semantics.counted_masters and slots[i].type == PfsType.MASTER:
+                configured += 1
+        count = max(configured, pfs_nmasters + 0)  # the addition tells numba that it is not None
+        deciding = spokesmen(slots, count, semantics)
         voting = sound(slots, deciding) if semantics.sound_votes else deciding
-        if 2 * size(voting) > pfs_nmasters:
+        if 2 * size(voting) > count:
             for i in range(len(slots)):
                 if (masters | slaves) >> i & 1 and slots[i].error == 0 and like(slots, deciding, i):
                     believed |= 1 << i

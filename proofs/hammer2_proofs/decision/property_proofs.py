@@ -32,9 +32,10 @@ from hammer2_proofs.smt.obligations import (
     anything,
     discharge,
 )
-from hammer2_proofs.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, negation
+from hammer2_proofs.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
 from hammer2_spec import resolve as specification
 from hammer2_spec.configuration import FOREIGN, Configuration
+from hammer2_spec.master_count import INTERSECTION, with_raised_count
 from hammer2_spec.properties import (
     PROPERTIES,
     AnyProperty,
@@ -84,6 +85,8 @@ def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, cou
         second = _lifted(saying, prop.second, *case_of, other.configuration, case)
         case_of = (*case_of, second, _lifted(deciding, decision, *second, semantics))
     known = [*inputs.domain, *(other.domain if other else ())]
+    if semantics.counted_masters and prop not in INTERSECTION:  # master_count.py reduces other counts to these
+        known += [equal(saying.lift(with_raised_count, it), it) for it in case_of[::2]]
     given = _truth(saying.lift(prop.given, *case_of))
     to_show = [_truth(saying.lift(prop.holds, *case_of))]
     if counts:

@@ -14,7 +14,7 @@ import click
 
 from hammer2_proofs.operations.programs import PROGRAMS, UNDER_A_PARENT, WORLDS, WRITES_THAT_NEED_A_PARENT
 from hammer2_proofs.operations.search import Case, Counterexample, Coverage, cases, late_cases, search
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 
 MOST_BAD = 2
 SHARE = 4
@@ -74,6 +74,7 @@ MUCH_LIKE_OTHERS = frozenset(
         "three masters, the first has a key too many",
         "three masters, the first is behind",
         "three masters and a slave",
+        "three masters with a count of 0, the last is ahead",
     }
 )
 """Worlds that are others with their nodes in another order, or one more: one bad answer shows what that changes."""
@@ -101,7 +102,7 @@ def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
     def up_to(bad: int, some: Sequence[Case], coverage: Coverage) -> list[Counterexample]:
         """With one bad answer less where it is not the turn of a case."""
         rest = [case for n, case in enumerate(some) if n % share]
-        return [*search(some[::share], REPAIRED, bad, coverage), *search(rest, REPAIRED, max(bad - 1, 0), coverage)]
+        return [*search(some[::share], REPAIRED_2, bad, coverage), *search(rest, REPAIRED_2, max(bad - 1, 0), coverage)]
 
     began = time.process_time()
     every = cases(PROGRAMS, WORLDS)
@@ -109,11 +110,11 @@ def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
     plain = [case for case in large if not varies_another(case)]
     variants = [case for case in large if varies_another(case)]
     complete, bounded, late = Coverage(), Coverage(), Coverage()
-    broken = [*search(small, REPAIRED, None, complete), *up_to(most_bad, plain, bounded)]
-    broken += search(variants, REPAIRED, min(1, most_bad), bounded)
+    broken = [*search(small, REPAIRED_2, None, complete), *up_to(most_bad, plain, bounded)]
+    broken += search(variants, REPAIRED_2, min(1, most_bad), bounded)
     late_only = {name: world for name, world in WORLDS.items() if name not in LATE_AND_BAD}
     late_and_bad = {name: world for name, world in WORLDS.items() if name in LATE_AND_BAD}
-    broken += search(late_cases(PROGRAMS, late_only), REPAIRED, 0, late)
+    broken += search(late_cases(PROGRAMS, late_only), REPAIRED_2, 0, late)
     broken += up_to(min(1, most_bad), late_cases(PROGRAMS, late_and_bad), late)
     for counterexample in broken[:10]:
         print(counterexample)
@@ -121,7 +122,7 @@ def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
     for question, answer in sorted(never):
         print(f"never answered: {question}: {answer}")
     print(
-        f"operations, repaired: {len(PROGRAMS)} programs; all {complete.runs} runs on one node and on some pairs, "
+        f"operations, repaired-2: {len(PROGRAMS)} programs; all {complete.runs} runs on one node and on some pairs, "
         f"{bounded.runs} with up to {most_bad} bad answers (variants: 1) on the others, "
         f"{late.runs} with a member that is late (on {len(LATE_AND_BAD)} of the worlds with 1 bad answer, too); "
         f"the last bad answer in one of {share} cases; {len(broken)} broken; "

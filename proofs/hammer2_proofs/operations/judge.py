@@ -17,11 +17,12 @@ from hammer2_cluster.model import QUESTIONS, Chooser, Misuse, Model, Node, NodeS
 from hammer2_cluster.operations import lookups
 from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT
 from hammer2_cluster.runners.sequential import Straight
+from hammer2_proofs.operations.frame_rules import Frame
 from hammer2_spec import cluster_rules as rules
 from hammer2_spec import resolve as specification
 from hammer2_spec.configuration import ABSENT, Slot, Verdict
 from hammer2_spec.resolve import majority
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, VERSION_2_REPAIRS, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error, PfsType
 
 
@@ -125,6 +126,10 @@ class Judge:
 
     def __init__(self, specs: Sequence[NodeSpec], nmasters: int | None, semantics: Semantics, chooser: Chooser) -> None:
         self.model = Model(specs, nmasters, chooser)
+        self.checks_version_2 = any(getattr(semantics, name) for name in VERSION_2_REPAIRS)
+        """Whether the properties that repaired-2 added apply. Earlier semantics are known to violate them."""
+        if self.checks_version_2 and nmasters is not None:  # quorums intersect only if every master counts
+            nmasters = self.model.nmasters = max(nmasters, sum(spec.type == PfsType.MASTER for spec in specs))
         self.nmasters = nmasters
         self.on: Runner = Heard(self.model, semantics, self.model.notes)
         self.observer: Observer = Nobody()
@@ -151,7 +156,12 @@ class Judge:
         before, clusters = self.bad_answers(), {*self.model.clusters}
         given = [arg for arg in args if is_cluster(arg)]
         members = [(cluster, [item.chain for item in cluster.array]) for cluster in given]
+        if parameters(operation)[-1] == "semantics":
+            args = (*args, self.on.semantics)
+        frame = Frame(operation, args) if self.checks_version_2 else None
         result = self.do(operation, *args)
+        for rule in frame.violations(result) if frame else ():
+            self.demand(False, rule)
         for cluster, chains in members[:1] if operation is lookups.next else members:  # which is given another element
             self._judge_who_is_reported(cluster, chains)
         self.bad = self.bad_answers() - before
@@ -177,7 +187,9 @@ class Judge:
         if names[0] == "on":
             args = (self.on, *args)
         self.model.notes.clear()
-        self.observer.begins(self.doing, dict(zip(names, args, strict=True)))
+        self.observer.begins(
+            self.doing, {name: arg for name, arg in zip(names, args, strict=False) if name != "semantics"}
+        )
         try:
             result = operation(*args)
             if isinstance(result, Coroutine):
@@ -246,6 +258,8 @@ class Judge:
                 locks[chain] = locks.get(chain, 0) + locked
             for rule in ALWAYS:
                 self.obeys(rule, cluster)
+            if self.checks_version_2:
+                self.obeys(rules.access_needs_a_focus, cluster)
         for chain in self.model.chains:
             if chain.refs != refs.get(chain, 0) or chain.locks != locks.get(chain, 0):
                 where = f"chain {chain.id} of node {chain.hmp}: {chain.refs} refs, {chain.locks} locks"

@@ -50,6 +50,7 @@ WORLDS: dict[str, World] = {
     "three masters, indirect blocks on two": World((NodeSpec(indirect=True), M, NodeSpec(indirect=True)), 3),
     "three masters of which none agree": World((NodeSpec(keys=(1,)), NodeSpec(keys=(2,)), NodeSpec(keys=(3,))), 3),
     "a master and a slave with other elements": World((M, NodeSpec(type=PfsType.SLAVE, keys=(0, 2), keybits=1)), 1),
+    "three masters with a count of 0, the last is ahead": World((SMALL, SMALL, NodeSpec(tid=6)), 0),
 }
 
 

@@ -13,7 +13,7 @@ from hammer2_proofs.operations.probes import Way, note_ways
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Case, Coverage, cases, late_cases, runs
 from hammer2_proofs.support.isolation import apart
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 
 MOST_BAD: Final = 1
 """Answers that are not the good day's, in one run."""
@@ -44,7 +44,7 @@ class TellingRun(NamedTuple):
 
     def wrong_in(self) -> str | None:
         """The operation after which a rule is broken."""
-        violation = self.case.run(REPAIRED, self.picks)[2]
+        violation = self.case.run(REPAIRED_2, self.picks)[2]
         return None if violation is None else violation.operation
 
 
@@ -57,7 +57,7 @@ def telling_runs(every: Sequence[Case], most_bad: int) -> list[TellingRun | Misu
         number = {(case.program_name, case.world_name): n for n, case in enumerate(every)}
         alike: Counter[tuple[str, frozenset[Way]]] = Counter()
         kept = []
-        for run in runs(every, REPAIRED, most_bad, Coverage()):
+        for run in runs(every, REPAIRED_2, most_bad, Coverage()):
             key = run.case.world_name, frozenset(seen)
             seen.clear()
             alike[key] += 1
@@ -72,7 +72,7 @@ class Properties:
     """Telling runs, the simplest first, then the misuses, then telling runs with a member that is late."""
 
     name = "properties"
-    semantics = REPAIRED
+    semantics = REPAIRED_2
     straight = False
 
     def __init__(self, most_bad: int = MOST_BAD) -> None:

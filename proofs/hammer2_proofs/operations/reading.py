@@ -487,7 +487,7 @@ class Reader(Judge):
     def look(self, cluster: Cluster) -> None:
         """The accessors, on a locked cluster."""
         focus = cluster.focus
-        chains = [chain for _, chain in cluster.members()]
+        chains = [chain for _, chain in cluster.members() if not (self.checks_version_2 and chain.error)]
         perform, demand = self.perform, self.demand
         demand(focus is not None, "A locked cluster without an error has a focus")
         assert focus is not None  # noqa: S101 - just demanded

@@ -117,7 +117,7 @@ NO_RECORDS: dict[str, tuple[bytes, str | None, str]] = {
     "a string": (b'"x"', None, "expected an object"),
     "text that is not UTF-8": (json.dumps(GOOD).encode().replace(b"ok", b"\xff"), None, "is not UTF-8"),
     "a key that is not UTF-8": (json.dumps(GOOD).encode().replace(b'"m"', b'"\xff"'), None, "is not UTF-8"),
-    "binary noise": (bytes(range(11, 256)), None, "is not JSON"),
+    "binary noise": (bytes(range(14, 256)), None, "is not JSON"),
     "zero bytes": (b"\0" * 100, None, "is not JSON"),
     "a tower of brackets": (b"[" * 10**6, None, "expected an object"),
     "a tower of brackets in a field": (b'{"k":' + b"[" * 10**6, None, "is nested too deeply"),

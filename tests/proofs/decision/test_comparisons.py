@@ -151,7 +151,7 @@ def starts_elsewhere(slots: Sequence[Slot]) -> bool:
 
 
 def leaves_as_flags(slots: Sequence[Slot]) -> Verdict:
-    return Verdict(0, None, 0, slots[0].tid)  # type: ignore[arg-type]  # no matter here
+    return Verdict(0, None, 0, slots[0].tid)
 
 
 def puts_in(slots: Sequence[Slot]) -> Quorum:
@@ -201,7 +201,7 @@ def test_whatever_else_is_done_with_a_tid_is_a_leak(function: Callable[..., obje
     assert __file__ in str(found[0])
 
 
-def without_annotations(slots):  # type: ignore[no-untyped-def]
+def without_annotations(slots):
     return slots[0].tid
 
 

@@ -1,0 +1,32 @@
+"""Proofs for the repair ``counted_masters``: quorums intersect, and it does nothing but raise the count."""
+
+from collections.abc import Iterator
+from typing import cast
+
+from hammer2_proofs.decision import property_proofs
+from hammer2_proofs.decision.counting import Counts
+from hammer2_proofs.decision.inputs import any_configuration
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Obligation, Wanted
+from hammer2_proofs.smt.values import Optional, conjunction, equal, optional
+from hammer2_spec.configuration import Configuration
+from hammer2_spec.master_count import INTERSECTION, with_raised_count
+from hammer2_spec.resolve import resolve, votes_at
+from hammer2_spec.semantics import REPAIRED, REPAIRED_2
+from hammer2_spec.vocabulary import MAXCLUSTER
+
+
+def obligations(wanted: Wanted) -> Iterator[Obligation]:
+    """Yield the obligations whose names are wanted."""
+    for count in range(MAXCLUSTER + 1):
+        if wanted(name := f"repaired-2 decides as repaired does with the raised count, {count} slots"):
+            configuration, domain = any_configuration(count)
+            lifter = Lifter({votes_at: Counts().votes_at})
+            raised = cast("Configuration", lifter.lift(with_raised_count, configuration))
+            # Counts recognises the voters by their terms, so both sides need the same term for "no PFS".
+            nmasters = Optional(optional(configuration.pfs_nmasters).none, optional(raised.pfs_nmasters).value)
+            expected = lifter.lift(resolve, raised.slots, nmasters, raised.prior, raised.flags, REPAIRED)
+            same = equal(lifter.lift(resolve, *configuration, REPAIRED_2), expected)
+            yield Obligation(name, domain, conjunction(equal(nmasters, raised.pfs_nmasters), same))
+    for prop in INTERSECTION:
+        yield from property_proofs.obligations(prop, REPAIRED_2, wanted)
