@@ -16,15 +16,15 @@ help:
 
 ## make verify           what is proved, what is refuted, what was explored (the main job)
 verify: environment
-	@$(PY) tools/verify.py --jobs 2 $(ARGS)
+	@.venv/bin/hammer2-cluster verify $(ARGS)
 
 ## make verify-deep      the same to larger bounds (about an hour)
 verify-deep: environment
-	@$(PY) tools/verify.py --deep $(ARGS)
+	@.venv/bin/hammer2-cluster verify --deep $(ARGS)
 
 ## make verify-nightly   and whatever takes hours: 10,000 random days of 200 steps, a hostile one in real time, all mutants
 verify-nightly: environment
-	@$(PY) tools/verify.py --nightly $(ARGS)
+	@.venv/bin/hammer2-cluster verify --nightly $(ARGS)
 
 ## make test             the quick tests
 test: environment
@@ -49,7 +49,8 @@ format: environment
 ## make regenerate       renew the generated pages, the schemas and the quick stored results
 regenerate: environment
 	$(PY) -m hammer2_oracle.schemas docs/reference
-	$(PY) tools/contracts.py --write
+	$(PY) -m hammer2_proofs.contracts.check --write
+	$(PY) -m hammer2_proofs.decision.matrix --renew
 	$(PY) tools/store_findings.py
 	$(PY) tools/properties.py
 	$(PY) tools/findings.py
@@ -57,7 +58,7 @@ regenerate: environment
 
 ## make fuzz             random testing for 10 minutes, every round from a new printed seed; what failed before comes first
 fuzz: environment
-	@$(PY) tools/fuzz.py --minutes $(MINUTES) $(ARGS)
+	@.venv/bin/hammer2-cluster fuzz --minutes $(MINUTES) $(ARGS)
 
 ## make bench            figures: how fast, how much memory
 bench: environment

@@ -1,5 +1,6 @@
-"""Hatch build hook: add data/ to the wheel, and type stubs for the released module paths."""
+"""Hatch build hook: add data/, the list of tests that check claims, and stubs for released module paths."""
 
+import json
 import runpy
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,6 +19,10 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
             return
         included = build_data["force_include"]
         included[str(Path(self.root, "data"))] = "hammer2_proofs/data"
+        scan = runpy.run_path(f"{self.root}/oracle/hammer2_oracle/claims/marked_tests.py")["marked_tests"]
+        index = Path(self._stubs.name, "marked_tests.json")
+        index.write_text(json.dumps([*scan(Path(self.root))]), encoding="utf-8")
+        included[str(index)] = f"hammer2_proofs/data/{index.name}"
         for table in sorted(Path(self.root).glob("*/hammer2_*/_aliases.py")):
             package = table.parent
             for old, new in runpy.run_path(str(table))["MOVED"].items():

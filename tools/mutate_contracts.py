@@ -17,7 +17,7 @@ from importlib import import_module
 
 import click
 
-from contracts import (
+from hammer2_proofs.contracts.check import (
     CONFIRM_SECONDS,
     LIST,
     PACKAGE,
@@ -28,7 +28,7 @@ from contracts import (
     read_list,
     target,
 )
-from contracts import targets_in as targets_of
+from hammer2_proofs.contracts.check import targets_in as targets_of
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.mutation.runner import draw_sample, exit_status, in_workers, print_result, run_mutants
 from hammer2_proofs.support.isolation import Died, apart

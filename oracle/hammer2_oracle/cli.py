@@ -22,6 +22,8 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support.optional import OPTIONAL
 
 COMMANDS: Final = {
+    "verify": "Run the proofs and model checkers.",
+    "fuzz": "Run the state machines with random steps.",
     "resolve": "Decide one configuration, and say why.",
     "check": "Judge recorded calls of another implementation.",
     "prove": "Ask the solvers for the proof obligations.",

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from hammer2_oracle.verify.steps import DEEP_STEPS, NIGHTLY_STEPS, STEPS
 from hammer2_proofs.decision import (
     completeness,
     counting,
@@ -43,21 +44,21 @@ from hammer2_spec.protocol.model import (
 )
 from hammer2_spec.semantics import REPAIRED
 from tests.support.paths import ROOT
-from verify import DEEP_STEPS, NIGHTLY_STEPS, STEPS
 
 COMMANDS = {
     "recorded-calls": "hammer2-cluster check --records 90992 data/golden/resolve-public.jsonl.xz",
     "recorded-traces": "hammer2-cluster check --records 3120 data/golden/traces-public.jsonl.xz",
     "every-small-configuration": "python -m hammer2_proofs.decision.enumeration",
-    "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness",
+    "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness master-count",
     "properties": "python -m hammer2_proofs.decision.matrix",
-    "teeth": "hammer2-cluster prove --teeth",
+    "mutation": "hammer2-cluster prove --teeth",
     "operations": "python -m hammer2_proofs.operations",
-    "contracts": "python tools/contracts.py",
+    "contracts": "python -m hammer2_proofs.contracts.check",
     "calibration": "python -m hammer2_proofs.protocol.verification calibration",
     "protocol": "python -m hammer2_proofs.protocol.verification protocol tree",
     "schedules": "python -m hammer2_proofs.schedules",
-    "tested-claims": "python -m pytest -q -n auto -m claims and not hypothesis --ignore tests/cluster/test_service.py",
+    "findings": "python -m hammer2_oracle.verify.defects",
+    "tested-claims": "python -m pytest -q -m claims and not hypothesis --ignore tests/cluster/test_service.py",
 }
 PROPERTY_NAMES = [
     "no_configuration_ends_in_an_assertion",

@@ -17,9 +17,9 @@ import z3
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-import symbolic_clusters
-import verify
 from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, snapshot, topology
+from hammer2_oracle.verify import steps as verify
+from hammer2_proofs.contracts import symbolic_clusters
 from tests.support.paths import ROOT
 
 LIST = ROOT / "proofs" / "hammer2_proofs" / "results" / "contracts.toml"

@@ -211,12 +211,18 @@ def test_after_a_failed_update_nothing_that_was_installed_is_believed(
 
 
 RECIPES = {
-    "verify": ["@$(PY) tools/verify.py --jobs 2 $(ARGS)"],
-    "verify-deep": ["@$(PY) tools/verify.py --deep $(ARGS)"],
-    "verify-nightly": ["@$(PY) tools/verify.py --nightly $(ARGS)"],
-    "test": ["@$(PY) -m pytest -n auto --dist worksteal $(ARGS)"],
-    "fuzz": ["@$(PY) tools/fuzz.py --minutes $(MINUTES) $(ARGS)"],
-    "lint": ["@$(PY) -m ruff check .", "@$(PY) -m ruff format --check .", "@$(PY) -m mypy"],
+    "verify": ["@.venv/bin/hammer2-cluster verify $(ARGS)"],
+    "verify-deep": ["@.venv/bin/hammer2-cluster verify --deep $(ARGS)"],
+    "verify-nightly": ["@.venv/bin/hammer2-cluster verify --nightly $(ARGS)"],
+    "test": ['@$(PY) -m pytest -n auto --dist worksteal -m "not slow" $(ARGS)'],
+    "test-slow": ["@$(PY) -m pytest -n auto --dist worksteal -m slow $(ARGS)"],
+    "fuzz": ["@.venv/bin/hammer2-cluster fuzz --minutes $(MINUTES) $(ARGS)"],
+    "lint": [
+        "@$(PY) -m ruff check .",
+        "@$(PY) -m ruff format --check .",
+        "@.venv/bin/lint-imports --no-cache",
+        "@$(PY) -m mypy",
+    ],
 }
 
 
@@ -231,12 +237,12 @@ def test_a_target_does_what_it_is_for_and_swallows_no_failure(target: str) -> No
 def test_ci_runs_lint_and_verify_and_test_and_stops_at_the_first_failure(tmp_path: Path) -> None:
     (tmp_path / ".ci").mkdir()
     shutil.copy(ROOT / ".ci" / "run", tmp_path / ".ci" / "run")
-    bin_directory = script(tmp_path / "bin" / "make", 'echo "$*"; test "$1" != "$BAD"').parent
+    bin_directory = script(tmp_path / "bin" / "make", 'echo "$1"; test "$1" != "$BAD"').parent
     for bad, expected in {
-        "": ["lint", "verify", "test"],
+        "": ["lint", "verify", "fuzz", "test"],
         "lint": ["lint"],
         "verify": ["lint", "verify"],
-        "test": ["lint", "verify", "test"],
+        "test": ["lint", "verify", "fuzz", "test"],
     }.items():
         finished = subprocess.run(
             [tmp_path / ".ci" / "run"],

@@ -10,7 +10,7 @@ from tests.support.paths import ROOT
 TOOLS = ROOT / "tools"
 BEGIN = """
 import itertools
-from contracts import Finding, Verdict
+from hammer2_proofs.contracts.check import Finding, Verdict
 from mutate_contracts import within
 
 CONFIRMED = Finding(Verdict.CONFIRMED, "", 0.1)

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 import pytest
 
+from hammer2_oracle.verify.steps import STEPS
 from tests.support.paths import ROOT
-from verify import STEPS
 
 
 class Plant(NamedTuple):
@@ -64,7 +64,7 @@ PLANTS = {
         ),
         "a_majority_of_sound_masters_at_one_tid_is_enough: ",
     ),
-    "teeth": Plant(
+    "mutation": Plant(
         "proofs/hammer2_proofs/mutation/mutants.py",
         "in _functions(statement):",
         "in list(_functions(statement))[1:]:",
@@ -106,6 +106,13 @@ PLANTS = {
         ),
         "Reproduce with: ",
     ),
+    "findings": Plant(
+        "impl/hammer2_cluster/operations/locking.py",
+        "if on.semantics.cleared_access:",
+        "if False:",
+        narrowed("hammer2_oracle.verify.defects", "m.FINDINGS = {'F46': m.FINDINGS['F46']}"),
+        "still fails with the repair",
+    ),
     "tested-claims": Plant(
         "impl/hammer2_cluster/replication/tree_diff.py",
         "self.check == entry.check != NO_CHECK",
@@ -116,7 +123,7 @@ PLANTS = {
 }
 
 
-TAKES_LONG = ("every-small-configuration", "proofs", "teeth")
+TAKES_LONG = ("every-small-configuration", "proofs", "mutation")
 """Are not run without the mistake as well: what they complain of can only be that."""
 
 

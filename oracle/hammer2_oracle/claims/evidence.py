@@ -11,15 +11,17 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster._compat import ALIASES
+from hammer2_oracle.terminal.files import write_whole
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.source_hash import Syntax, module_name, source_hash, syntax_of
 
 ROOT: Final = paths.ROOT
 HOMES: Final = ("spec", "impl", "proofs", "oracle", "tools")
-"""Where modules are."""
-SOURCES: Final = (*HOMES, "tests", "data")
-LAST: Final = Path("build/evidence")
-KEPT: Final = Path("data/evidence")
+"""Import roots of a checkout."""
+PACKAGES: Final = ("hammer2_spec", "hammer2_cluster", "hammer2_proofs", "hammer2_oracle")
+SOURCES: Final = PACKAGES if paths.INSTALLED else (*HOMES, "tests", "data")
+LAST: Final = paths.cache_home().absolute() / "evidence" if paths.INSTALLED else Path("build/evidence")
+KEPT: Final = paths.DATA.relative_to(ROOT) / "evidence"
 DYNAMIC: Final = frozenset({"import_module", "walk_packages"})
 """Functions that load modules which no import statement names."""
 NOTICED: Final = re.compile(r" *noticed by ([^:]+): (.+)")
@@ -58,7 +60,7 @@ def write(record: Record, directory: Path) -> None:
     """Store a record, replacing the step's previous one."""
     path = ROOT / directory / f"{record.step}.json"
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(json.dumps(record._asdict(), indent=1) + "\n", encoding="utf-8")
+    write_whole(path, json.dumps(record._asdict(), indent=1).encode() + b"\n")
 
 
 def read(directory: Path) -> Iterator[Record]:
@@ -87,7 +89,7 @@ def every_source() -> list[Path]:
 
 
 def _is_source(path: Path) -> bool:
-    ignored = "__pycache__" in path.parts or path.name.startswith(".") or path.suffix == ".md"
+    ignored = "__pycache__" in path.parts or path.name.startswith(".") or path.suffix in (".md", ".pyi")
     return not ignored and path.is_file() and path.parent.name != KEPT.name
 
 

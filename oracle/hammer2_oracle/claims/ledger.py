@@ -17,8 +17,10 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 
+import hammer2_cluster
 from hammer2_oracle.claims import evidence
 from hammer2_oracle.claims.evidence import Record
+from hammer2_oracle.claims.marked_tests import marked_tests
 from hammer2_proofs.support import paths
 from hammer2_spec import cluster_rules
 from hammer2_spec.claims import CLAIMS
@@ -28,10 +30,10 @@ from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 
 ROOT: Final = paths.ROOT
-CONTRACTS: Final = Path("proofs/hammer2_proofs/results/contracts.toml")
+CONTRACTS: Final = paths.RESULTS / "contracts.toml"
+CLUSTER: Final = Path(hammer2_cluster.__file__).parent
 OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "modifying", "snapshot", "topology")
 """The modules of the 33 operations."""
-MARK: Final = "pytest.mark.claims"
 TESTED: Final = Path("build/tests.json")
 NOT_MODELLED: Final = {"C03": "cache-coherency state, because the original neither defines nor uses any"}
 """Parts of claims that no check speaks of, and why."""
@@ -67,7 +69,7 @@ class Outcome(Enum):
 
 
 def checks() -> dict[str, list[Check]]:
-    """The checks of each claim, the strongest first. Raises FileNotFoundError without the sources of this project."""
+    """The checks of each claim, the strongest first."""
     found: dict[str, list[Check]] = {claim: [] for claim in CLAIMS}
     for claims, check in (
         *_of_the_decision(),
@@ -92,10 +94,10 @@ def findings_of(claim: str) -> list[str]:
 # ---------------------------------------------------------------- where checks are
 
 
-def _used(where: str, *owners: str) -> set[str]:
+def _used(where: Path, *owners: str) -> set[str]:
     """The names that modules there take from these: a sentence that nobody looks for checks nothing."""
     found = set()
-    for path in ROOT.glob(where):
+    for path in where.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):
             match node:
                 case ast.Attribute(ast.Name(owner) | ast.Attribute(attr=owner), name) if owner in owners:
@@ -113,12 +115,12 @@ def _of_the_operations() -> Iterator[tuple[tuple[str, ...], Check]]:
         if finding.repair not in RESOLVE_REPAIRS:  # the runs that found it end well with all repairs
             check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
             yield finding.claims, check
-    used = _used("impl/hammer2_cluster/**/*.py", "rules") | _used("proofs/hammer2_proofs/operations/*.py", "rules")
+    used = _used(CLUSTER, "rules") | _used(paths.RESULTS.with_name("operations"), "rules")
     for function in (it for it in _functions(cluster_rules) if it.__name__ in used):
         yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "operations")
-    stored = tomllib.loads((ROOT / CONTRACTS).read_text())
+    stored = tomllib.loads(CONTRACTS.read_text())
     for module in OPERATIONS:
-        tree_of = ast.parse((ROOT / f"impl/hammer2_cluster/operations/{module}.py").read_text())
+        tree_of = ast.parse((CLUSTER / f"operations/{module}.py").read_text())
         for node in tree_of.body:
             contract = stored.get(f"operations.{module}.{getattr(node, 'name', '')}")
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and contract is not None:
@@ -156,19 +158,9 @@ def _of_the_schedules() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 
 def _of_tests() -> Iterator[tuple[tuple[str, ...], Check]]:
-    for path in sorted((ROOT / "tests").rglob("test_*.py")):
-        text = path.read_text()
-        for node in ast.parse(text).body if MARK in text else ():
-            if isinstance(node, ast.FunctionDef) and (claims := _marked(node)):
-                yield claims, Check(Means.TEST, node.name, "", str(path.relative_to(ROOT)))
-
-
-def _marked(node: ast.FunctionDef) -> tuple[str, ...]:
-    """The claims of a test's mark: ``@pytest.mark.claims("C08")``."""
-    for decorator in node.decorator_list:
-        if isinstance(decorator, ast.Call) and ast.unparse(decorator.func) == MARK:
-            return tuple(ast.literal_eval(argument) for argument in decorator.args)
-    return ()
+    tests = json.loads((paths.DATA / "marked_tests.json").read_bytes()) if paths.INSTALLED else marked_tests(ROOT)
+    for file, name, claims in tests:
+        yield tuple(claims), Check(Means.TEST, name, "", file)
 
 
 def _functions(module: ModuleType) -> Iterator[FunctionType]:
@@ -236,7 +228,7 @@ class Evidence:
             for step, (record, is_current) in self._steps.items()
         }
         self._tests = _kept(ROOT / TESTED)
-        self._tests_are_current = self._tests["sources"] == digest()
+        self._tests_are_current = bool(self._tests["outcomes"]) and self._tests["sources"] == digest()
 
     def of(self, check: Check) -> Outcome:
         """What came of one check."""

@@ -2,7 +2,7 @@
 
 import gc
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, Protocol
@@ -94,7 +94,12 @@ class Watcher(Protocol):
 
 
 def check(
-    files: Sequence[str], decision: Decision, semantics: Semantics, max_divergences: int, watcher: Watcher
+    files: Sequence[str],
+    decision: Decision,
+    semantics: Semantics,
+    max_divergences: int,
+    watcher: Watcher,
+    divert: Callable[[Lines], bool] | None = None,
 ) -> Tally:
     """Judge every record of some files. Ctrl-C stops it; the tally says what was found by then.
 
@@ -104,6 +109,7 @@ def check(
         semantics: its repairs.
         max_divergences: how many differing fields are kept, 0 for all; all records that differ are counted.
         watcher: is told after every batch.
+        divert: is offered each open file, and returns whether it consumed it.
 
     Raises:
         Contradiction: the reference contradicts itself.
@@ -112,7 +118,7 @@ def check(
     kept = 0
     try:
         with _few_collections():
-            for batch, bytes_read in _batches(files, tally):
+            for batch, bytes_read in _batches(files, tally, divert):
                 tally.records += len(batch)
                 judged = 0
                 for i, differences in batch[0].kind.judge([row.record for row in batch], decision, semantics):
@@ -146,7 +152,9 @@ def _few_collections() -> Iterator[None]:
         gc.set_threshold(*before)
 
 
-def _batches(files: Sequence[str], tally: Tally) -> Iterator[tuple[list[Row], int]]:
+def _batches(
+    files: Sequence[str], tally: Tally, divert: Callable[[Lines], bool] | None
+) -> Iterator[tuple[list[Row], int]]:
     """The records in batches of one kind, with the number of bytes read since the last batch."""
     for file in files:
         batch: list[Row] = []
@@ -155,6 +163,8 @@ def _batches(files: Sequence[str], tally: Tally) -> Iterator[tuple[list[Row], in
         lines = None
         try:
             with Lines(file) as lines:
+                if divert and divert(lines):
+                    continue
                 for item in read_records(lines):
                     if isinstance(item, Unreadable):
                         tally.note(item)

@@ -50,6 +50,7 @@ class Lines:
         self.number = 1
         """Of the line that is delivered next, or could not be."""
         self.bytes_read = 0
+        self._ahead, self._failure, self._pieces = b"", "", self._text()
         try:
             self.stream: BinaryIO = sys.stdin.buffer if file == "-" else Path(file).open("rb")  # noqa: SIM115 - __exit__
         except AttributeError:
@@ -77,7 +78,7 @@ class Lines:
     def __iter__(self) -> Iterator[bytes]:
         pieces: list[bytes] = []
         size = 0
-        for text in self._text():
+        for text in self._all_text():
             *ends, rest = text.split(b"\n")
             for end in ends:
                 if size + len(end) > LINE_LIMIT:
@@ -95,6 +96,21 @@ class Lines:
             self.number += 1
         if self.number == 1:
             raise self.unreadable_file("is empty, expected at least one record")
+
+    def head(self, size: int = 4096) -> bytes:
+        """Return the start of the text without consuming it. A read error is raised later, by iteration."""
+        try:
+            while len(self._ahead) < size and (piece := next(self._pieces, None)) is not None:
+                self._ahead += piece
+        except Unreadable as error:
+            self._failure = error.reason
+        return self._ahead[:size].removeprefix(BYTE_ORDER_MARK)
+
+    def _all_text(self) -> Iterator[bytes]:
+        yield self._ahead
+        if self._failure:
+            raise self.unreadable(self._failure)
+        yield from self._pieces
 
     def _bytes(self) -> Iterator[bytes]:
         while True:

@@ -79,11 +79,8 @@ def _worst(outcomes: Iterable[Outcome]) -> Outcome:
 
 
 def standings() -> list[Standing]:
-    """What is known of all claims. Raises click.ClickException outside of this project's own directory."""
-    try:
-        found, evidence = checks(), Evidence()
-    except FileNotFoundError as error:
-        raise click.ClickException(f"the ledger speaks of the project's sources: no {error.filename}") from None
+    """Return the status of every claim."""
+    found, evidence = checks(), Evidence()
     return [
         Standing(
             claim,
@@ -139,7 +136,9 @@ def _all(known: Sequence[Standing]) -> None:
         if its:
             screen.line(f"{outcome.value}: {', '.join(its)}", STYLES[outcome])
     if behind[Outcome.STALE] or behind[Outcome.NOT_RUN]:
-        screen.line("make verify, and then make test, run them")
+        screen.line(
+            "Run steps with `hammer2-cluster verify [STEP]`, and tests with `make test test-slow` in a checkout."
+        )
     _how_far(screen, known)
 
 

@@ -23,3 +23,10 @@ def write_whole(path: Path, content: bytes) -> None:
             unfinished.unlink(missing_ok=True)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from None
+
+
+def require_writable(path: Path) -> None:
+    """Raise OSError now if a file cannot be written, rather than after a long run."""
+    if path.is_dir() or not path.exists():
+        path.open("a").close()
+        path.resolve().unlink()

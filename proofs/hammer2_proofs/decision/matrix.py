@@ -231,7 +231,8 @@ def _finish(wrong: Sequence[Difference], started: float) -> NoReturn:
 
 @click.command()
 @click.option("--write", is_flag=True, help="Compute the whole matrix and store it.")
-def main(*, write: bool) -> None:
+@click.option("--renew", is_flag=True, help="Mark the stored matrix as current if every row still holds.")
+def main(*, write: bool, renew: bool) -> None:
     """Judge every property of the decision under the seed's semantics and the repaired, beside what is stored."""
     started = time.process_time()
     wrong: list[Difference] = []
@@ -244,9 +245,11 @@ def main(*, write: bool) -> None:
                 for row in matrix["rows"]
                 if row["undecided"]
             ]
-        else:
+        elif not (renew and is_current(load())):
             for difference in differences(load(), click.echo):
                 wrong.append(difference)
+            if renew and not wrong:
+                store(load() | {"sources": digest()})
     except KeyboardInterrupt:
         for line in wrong:
             click.echo(line.text, err=True)

@@ -1,6 +1,7 @@
 """A Hypothesis state machine that calls the cluster operations in any order, over a faulty chain layer."""
 # ruff: noqa: D102, S101 - rules are named for what they do, and a state machine asserts
 
+import random
 from collections.abc import Sequence
 
 from hypothesis import strategies as st
@@ -15,17 +16,15 @@ from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import KEY_MAX, Lookup, Resolve
 
 
-class Drawn:
-    """A chooser that Hypothesis decides for; most answers are the good day's."""
+class RandomAnswers:
+    """Chooses the chain layer's answers: any permitted one in ``bad`` of ten cases, else the fault-free one."""
 
-    def __init__(self, data: st.DataObject, bad: int) -> None:
-        self._data = data
-        self._bad = bad
+    def __init__(self, seed: int, bad: int) -> None:
+        self._random, self._bad = random.Random(seed), bad  # noqa: S311 - not a secret
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
-        if not self._data.draw(st.integers(0, 9), label="mood") < self._bad:
-            return answers[0]
-        return self._data.draw(st.sampled_from(answers), label=question)
+        del question
+        return self._random.choice(answers) if self._random.randrange(10) < self._bad else answers[0]
 
 
 class OperationsMachine(RuleBasedStateMachine):
@@ -33,10 +32,10 @@ class OperationsMachine(RuleBasedStateMachine):
 
     observer: Observer = Nobody()
 
-    @initialize(data=st.data(), world=st.sampled_from(sorted(WORLDS)), bad=st.integers(0, 5))
-    def begin(self, data: st.DataObject, world: str, bad: int) -> None:
+    @initialize(seed=st.integers(0, 2**32), world=st.sampled_from(sorted(WORLDS)), bad=st.integers(0, 5))
+    def begin(self, seed: int, world: str, bad: int) -> None:
         spec = WORLDS[world]
-        self.client = Client(spec.specs, spec.nmasters, REPAIRED_2, Drawn(data, bad))
+        self.client = Client(spec.specs, spec.nmasters, REPAIRED_2, RandomAnswers(seed, bad))
         self.client.observer = self.observer
         self.top = self.client.top()
         self.older = self.client.top(max(1, len(spec.specs) - 1))

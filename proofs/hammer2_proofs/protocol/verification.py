@@ -219,7 +219,12 @@ def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[s
     )
     undecided = len(runs) - sum(result["complete"] or bool(result["problems"]) for result in results) - limited
     states, transitions = (sum(result[name] for result in results) for name in ("states", "transitions"))
+    largest: dict[str, int] = {}
+    for name, bound in (it for run in runs for it in build(run.model, run.bounds, run.switches).bounds.items()):
+        largest[name] = max(largest.get(name, 0), bound)
+    bounds = ", ".join(f"{name} {'unlimited' if it >= UNLIMITED else it}" for name, it in largest.items() if it)
     print(
+        f"largest bounds (not all in one run): {bounds}; "
         f"explored {states:,} states and {transitions:,} transitions in {len(results)} runs: "
         f"{refuted} refuted, {undecided} undecided{f', {limited} as far as memory carried' if limited else ''}"
         f"{f', {new} not recorded' if new else ''}"

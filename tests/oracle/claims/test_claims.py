@@ -279,13 +279,6 @@ def test_what_is_no_claim_is_bad_usage() -> None:
     assert "no claim is called 'C99', expected C01 to C97" in refused.stderr
 
 
-def test_without_the_projects_sources_it_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ledger, "ROOT", tmp_path)
-    refused = run()
-    assert refused.exit_code == Status.BAD_INPUT
-    assert "the ledger speaks of the project's sources: no " in refused.stderr
-
-
 def test_a_run_of_the_tests_keeps_what_came_of_those_that_check_claims(tmp_path: Path) -> None:
     test = "tests/cluster/test_single_node.py::test_a_single_node_needs_no_task_and_no_queue"
     kept = tmp_path / "tests.json"

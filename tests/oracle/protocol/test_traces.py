@@ -307,7 +307,7 @@ def test_a_counterexample_of_the_explorer_is_read_by_another_tool_and_by_check(t
     again.write_text(json.dumps(itf_py.trace_to_json(opened)))
     for one in (file, again):
         assert CliRunner().invoke(main, ["check", str(one)]).exit_code == Status.AGREE
-    text = file.read_text().replace('"volatile_tid": 1,', '"volatile_tid": 2,', 1)
+    text = again.read_text().replace('"volatile_tid": {"#bigint": "1"}', '"volatile_tid": {"#bigint": "2"}', 1)
     file.write_text(text)
     result = CliRunner().invoke(main, ["check", str(file)])
     assert result.exit_code == Status.DIFFER

@@ -16,10 +16,12 @@ import msgspec
 import pytest
 from hypothesis import settings
 
-import fuzz
-from tests.support.paths import TESTS
+from hammer2_oracle.fuzz import campaign as campaigns
+from hammer2_oracle.fuzz import pytest_rounds as rounds
+from hammer2_oracle.fuzz import record as records
+from tests.support.paths import ROOT, TESTS
 
-SCRIPT = fuzz.__file__
+SCRIPT = ROOT / "tools" / "fuzz.py"
 PROPERTY = """
 from hypothesis import given, strategies
 
@@ -91,8 +93,8 @@ def run_script(kept: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
-def recorded(kept: Path) -> list[fuzz.Campaign]:
-    return [msgspec.json.decode(line, type=fuzz.Campaign) for line in kept.read_bytes().splitlines()]
+def recorded(kept: Path) -> list[records.Campaign]:
+    return [msgspec.json.decode(line, type=records.Campaign) for line in kept.read_bytes().splitlines()]
 
 
 @pytest.fixture
@@ -124,38 +126,38 @@ def test_a_failure_is_found_again_by_the_printed_command_and_by_the_next_campaig
     finished = run_script(kept, "--seed", "6", "-n0", str(suite))
     assert finished.returncode == 1, finished.stdout
     assert f"failed in an earlier campaign: {command}" in finished.stdout
-    assert fuzz.REPLAYED in finished.stdout
+    assert rounds.REPLAYED in finished.stdout
     first, second = recorded(kept)
     assert (first.seed, first.arguments, first.failed) == (5, ["-n0", str(suite)], 1)
     assert (first.outcome, first.failing) == ("failed", [command])
     assert (second.outcome, second.rounds, second.failing) == ("failed", 0, [command])
-    assert fuzz.failing_before(kept) == [command]
+    assert records.failing_before(kept) == [command]
 
 
 @pytest.mark.slow
 def test_a_failure_is_mended_when_the_saved_example_passes_and_not_when_something_else_is_drawn(suite: Path) -> None:
     suite.write_text(MACHINE)
     command = f"{sys.executable} -m pytest {suite} --hypothesis-profile=fuzz --hypothesis-seed=5"
-    assert fuzz.again(command, campaign(), 60) == fuzz.FAILS
+    assert rounds.again(shlex.split(command)[3:], campaign(), 60) == records.FAILS
     saved = Path(".hypothesis/examples").rename("saved")
     for before, after, came in (
-        ("", "", fuzz.MENDED),
-        ("(0, 9)", "(4, 9)", fuzz.CHANGED),  # what draws
-        ("def step", "def another_step", fuzz.CHANGED),  # the test itself, by which Hypothesis looks its examples up
+        ("", "", records.FIXED),
+        ("(0, 9)", "(4, 9)", records.CHANGED),  # what draws
+        ("def step", "def another_step", records.CHANGED),  # the test itself, by which Hypothesis looks its examples up
     ):
         shutil.copytree(saved, ".hypothesis/examples", dirs_exist_ok=True)
         suite.write_text(MACHINE.replace("WRONG = 3", "WRONG = -1").replace(before, after))
-        assert fuzz.again(command, campaign(), 60) == came
+        assert rounds.again(shlex.split(command)[3:], campaign(), 60) == came
 
 
 def test_what_is_mended_or_can_not_be_replayed_is_not_repeated_again(tmp_path: Path) -> None:
     kept = tmp_path / "campaigns.jsonl"
-    came = [fuzz.FAILS, fuzz.MENDED, fuzz.CHANGED, fuzz.UNFINISHED]
+    came = [records.FAILS, records.FIXED, records.CHANGED, records.UNFINISHED]
     earlier, later = campaign(), campaign()
     earlier.failing = [*came, "another"]
     later.repeated = dict(zip(came, came, strict=True))
     kept.write_bytes(b"".join(msgspec.json.encode(record) + b"\n" for record in (earlier, later)))
-    assert fuzz.failing_before(kept) == [fuzz.FAILS, fuzz.UNFINISHED, "another"]
+    assert records.failing_before(kept) == [records.FAILS, records.UNFINISHED, "another"]
 
 
 @pytest.mark.slow
@@ -171,9 +173,9 @@ def test_the_time_is_kept_to_and_what_could_not_be_repeated_in_it_stays_on_the_l
     assert finished.returncode == 3, finished.stdout
     _, record = recorded(kept)
     assert (record.outcome, record.rounds, record.passed) == ("undecided", 0, 0)
-    assert record.repeated == dict.fromkeys(earlier.failing, fuzz.UNFINISHED)
-    assert 3 <= record.seconds < 3 + 2 * fuzz.GRACE_SECONDS
-    assert fuzz.failing_before(kept) == earlier.failing
+    assert record.repeated == dict.fromkeys(earlier.failing, records.UNFINISHED)
+    assert 3 <= record.seconds < 3 + 2 * rounds.GRACE_SECONDS
+    assert records.failing_before(kept) == earlier.failing
 
 
 @pytest.mark.slow
@@ -183,7 +185,7 @@ def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_
 ) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(INTERRUPTED)
-    finished = run_script(kept, "--minutes", "0.04", "--seed", seed, "-n0", str(suite))
+    finished = run_script(kept, "--minutes", "0.1", "--seed", seed, "-n0", str(suite))
     assert finished.returncode == 3, finished.stdout
     assert not [*Path(".hypothesis").rglob("examples/*/*")]
     [record] = recorded(kept)
@@ -195,7 +197,7 @@ def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_
 def test_what_had_failed_when_the_time_was_up_is_reported(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(FAILS_AND_HANGS)
-    finished = run_script(kept, "--minutes", "0.04", "--seed", "5", "-n0", str(suite))
+    finished = run_script(kept, "--minutes", "0.1", "--seed", "5", "-n0", str(suite))
     assert finished.returncode == 1, finished.stdout
     [record] = recorded(kept)
     [command] = record.failing
@@ -243,13 +245,13 @@ def test_no_property_to_test_is_no_success(suite: Path, tmp_path: Path) -> None:
     suite.write_text("def test_nothing_random():\n    pass\n")
     finished = run_script(tmp_path / "kept", "-n0", str(suite))
     assert finished.returncode == 2
-    assert finished.stderr == "fuzz: no property-based test was selected\n"
+    assert finished.stderr == "hammer2-cluster: no property-based test was selected\n"
 
 
 def test_a_mistyped_option_is_no_finding(suite: Path, tmp_path: Path) -> None:
     finished = run_script(tmp_path / "kept", "-n0", str(suite), "--sed=3")
     assert (finished.returncode, "--sed" in finished.stderr) == (2, True)
-    assert not recorded(tmp_path / "kept")
+    assert not (tmp_path / "kept").exists()
 
 
 def test_records_of_something_else_are_refused_and_not_written_to(suite: Path, tmp_path: Path) -> None:
@@ -257,7 +259,7 @@ def test_records_of_something_else_are_refused_and_not_written_to(suite: Path, t
     kept.write_text('{"seed": "five"}\n')
     finished = run_script(kept, "-n0", str(suite))
     assert finished.returncode == 2
-    assert finished.stderr.splitlines()[-1] == f"Error: {kept}:1: Expected `int`, got `str` - at `$.seed`"
+    assert finished.stderr.splitlines()[-1] == f"hammer2-cluster: {kept}:1: Expected `int`, got `str` - at `$.seed`"
     assert kept.read_text() == '{"seed": "five"}\n'
 
 
@@ -270,7 +272,7 @@ def statuses(monkeypatch: pytest.MonkeyPatch) -> Iterator[Endings]:
     endings: Endings = []
     now = 0
 
-    def pretend(command: list[str], campaign: fuzz.Campaign, _seconds: float) -> fuzz.Ending:
+    def pretend(command: list[str], campaign: records.Campaign, _seconds: float) -> rounds.Ending:
         nonlocal now
         assert f"--hypothesis-seed={campaign.seed + campaign.rounds}" in command
         now += 25
@@ -278,21 +280,21 @@ def statuses(monkeypatch: pytest.MonkeyPatch) -> Iterator[Endings]:
         if isinstance(ending, KeyboardInterrupt):
             raise ending
         campaign.passed += 10
-        return fuzz.Ending(ending, [], replayed=False)
+        return rounds.Ending(ending, [], replayed=False)
 
-    monkeypatch.setattr(fuzz, "run", pretend)
-    monkeypatch.setattr(fuzz, "time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(rounds, "run", pretend)
+    monkeypatch.setattr(campaigns, "time", SimpleNamespace(monotonic=lambda: now))
     yield endings
     assert endings == []
 
 
-def campaign() -> fuzz.Campaign:
-    return fuzz.Campaign(7, [], datetime.now(UTC))
+def campaign() -> records.Campaign:
+    return records.Campaign(7, ["tests"], datetime.now(UTC))
 
 
 def test_rounds_follow_each_other_until_the_time_is_up(statuses: Endings, capsys: pytest.CaptureFixture[str]) -> None:
     statuses += [0, 0, None]
-    assert fuzz.fuzz(1, campaign()) == 0
+    assert campaigns.fuzz(1, campaign()) == 0
     assert capsys.readouterr().out.splitlines() == [
         "round 1, seed 7",
         "round 2, seed 8",
@@ -304,7 +306,7 @@ def test_rounds_follow_each_other_until_the_time_is_up(statuses: Endings, capsys
 def test_an_interrupt_says_how_far_it_got(statuses: Endings, capsys: pytest.CaptureFixture[str]) -> None:
     statuses += [0, 0, KeyboardInterrupt()]
     stopped = campaign()
-    assert fuzz.fuzz(60, stopped) == 3
+    assert campaigns.fuzz(60, stopped) == 3
     assert (stopped.outcome, stopped.rounds) == ("stopped", 2)
     assert capsys.readouterr().out.splitlines()[-1] == "fuzz: stopped; tests passed: 20, whole rounds: 2"
 

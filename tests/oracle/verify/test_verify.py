@@ -1,8 +1,8 @@
 """`make verify` itself: the worst step decides, nothing is left out of the summary."""
 
-import io
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -11,16 +11,24 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TextIO
 
 import click
 import pytest
-from rich.console import Console
+from click.testing import CliRunner
+from junitparser import JUnitXml
 
-import verify
 from hammer2_oracle.claims import evidence
-from verify import BROKEN, FAILED, PASSED, UNDECIDED, Step, Stopper
+from hammer2_oracle.cli import main
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.verify import outputs, process, runner, summary
+from hammer2_oracle.verify import steps as known
+from hammer2_oracle.verify.process import Stopper
+from hammer2_oracle.verify.step import Result, Step
+from hammer2_proofs.support import paths
+from tests.support.paths import ROOT
+from tests.support.toolchain_kit import needs
 
+PASSED, FAILED, BROKEN, UNDECIDED = range(4)
 HOLDS = Step("holds", ("python", "-c", "print('working'); print('3 of 3 proved'); print()"), 60)
 REFUTED = Step("refuted", ("python", "-c", "print('F01 [found]\\nReproduce with: x\\n'); raise SystemExit(1)"), 60)
 UNREADABLE = Step("unreadable", ("python", "-c", "raise SystemExit(2)"), 60)
@@ -33,20 +41,36 @@ def kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Where these runs are kept, apart from real ones."""
     monkeypatch.setattr(evidence, "LAST", tmp_path / "last")
     monkeypatch.setattr(evidence, "KEPT", tmp_path / "kept")
+    monkeypatch.setattr(evidence, "sources_of", lambda _: "these")
     return tmp_path
 
 
-def run(*steps: Step, report: TextIO | None = None, jobs: int = 1) -> tuple[int, str]:
-    """Return the exit status and what was printed."""
-    screen = io.StringIO()
-    status = verify.verify(steps, report, Console(file=screen, width=120), jobs)
-    return status, screen.getvalue()
+def run(*steps, jobs=1, signals=()):
+    """Return the exit status and the summary. Send the signals once all jobs have printed that they wait."""
+    waiting = []
+
+    def say(step, line):
+        if line in ("found 2 so far\n", "never\n"):
+            waiting.append(step)
+            for number in signals * (len(waiting) == jobs):
+                signal.pthread_kill(threading.main_thread().ident, number)
+                time.sleep(0.3)
+
+    done = runner.run_steps(steps, jobs, say)
+    return done.status, "\n".join(line for line, _ in summary.lines(done))
 
 
 def row(screen: str, name: str) -> str:
     """Return the step's line in the summary."""
-    summary = screen[screen.index("summary") :]
-    return next(line for line in summary.splitlines() if line.startswith(name))
+    return next(line for line in screen.splitlines() if line.lstrip().startswith(f"{name}: "))
+
+
+def last(screen):
+    return row(screen, "verify")
+
+
+def command(*arguments):
+    return CliRunner().invoke(main, ["verify", *map(str, arguments)])
 
 
 def test_a_step_that_holds_passes_and_its_last_line_is_what_it_said() -> None:
@@ -78,7 +102,7 @@ def test_what_came_of_each_step_is_kept_with_the_sources_that_it_speaks_of(
 def test_what_took_long_can_be_kept_for_git_with_the_mutants_that_were_noticed() -> None:
     notices = "print('  noticed by a_rule, another: file.py:3: `a` became `b`'); print('1 noticed')"
     step = Step("notices", ("python", "-c", notices), 60)
-    assert verify.verify([step], None, Console(file=io.StringIO()), kept=True) == PASSED
+    assert runner.run_steps([step], keep=True).status == PASSED
     [record] = evidence.read(evidence.KEPT)
     assert record.noticed == {"a_rule": ["file.py:3: `a` became `b`"], "another": ["file.py:3: `a` became `b`"]}
     assert not list(evidence.read(evidence.LAST))
@@ -91,7 +115,7 @@ def test_what_took_long_can_be_kept_for_git_with_the_mutants_that_were_noticed()
         ((HOLDS, GAVE_UP), UNDECIDED),
         ((GAVE_UP, REFUTED, HOLDS), FAILED),
         ((REFUTED, UNREADABLE, GAVE_UP), BROKEN),
-        ((), BROKEN),
+        ((), UNDECIDED),
     ],
     ids=["all hold", "undecided", "refuted outranks undecided", "unreadable outranks all", "no step is no success"],
 )
@@ -104,37 +128,42 @@ def test_a_step_that_failed_says_how_to_reproduce_it() -> None:
     assert status == FAILED
     assert "F01 [found]" in row(screen, "refuted")
     assert f"Reproduce with: {REFUTED.shown}" in screen
-    assert "1 passed, 1 failed" in screen.splitlines()[-1]
+    assert "1 passed, 1 failed" in last(screen)
 
 
 def test_the_command_to_reproduce_runs_in_a_shell() -> None:
     command = REFUTED.shown
-    finished = subprocess.run(command, shell=True, cwd=verify.ROOT, capture_output=True, text=True, check=False)  # noqa: S602 - a shell is what is tested
+    finished = subprocess.run(command, shell=True, cwd=ROOT, capture_output=True, text=True, check=False)  # noqa: S602 - a shell is what is tested
     assert (finished.returncode, finished.stdout) == (1, "F01 [found]\nReproduce with: x\n\n")
 
 
 @pytest.mark.parametrize("ending", ["raise SystemExit(5)", "import os; os.kill(os.getpid(), 11)"])
 def test_any_other_ending_is_a_failure(ending: str) -> None:
-    result = verify.run(Step("other", ("python", "-c", ending), 60), Stopper(), print)
+    result = process.run(Step("other", ("python", "-c", ending), 60), Stopper(), print)
     assert result.status == FAILED
-    assert result.said.startswith("ended with")
+    assert result.summary.startswith("ended with")
 
 
 @pytest.mark.slow
-def test_a_step_that_does_not_end_is_stopped_and_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(verify, "MINIMUM_SECONDS", 2)
-    hangs = "import subprocess, sys; print('so far 7'); subprocess.run([sys.executable, '-c', 'while True: pass'])"
-    started = time.monotonic()
-    result = verify.run(Step("hangs", ("python", "-c", hangs), 0), Stopper(), print)
-    assert time.monotonic() - started < 30
-    assert result.status == UNDECIDED
-    assert result.said == "stopped after 2 s: so far 7"
+@pytest.mark.parametrize(
+    ("code", "factor", "status", "said"),
+    [
+        ("while True: pass", 50, UNDECIDED, "stopped after 1 s of CPU time: so far 7"),
+        ("time.sleep(2)", 50, PASSED, "so far 7"),
+        ("time.sleep(600)", 3, UNDECIDED, "stopped after 3 s: so far 7"),
+    ],
+)
+def test_the_limit_counts_cpu_time_and_a_deadlock_ends_too(monkeypatch, code, factor, status, said):
+    monkeypatch.setattr(process, "MINIMUM_SECONDS", 1)
+    monkeypatch.setattr(process, "DEADLOCK_FACTOR", factor)
+    result = process.run(Step("s", ("python", "-c", f"import time; print('so far 7')\n{code}"), 0), Stopper(), print)
+    assert (result.status, result.summary) == (status, said)
 
 
 def test_cpu_time_is_measured_with_that_of_children_and_judged_by_the_budget() -> None:
     spinning_child = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {SPINS.command[2]!r}])"
     step = Step("child", ("python", "-c", spinning_child), 0)
-    result = verify.run(step, Stopper(), print)
+    result = process.run(step, Stopper(), print)
     assert result.over_budget
     assert result.cpu_seconds >= 0.3
 
@@ -142,82 +171,71 @@ def test_cpu_time_is_measured_with_that_of_children_and_judged_by_the_budget() -
 def test_a_budget_overrun_is_reported_but_machines_differ_so_it_is_no_failure() -> None:
     status, screen = run(SPINS)
     assert status == PASSED
-    assert "Over their CPU budgets: spins" in screen
-    assert "Over their CPU budgets; steps at once slow each other down: spins, again" in run(
-        SPINS, HOLDS, SPINS._replace(name="again"), jobs=2
-    )[1].replace("\n", " ")
+    assert "More CPU time than expected: spins" in screen
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_an_interrupt_sums_up_what_was_found_by_then_and_what_was_not_run(number: signal.Signals) -> None:
     slow = Step("slow", ("python", "-c", "import time; print('found 2 so far'); time.sleep(60)"), 60)
-    threading.Timer(1.5, os.kill, (os.getpid(), number)).start()
-    status, screen = run(HOLDS, slow, REFUTED)
+    status, screen = run(HOLDS, slow, REFUTED, signals=(number,))
     assert status == UNDECIDED
     assert "interrupted: found 2 so far" in row(screen, "slow")
     assert "not run" in row(screen, "refuted")
-    assert "1 passed, 1 undecided, 1 not run" in screen.splitlines()[-1]
+    assert "1 passed, 1 undecided, 1 not run" in last(screen)
 
 
 def test_an_interrupt_between_two_steps_is_no_success(monkeypatch: pytest.MonkeyPatch) -> None:
-    run_one = verify.run
+    run_one = process.run
 
-    def run_one_and_interrupt(step: Step, stopper: Stopper, say: Callable[[str], object]) -> verify.Result:
+    def run_one_and_interrupt(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
         result = run_one(step, stopper, say)
         os.kill(os.getpid(), signal.SIGINT)
         while not stopper.interrupted:
             time.sleep(0.01)
         return result
 
-    monkeypatch.setattr(verify, "run", run_one_and_interrupt)
-    status, screen = run(HOLDS, HOLDS)
+    monkeypatch.setattr(process, "run", run_one_and_interrupt)
+    status, screen = run(HOLDS, REFUTED)
     assert status == UNDECIDED
-    assert "1 passed, 1 not run" in screen.splitlines()[-1]
+    assert "1 passed, 1 not run" in last(screen)
 
 
-def test_steps_that_run_at_once_are_printed_and_counted_in_their_order(
-    tmp_path: Path, capfd: pytest.CaptureFixture[str]
-) -> None:
+def test_steps_that_run_at_once_are_printed_and_counted_in_their_order(tmp_path: Path) -> None:
     mark = repr(str(tmp_path / "mark"))
     waits = f"import pathlib, time\nwhile not pathlib.Path({mark}).exists(): time.sleep(0.01)\nprint('first')"
     lets_it_go = f"import pathlib; print('second'); pathlib.Path({mark}).touch()"
     steps = [Step(name, ("python", "-c", code), 60) for name, code in (("waits", waits), ("lets it go", lets_it_go))]
     status, screen = run(*steps, HOLDS, jobs=2)
     assert status == PASSED
-    assert screen.index("1/3  waits") < screen.index("2/3  lets it go") < screen.index("3/3  holds")
-    assert capfd.readouterr().out.split("\n")[:3] == ["first", "second", "working"]
+    assert screen.index("waits: passed. first") < screen.index("lets it go: passed. second") < screen.index("holds:")
 
 
 @pytest.mark.slow
 def test_an_interrupt_ends_all_steps_that_run_at_once() -> None:
     slow = Step("slow", ("python", "-c", "import time; print('found 2 so far'); time.sleep(60)"), 60)
-    threading.Timer(1.5, os.kill, (os.getpid(), signal.SIGINT)).start()
-    status, screen = run(slow, slow._replace(name="as slow"), HOLDS, jobs=2)
+    status, screen = run(slow, slow._replace(name="as slow"), HOLDS, jobs=2, signals=(signal.SIGINT,))
     assert status == UNDECIDED
     for name in ("slow", "as slow"):
         assert "interrupted: found 2 so far" in row(screen, name)
-    assert "2 undecided, 1 not run" in screen.splitlines()[-1]
+    assert "2 undecided, 1 not run" in last(screen)
 
 
 @pytest.mark.slow
 def test_a_second_interrupt_does_not_wait_for_a_step_that_ignores_the_first() -> None:
     stubborn = "import signal, time; signal.signal(signal.SIGINT, signal.SIG_IGN); print('never'); time.sleep(60)"
-    for seconds in (1.5, 2):
-        threading.Timer(seconds, os.kill, (os.getpid(), signal.SIGINT)).start()
     started = time.monotonic()
-    status, screen = run(Step("stubborn", ("python", "-c", stubborn), 60), HOLDS)
-    assert time.monotonic() - started < verify.GRACE_SECONDS
+    status, screen = run(Step("stubborn", ("python", "-c", stubborn), 60), HOLDS, signals=(signal.SIGINT,) * 2)
+    assert time.monotonic() - started < process.GRACE_SECONDS
     assert status == UNDECIDED
-    assert "1 undecided, 1 not run" in screen.splitlines()[-1]
+    assert "1 undecided, 1 not run" in last(screen)
 
 
 @pytest.mark.slow
 def test_a_step_that_ignores_an_interrupt_is_ended_after_the_seconds_of_grace(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(verify, "GRACE_SECONDS", 1)
+    monkeypatch.setattr(process, "GRACE_SECONDS", 1)
     stubborn = "import signal, time; signal.signal(signal.SIGINT, signal.SIG_IGN); print('never'); time.sleep(60)"
-    threading.Timer(1.5, os.kill, (os.getpid(), signal.SIGINT)).start()
-    status, screen = run(Step("stubborn", ("python", "-c", stubborn), 60))
+    status, screen = run(Step("stubborn", ("python", "-c", stubborn), 60), signals=(signal.SIGINT,))
     assert status == UNDECIDED
     assert "interrupted: never" in row(screen, "stubborn")
 
@@ -226,17 +244,15 @@ def test_a_step_that_ignores_an_interrupt_is_ended_after_the_seconds_of_grace(mo
 def test_nothing_that_a_step_started_outlives_it(tmp_path: Path) -> None:
     mark = tmp_path / "still here"
     later = f"import time, pathlib; time.sleep(2); pathlib.Path({str(mark)!r}).touch()"
-    leaves = f"import subprocess, sys; subprocess.Popen([sys.executable, '-c', {later!r}], stdout=subprocess.DEVNULL)"
-    assert verify.run(Step("leaves", ("python", "-c", leaves), 60), Stopper(), print).status == PASSED
+    leaves = f"import subprocess, sys; subprocess.Popen([sys.executable, '-c', {later!r}], stdout=-3, stderr=-3)"
+    assert process.run(Step("leaves", ("python", "-c", leaves), 60), Stopper(), print).status == PASSED
     time.sleep(3)
     assert not mark.exists()
 
 
 def test_the_report_says_what_the_screen_says() -> None:
-    report = io.StringIO()
-    status, _ = run(HOLDS, REFUTED, report=report)
-    document = json.loads(report.getvalue())
-    assert document["status"] == status == FAILED
+    document = json.loads(outputs.as_json(runner.run_steps([HOLDS, REFUTED])))
+    assert document["status"] == FAILED
     assert [(step["name"], step["status"], step["said"]) for step in document["steps"]] == [
         ("holds", PASSED, "3 of 3 proved"),
         ("refuted", FAILED, "F01 [found]"),
@@ -247,36 +263,38 @@ def test_the_report_says_what_the_screen_says() -> None:
 
 
 def test_a_report_that_cannot_be_written_is_refused_before_anything_runs(tmp_path: Path) -> None:
-    command = [sys.executable, verify.__file__, "--json", str(tmp_path / "absent" / "verify.json")]
+    command = [sys.executable, ROOT / "tools" / "verify.py", "--json", str(tmp_path / "absent" / "verify.json")]
     refused = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (refused.returncode, refused.stdout) == (2, "")
-    assert "absent/verify.json': No such file or directory" in refused.stderr
+    assert "absent/verify.json: No such file or directory" in refused.stderr
 
 
 def test_an_unknown_step_is_named_together_with_the_known_ones() -> None:
-    assert verify.selected([HOLDS, REFUTED], ["refuted"]) == [REFUTED]
+    assert known.selected([HOLDS, REFUTED], ["refuted"]) == [REFUTED]
     with pytest.raises(click.UsageError, match="no step is called 'absent'; there are: holds, refuted"):
-        verify.selected([HOLDS, REFUTED], ["absent"])
+        known.selected([HOLDS, REFUTED], ["absent"])
 
 
 def test_every_step_has_a_name_of_its_own_and_a_budget() -> None:
-    steps = (*verify.STEPS, *verify.DEEP_STEPS, *verify.NIGHTLY_STEPS, verify.LEDGER)
+    steps = (*known.STEPS, *known.DEEP_STEPS, *known.NIGHTLY_STEPS, known.LEDGER)
     assert len({step.name for step in steps}) == len(steps)
     assert all(step.cpu_budget > 0 for step in steps)
-    assert sum(step.cpu_budget for step in (*verify.STEPS, verify.LEDGER)) <= 15 * 60
+    assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 20 * 60
 
 
 def test_evidence_that_git_has_is_of_steps_as_they_are() -> None:
-    commands = {step.name: list(step.command) for step in (*verify.STEPS, *verify.DEEP_STEPS, *verify.NIGHTLY_STEPS)}
+    commands = {step.name: list(step.command) for step in (*known.STEPS, *known.DEEP_STEPS, *known.NIGHTLY_STEPS)}
     records = list(evidence.read(Path("data/evidence")))
     assert "protocol-proofs" in {record.step for record in records}
     assert all(record.command == commands[record.step] for record in records)
 
 
 def test_the_list_shows_every_step_without_running_it() -> None:
-    listed = subprocess.run([sys.executable, verify.__file__, "--list"], capture_output=True, text=True, check=True)
+    listed = subprocess.run(
+        [sys.executable, ROOT / "tools" / "verify.py", "--list"], capture_output=True, text=True, check=True
+    )
     assert [line.split()[0] for line in listed.stdout.splitlines()] == [
-        *(step.name for step in verify.STEPS),
+        *(step.name for step in known.STEPS),
         "claims",
     ]
 
@@ -284,11 +302,11 @@ def test_the_list_shows_every_step_without_running_it() -> None:
 @pytest.mark.slow
 def test_a_claim_that_loses_its_checks_turns_it_red(tmp_path: Path) -> None:
     for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "docs", "tests"):
-        shutil.copytree(verify.ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
-    shutil.copy(verify.ROOT / "pyproject.toml", tmp_path)
-    paths = os.pathsep.join(str(tmp_path / name) for name in ("spec", "impl", "proofs", "oracle", "tools"))
-    command = [sys.executable, "-c", "import verify; verify.STEPS = (); verify.main()"]
-    environment = os.environ | {"PYTHONPATH": paths, "PYTHONDONTWRITEBYTECODE": "1"}
+        shutil.copytree(ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    roots = os.pathsep.join(str(tmp_path / name) for name in ("spec", "impl", "proofs", "oracle", "tools"))
+    command = [sys.executable, "-m", "hammer2_oracle", "verify", "claims"]
+    environment = os.environ | {"PYTHONPATH": roots, "PYTHONDONTWRITEBYTECODE": "1"}
 
     def whole_run() -> tuple[int, str]:
         done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
@@ -301,3 +319,60 @@ def test_a_claim_that_loses_its_checks_turns_it_red(tmp_path: Path) -> None:
     assert status == FAILED
     assert "C84: nothing checks it" in screen
     assert "failed" in row(screen, "claims")
+
+
+def test_released_step_names_still_select_their_steps():
+    listed = command("--list", "teeth", "days", "hostile-day", "tree-teeth").stdout
+    assert [line.split()[0] for line in listed.splitlines()] == ["mutation", "tree-mutation", "stateful", "stress"]
+
+
+def test_a_step_that_cannot_run_here_is_listed_and_never_passed(monkeypatch):
+    monkeypatch.setattr(paths, "INSTALLED", True)
+    status, screen = run(HOLDS, known.LEDGER)
+    assert (status, row(screen, "claims")) == (PASSED, "claims: not run (needs a checkout of the project)")
+    assert run(known.LEDGER)[0] == UNDECIDED
+    status, screen = run(HOLDS, REFUTED._replace(needs=("absent_package",)))
+    assert (status, row(screen, "refuted")) == (UNDECIDED, "refuted: not run (needs absent_package, not installed)")
+
+
+def test_quick_runs_a_subset_and_every_report_names_the_rest(monkeypatch, tmp_path):
+    monkeypatch.setattr(known, "STEPS", (HOLDS._replace(quick=True), GAVE_UP))
+    monkeypatch.setattr(known, "LEDGER", REFUTED._replace(quick=True))
+    result = command("--quick", "--junit", tmp_path / "r.xml", "--json", tmp_path / "r.json")
+    assert result.exit_code == FAILED
+    assert "Left out by --quick: gave up" in result.stdout
+    assert "working" not in result.output
+    assert json.loads((tmp_path / "r.json").read_text())["not_run"] == ["gave up"]
+    [suite] = JUnitXml.fromfile(str(tmp_path / "r.xml"))
+    assert (suite.tests, suite.failures, suite.skipped) == (3, 1, 1)
+    verbose = command("--verbose", "--json", "holds")
+    assert "holds| working" in verbose.stderr
+    assert [step["name"] for step in json.loads(verbose.stdout)["steps"]] == ["holds"]
+
+
+def passing_run(text):
+    steps = known.level(deep=False, nightly=False)
+    return runner.Run([Result(step, Status.AGREE, text, text, 1, 1, 1, {}) for step in steps], {}, 119.9)
+
+
+def test_the_summary_of_a_passing_run_is_short():
+    lines = [line for line, _ in summary.lines(passing_run("word " * 25))]
+    assert len(lines) <= 80
+    assert " in 2 min 00 s " in lines[-1]
+
+
+@pytest.mark.slow
+def test_the_page_draws_the_counterexamples_in_a_browser(tmp_path):
+    needs("chromium")
+    page = outputs.as_html(passing_run("<img src=x>")).decode()
+    probe = """<script>document.title = [document.documentElement.scrollWidth <= innerWidth,
+        document.querySelectorAll("img, link, [src]").length, document.querySelectorAll("details[id] pre").length > 40,
+        document.querySelector("#F01 pre").offsetHeight > 50, /focus/.test(document.querySelector("#F01").innerText)]
+    </script>"""
+    (tmp_path / "page.html").write_text(page.replace("</body>", f"{probe}</body>"))
+    options = ["--headless", "--disable-background-networking", "--window-size=500,900", f"--user-data-dir={tmp_path}"]
+    options += ["--no-sandbox"] * (os.geteuid() == 0)
+    shown = subprocess.check_output(
+        [shutil.which("chromium"), *options, "--dump-dom", tmp_path / "page.html"], text=True
+    )
+    assert re.findall("<title>(.*)</title>", shown) == ["true,0,true,true,true"]

@@ -1,0 +1,81 @@
+"""``hammer2-cluster fuzz``: stateful random testing."""
+
+import os
+import secrets
+import signal
+import sys
+from contextlib import redirect_stdout
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+
+from hammer2_oracle.fuzz.registry import MACHINES
+from hammer2_oracle.terminal.files import require_writable
+from hammer2_oracle.terminal.options import FiniteRange, json_option
+from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support import paths
+from hammer2_proofs.support.options import seed_option
+
+
+@click.command("fuzz", context_settings={"ignore_unknown_options": not paths.INSTALLED})
+@click.option(
+    "--minutes",
+    type=FiniteRange(min=0, min_open=True),
+    default=10,
+    show_default=True,
+    help="How long to run; fractions are allowed.",
+)
+@seed_option(None, least=0)
+@click.option("--machine", "names", type=click.Choice([*MACHINES]), multiple=True, help="Run only this machine.")
+@click.option("--replay", metavar="EXAMPLE", help="Repeat one failure of --machine, as its report prints it.")
+@click.option(
+    "--kept",
+    type=click.Path(dir_okay=False, path_type=Path),
+    default=".hypothesis/campaigns.jsonl",
+    show_default=True,
+    help="Where campaigns and their failures are recorded.",
+)
+@json_option
+@click.argument("arguments", metavar="[PYTEST_ARGUMENT]...", nargs=-1)
+def fuzz(
+    minutes: float,
+    seed: int | None,
+    names: tuple[str, ...],
+    replay: str | None,
+    kept: Path,
+    as_json: bool,
+    arguments: tuple[str, ...],
+) -> Status:
+    """Run the state machines in turn, with contracts on, until the time is up or one fails.
+
+    Failures are kept and replayed first until they are fixed. In a checkout, pytest arguments select property-based
+    tests to run instead of the machines.
+    """
+    if arguments and (paths.INSTALLED or names):
+        raise click.UsageError(f"unexpected {arguments[0]!r}: pytest arguments need a checkout, and no --machine")
+    if replay is not None and (len(names) != 1 or as_json):
+        raise click.UsageError("--replay needs exactly one --machine, and no --json")
+    os.environ["ICONTRACT_SLOW"] = "1"  # icontract reads it when it is first imported
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with it ignored
+    import msgspec
+
+    from hammer2_oracle.fuzz import campaign, machines, record
+
+    if replay is not None:
+        result, failure = machines.replay(names[0], replay)
+        if failure:
+            click.echo(f"{failure.report}\n{record.REPRODUCE}{failure.command}")
+            return Status.DIFFER
+        click.echo("fuzz: the example passes" if result == record.FIXED else f"fuzz: {result}")
+        return Status.AGREE if result == record.FIXED else Status.UNDECIDED
+    before = record.failing_before(kept)
+    kept.parent.mkdir(parents=True, exist_ok=True)
+    require_writable(kept)
+    this = record.Campaign(secrets.randbelow(2**32) if seed is None else seed, [*arguments], datetime.now(UTC))
+    with redirect_stdout(sys.stderr if as_json else sys.stdout):
+        status = campaign.fuzz(minutes, this, before, names)
+    record.append(kept, this)
+    if as_json:
+        click.echo(msgspec.json.encode({"command": "fuzz", "status": status, **msgspec.structs.asdict(this)}))
+    return status

@@ -1,0 +1,91 @@
+"""``hammer2-cluster verify``: run the proofs and model checkers."""
+
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from hammer2_oracle.terminal.files import require_writable, write_whole
+from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.verify.step import Step
+from hammer2_oracle.verify.steps import level, present_name, selected
+from hammer2_proofs.support import paths
+
+FILE = click.Path(dir_okay=False, path_type=Path)
+
+
+@click.command("verify")
+@click.argument("names", metavar="[STEP]...", nargs=-1)
+@click.option("--quick", is_flag=True, help="Run a subset that takes about a minute.")
+@click.option("--deep", is_flag=True, help="Add the steps with larger bounds (about an hour).")
+@click.option("--nightly", is_flag=True, help="Add the deep steps and those that take hours.")
+@click.option("--list", "listing", is_flag=True, help="List the steps and their commands without running them.")
+@click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2; 1 for deep steps]")
+@click.option("--verbose", "-v", is_flag=True, help="Print the output of the steps as they run.")
+@click.option(
+    "--json",
+    "report",
+    is_flag=False,
+    flag_value="-",
+    metavar="[FILE]",
+    help="Print JSON instead of the summary, or write it to FILE.",
+)
+@click.option("--junit", type=FILE, help="Write JUnit XML.")
+@click.option("--html", type=FILE, help="Write a self-contained page with the properties and counterexamples.")
+@click.option("--keep", is_flag=True, help="Store the results in data/evidence of the checkout.")
+def verify(  # noqa: PLR0913 - one parameter per option
+    names: tuple[str, ...],
+    quick: bool,
+    deep: bool,
+    nightly: bool,
+    listing: bool,
+    jobs: int | None,
+    verbose: bool,
+    report: str | None,
+    junit: Path | None,
+    html: Path | None,
+    keep: bool,
+) -> Status:
+    """Run the proofs and model checkers, or only the named steps, and summarize the results.
+
+    The exit status is the worst of the steps. Known defects of the C code are expected, and do not fail the run.
+    """
+    if report and present_name(report) in [step.name for step in level()]:  # --json STEP
+        names, report = (*names, report), "-"
+    if quick and (names or deep or nightly):
+        raise click.UsageError("--quick selects its own steps: leave out STEP, --deep and --nightly")
+    if keep and paths.INSTALLED:
+        raise click.UsageError("--keep needs a checkout of the project")
+    asked = selected(level(), names) if names else level(deep=deep, nightly=nightly)
+    steps = [step for step in asked if step.quick or not quick]
+    if listing:
+        for step in steps:
+            click.echo(f"{step.name:26} {step.cpu_budget:>5} CPU-s  {step.obstacle or step.shown}")
+        return Status.AGREE
+
+    from hammer2_oracle.verify import outputs, runner, summary
+
+    json_file = Path(report) if report and report != "-" else None
+    wanted = (json_file, outputs.as_json), (junit, outputs.as_junit), (html, outputs.as_html)
+    files = [(path, content) for path, content in wanted if path]
+    for path, _ in files:
+        require_writable(path)
+
+    def say(step: Step, line: str) -> None:
+        if verbose:
+            print(f"{step.name}| {line}", end="", file=sys.stderr if report == "-" else sys.stdout, flush=True)
+
+    fit_in_memory = 2 if set(steps) <= set(level(deep=False, nightly=False)) else 1
+    run = runner.run_steps(steps, jobs or fit_in_memory, say, keep=keep)
+    run = replace(run, left_out=[step for step in asked if step not in steps])
+    if report == "-":
+        click.echo(outputs.as_json(run), nl=False)
+    else:
+        screen = Screen()
+        for line, style in summary.lines(run):
+            screen.line(line, style)
+    for path, content in files:
+        write_whole(path, content(run))
+    return run.status

@@ -1,0 +1,1 @@
+"""``hammer2-cluster fuzz``: campaigns of stateful random testing."""

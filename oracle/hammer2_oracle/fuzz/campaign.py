@@ -1,0 +1,111 @@
+"""A fuzzing campaign: replay the kept failures, then run rounds with new seeds until the time is up."""
+
+import shlex
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+
+import click
+
+from hammer2_oracle.fuzz import machines, pytest_rounds
+from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
+from hammer2_oracle.fuzz.registry import MACHINES
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.words import counted, escaped
+from hammer2_proofs.support.progress import progress_display
+
+TURN_SECONDS: Final = 30
+"""The longest turn of a machine. Shrinking first repeats the turn."""
+STATUS: Final = {"passed": Status.AGREE, "failed": Status.DIFFER}
+
+
+def fuzz(minutes: float, campaign: Campaign, before: Sequence[str] = (), names: Sequence[str] = ()) -> Status:
+    """Run a campaign over the named machines, or over the tests that its arguments select, and fill in its record."""
+    started = time.monotonic()
+
+    def left() -> float:
+        return max(0, 60 * minutes - (time.monotonic() - started))
+
+    try:
+        for number, command in enumerate(before):
+            print(f"failed in an earlier campaign: {escaped(command)}", flush=True)
+            share = left() / (len(before) - number + 1)  # one share is for the rounds
+            campaign.repeated[command] = _again(command, campaign, share)
+            campaign.failing += [command] * (campaign.repeated[command] == FAILS)
+        repeated = campaign.passed
+        while not campaign.failing:
+            seed = campaign.seed + campaign.rounds
+            print(f"round {campaign.rounds + 1}, seed {seed}", flush=True)
+            if campaign.arguments:
+                pytest_rounds.run_round(seed, campaign, left())
+            else:
+                _run_round(names or [*MACHINES], seed, campaign, left)
+            if not left():
+                break
+        if campaign.passed == repeated or UNFINISHED in campaign.repeated.values():
+            campaign.outcome = "undecided"
+    except KeyboardInterrupt:
+        campaign.outcome = "stopped"
+    campaign.seconds = round(time.monotonic() - started, 1)
+    if campaign.failing:
+        campaign.outcome = "failed"
+    for line in _conclusion(campaign):
+        click.echo(escaped(line))
+    return STATUS.get(campaign.outcome, Status.UNDECIDED)
+
+
+def _run_round(names: Sequence[str], seed: int, campaign: Campaign, left: Callable[[], float]) -> None:
+    for number, name in enumerate(names):
+        _take_turn(machines.Turn(name, seed), campaign, min(TURN_SECONDS, left() / (len(names) - number)))
+    campaign.rounds += not campaign.failing
+
+
+def _take_turn(turn: machines.Turn, campaign: Campaign, seconds: float) -> None:
+    try:
+        with progress_display(turn.name):
+            turn.run(seconds)
+    finally:
+        campaign.passed += turn.passed
+        campaign.runs[turn.name] = campaign.runs.get(turn.name, 0) + turn.passed
+        print(f"  {turn.name}: {counted(turn.passed, 'run')} passed", flush=True)
+        if turn.failure:
+            print(turn.failure.report, flush=True)
+            campaign.failed += 1
+            campaign.failing.append(turn.failure.command)
+
+
+def _again(command: str, campaign: Campaign, seconds: float) -> str:
+    """Replay a kept failure. The record is data: its program is never executed."""
+    try:
+        _, *words = shlex.split(command)
+    except ValueError:
+        return CHANGED
+    match [word.split("=", 1) for word in words]:
+        case [["-m"], ["pytest"], *_]:
+            return pytest_rounds.again(words[2:], campaign, seconds)
+        case [["fuzz"], ["--machine", name], ["--replay", blob]] if name in MACHINES:
+            result, failure = machines.replay(name, blob)
+        case [["fuzz"], ["--machine", name], ["--seed", seed]] if name in MACHINES and seed.isdecimal():
+            turn = machines.Turn(name, int(seed))  # the failure was flaky, so Hypothesis gave no example
+            turn.run(TURN_SECONDS)
+            result, failure = FAILS if turn.failure else CHANGED, turn.failure
+        case _:
+            return CHANGED
+    if failure:
+        print(failure.report, flush=True)
+        campaign.failed += 1
+    return result
+
+
+def _conclusion(campaign: Campaign) -> Iterator[str]:
+    for command, result in campaign.repeated.items():
+        yield f"fuzz: {'fixed' if result == FIXED else result}: {command}"
+    if campaign.outcome == "undecided":
+        yield "fuzz: a kept failure or the first test did not finish; allow more --minutes"
+    counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
+    yield (
+        f"fuzz: {counts}, seeds from {campaign.seed}"
+        if campaign.outcome == "passed"
+        else f"fuzz: {campaign.outcome}; {counts}"
+    )
+    yield from (REPRODUCE + command for command in campaign.failing)

@@ -1,0 +1,135 @@
+"""Run a packaged state machine for a limited time, shrink its failure, and replay a kept one."""
+
+import re
+import sys
+import time
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from pkgutil import resolve_name
+from typing import Any, Final, NamedTuple, cast
+from unittest.mock import patch
+
+import hypothesis
+from hypothesis import HealthCheck, Phase, settings
+from hypothesis.errors import DidNotReproduce, InvalidArgument, UnsatisfiedAssumption
+from hypothesis.reporting import with_reporter
+from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
+
+from hammer2_cluster.core.program import pasted
+from hammer2_oracle.conform.searching import BACKEND
+from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED
+from hammer2_oracle.fuzz.registry import MACHINES
+from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
+
+LEAST_RUNS: Final = 3
+"""Runs in every turn, however short. The first one that Hypothesis draws is trivial."""
+SHRINK_SECONDS: Final = 30
+RUN_CPU_SECONDS: Final = 60
+"""A run that takes longer has an endless loop."""
+BLOB: Final = re.compile(r"\s*You can reproduce .*@reproduce_failure\('[^']*', b'([^']*)'\).*", re.DOTALL)
+SETTINGS: Final = settings(
+    settings.get_profile("default"),
+    max_examples=10**9,  # the clock ends a turn
+    stateful_step_count=100,
+    database=None,
+    deadline=None,
+    print_blob=True,
+    report_multiple_bugs=False,
+    suppress_health_check=list(HealthCheck),
+)
+
+
+class Failure(NamedTuple):
+    """A failing run."""
+
+    report: str
+    """The traceback, and the run as a Python program."""
+    command: str
+    """Reproduces it."""
+
+
+class _TurnOver(BaseException):
+    """Ends a turn between two runs. Hypothesis would take an Exception for a failure."""
+
+
+class Turn:
+    """One machine with one seed."""
+
+    def __init__(self, name: str, seed: int) -> None:
+        self.name, self.seed = name, seed
+        self.passed = 0
+        self.failure: Failure | None = None
+        """Set as soon as one is found, so that Ctrl-C during shrinking does not lose it."""
+
+    def run(self, seconds: float) -> None:
+        """Generate runs until one fails or the time is up."""
+        deadline = time.monotonic() + seconds
+
+        def is_over(passed: int) -> bool:
+            self.passed = passed
+            return passed >= LEAST_RUNS and time.monotonic() >= deadline
+
+        self._search(is_over, Phase.generate)
+        if self.failure:
+            # Hypothesis has no setting for this limit, and would warn of "five minutes" when it is reached.
+            limit = patch("hypothesis.internal.conjecture.engine.MAX_SHRINKING_SECONDS", SHRINK_SECONDS)
+            with limit, with_reporter(lambda _: None):
+                self._search(lambda passed: passed > self.passed, Phase.generate, Phase.shrink)
+
+    def _search(self, is_over: Callable[[int], bool], *phases: Phase) -> None:
+        try:
+            with suppress(_TurnOver):
+                _run(self.name, hypothesis.seed(self.seed), settings(SETTINGS, phases=phases, backend=BACKEND), is_over)
+        except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
+            self.failure = _failure(self.name, error, f"--seed={self.seed}")
+
+
+def replay(name: str, blob: str) -> tuple[str, Failure | None]:
+    """Repeat the run that a blob encodes. Return FAILS with the failure, FIXED or CHANGED."""
+    try:
+        _run(name, hypothesis.reproduce_failure(hypothesis.__version__, blob.encode()), SETTINGS, lambda _: False)
+    except (DidNotReproduce, InvalidArgument) as error:
+        return FIXED if "completed successfully" in str(error) else CHANGED, None
+    except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
+        return FAILS, _failure(name, error, f"--replay={blob}")
+    return FIXED, None
+
+
+def _run(name: str, source: Callable[[Any], Any], limits: settings, is_over: Callable[[int], bool]) -> None:
+    machine_class, passed, failed = resolve_name(MACHINES[name]), 0, False
+
+    def make() -> RuleBasedStateMachine:
+        if not failed and is_over(passed):
+            raise _TurnOver
+        restart_cpu_limit()
+        machine = machine_class()
+        teardown = machine.teardown
+
+        def finish() -> None:
+            nonlocal passed, failed
+            error = sys.exception()
+            failed_so_far, failed = failed, True  # teardown checks too
+            try:
+                teardown()
+            finally:
+                if isinstance(error, KeyboardInterrupt):  # it leaves the machine in the middle of a step
+                    raise error
+            failed = failed_so_far or (isinstance(error, Exception) and not isinstance(error, UnsatisfiedAssumption))
+            passed += error is None
+
+        machine.teardown = finish
+        return cast("RuleBasedStateMachine", machine)
+
+    with cpu_limit(RUN_CPU_SECONDS):
+        run_state_machine_as_test(source(make), settings=limits)
+
+
+def _failure(name: str, error: Exception, fallback: str) -> Failure:
+    notes = getattr(error, "__notes__", [])
+    option = next((f"--replay={it[1]}" for it in map(BLOB.fullmatch, notes) if it), fallback)
+    program = [note for note in notes if not BLOB.fullmatch(note)]
+    start = next((i for i, line in enumerate(program) if line.startswith("state = ")), len(program))
+    program.insert(start, "from {} import *".format(MACHINES[name].partition(":")[0]))
+    error.__notes__ = program
+    return Failure("".join(traceback.format_exception(error, limit=-6)), pasted("fuzz", f"--machine={name}", option))

@@ -1,0 +1,138 @@
+"""Fuzzing rounds that run the property-based tests of a checkout through pytest."""
+
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import click
+from junitparser import JUnitXml
+
+from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
+from hammer2_proofs.support import paths
+
+REPLAYED: Final = "An example that had failed was drawn again."
+"""As tests/conftest.py says it."""
+BAD_USAGE, NOTHING_COLLECTED = 4, 5  # of pytest's exit statuses; the first also for a test that is not there
+GRACE_SECONDS = 8
+"""What tests get to come to an end. Who stops a job in CI often waits for ten seconds, and then kills."""
+
+INTERRUPTED: Final = re.compile(r"!+ KeyboardInterrupt !+|\S+:\d+: KeyboardInterrupt|\(to show a full traceback .*")
+"""What pytest says of itself when the time is up."""
+
+
+def command_for(seed: int, arguments: Sequence[str]) -> list[str]:
+    """Return the command that runs one round: more examples than `make test`, and all of them from this seed."""
+    options = ["--hypothesis-profile=fuzz", f"--hypothesis-seed={seed}"]
+    return [sys.executable, "-m", "pytest", "-m", "hypothesis", "-q", "-n", "auto", *options, *arguments]
+
+
+class Ending(NamedTuple):
+    """How tests ended."""
+
+    status: int | None
+    """Of pytest; none where the time was up."""
+    failing: list[str]
+    """Commands that repeat what failed."""
+    replayed: bool
+    """Whether an example that had failed before was drawn again."""
+
+
+def run(command: Sequence[str], campaign: Campaign, seconds: float) -> Ending:
+    """Run tests, for so many seconds at the most, and count them. Raises KeyboardInterrupt when stopped by a signal."""
+    with tempfile.TemporaryDirectory() as directory:
+        report, found = Path(directory) / "round.xml", Path(directory) / "found"
+        found.touch()
+        words, environment = [*command, f"--junit-xml={report}"], os.environ | {"FUZZ_FOUND": str(found)}
+        with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, process_group=0, env=environment) as process:  # noqa: S603 - pytest
+            timer = threading.Timer(seconds, _end, [process])
+            timer.start()
+            try:
+                lines = _follow(process, found)
+            except KeyboardInterrupt:
+                _end(process)
+                try:
+                    campaign.failing += _reproducing(_follow(process, found))
+                except KeyboardInterrupt:  # whoever asks twice is in a hurry
+                    _send(process, signal.SIGKILL)
+                raise
+            finally:
+                in_time = not timer.finished.is_set()
+                timer.cancel()
+                if report.exists():
+                    for suite in JUnitXml.fromfile(str(report)):
+                        campaign.failed += suite.failures + suite.errors
+                        campaign.passed += suite.tests - suite.skipped - suite.failures - suite.errors
+    failing = _reproducing(lines) or [shlex.join(command)] * (in_time and process.returncode != 0)
+    return Ending(process.returncode if in_time else None, failing, REPLAYED in lines)
+
+
+def _follow(process: subprocess.Popen[str], found: Path) -> list[str]:
+    """Print what tests print, to their end, and return its lines, and those of what they had no time to report."""
+    lines = []
+    for line in process.stdout or ():
+        lines.append(line.rstrip())
+        if not INTERRUPTED.fullmatch(lines[-1]):
+            print(line, end="", flush=True)
+    process.wait()
+    return [*lines, *found.read_text().splitlines()]
+
+
+def _reproducing(lines: Sequence[str]) -> list[str]:
+    return list(dict.fromkeys(line.removeprefix(REPRODUCE) for line in lines if line.startswith(REPRODUCE)))
+
+
+def _end(process: subprocess.Popen[str]) -> None:
+    """Let tests come to an end, and all that they have started; after a while without asking."""
+    _send(process, signal.SIGINT)
+    killer = threading.Timer(GRACE_SECONDS, _send, [process, signal.SIGKILL])
+    killer.daemon = True
+    killer.start()
+
+
+def _send(process: subprocess.Popen[str], number: int) -> None:
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, number)
+
+
+def again(arguments: Sequence[str], campaign: Campaign, seconds: float) -> str:
+    """Repeat a test that failed in an earlier campaign, and return the result."""
+    if paths.INSTALLED:
+        print("fuzz: this failure can only be replayed in a checkout of the project")
+        return UNFINISHED
+    ending = run([sys.executable, "-m", "pytest", *map(relocated, arguments)], campaign, seconds)
+    if ending.status in (BAD_USAGE, NOTHING_COLLECTED):
+        return CHANGED
+    if ending.failing:
+        return FAILS
+    if ending.replayed:
+        return FIXED
+    return UNFINISHED if ending.status is None else CHANGED
+
+
+def relocated(argument: str) -> str:
+    """Update a pytest argument that names a test whose file has moved."""
+    file, _, test = argument.partition("::")
+    if test and not Path(file).exists():
+        definition = re.compile(rf"^(def |class )?{re.escape(re.split(r'[]:[]', test)[0])}\b", re.MULTILINE)
+        for path in sorted((paths.ROOT / "tests").rglob("test_*.py")):
+            if definition.search(path.read_text(encoding="utf-8")):
+                return f"{path}::{test}"
+    return argument
+
+
+def run_round(seed: int, campaign: Campaign, seconds: float) -> None:
+    """Run the selected tests once. Raise click.ClickException if the arguments are wrong."""
+    ending = run(command_for(seed, campaign.arguments), campaign, seconds)
+    if ending.status in (BAD_USAGE, NOTHING_COLLECTED):
+        raise click.ClickException("no property-based test was selected")
+    campaign.failing += ending.failing
+    campaign.rounds += ending.status == 0

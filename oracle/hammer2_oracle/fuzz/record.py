@@ -1,0 +1,71 @@
+"""The record of a fuzzing campaign. A file holds one per line."""
+
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+import click
+import msgspec
+
+from hammer2_oracle.records.framing import json_texts
+from hammer2_oracle.records.reading import Lines, Unreadable
+from hammer2_oracle.terminal.files import write_whole
+
+REPRODUCE: Final = "Reproduce with: "
+
+# The results of replaying a failure, as records store them.
+FAILS: Final = "fails"
+FIXED: Final = "mended"
+CHANGED: Final = "cannot be replayed: its test has changed, or no example was saved"
+UNFINISHED: Final = "not repeated to its end, and stays on the list"
+
+
+class Campaign(msgspec.Struct):
+    """The result of one invocation."""
+
+    seed: int
+    """Of the first round. Each round takes the next number."""
+    arguments: list[str]
+    """For pytest; empty if the packaged machines ran."""
+    began: datetime
+    outcome: str = "passed"
+    """passed, failed, stopped (by a signal) or undecided (a replay or the first test did not finish)."""
+    rounds: int = 0
+    """Complete rounds without a failure."""
+    seconds: float = 0.0
+    passed: int = 0
+    failed: int = 0
+    repeated: dict[str, str] = {}
+    """The result of each command that had failed in an earlier campaign."""
+    failing: list[str] = []
+    """Commands that reproduce the failures."""
+    runs: dict[str, int] = {}
+    """Passed runs per machine."""
+
+
+def read_campaigns(kept: Path) -> list[Campaign]:
+    """Read a file of records, which may be missing or empty. Raise click.ClickException if it holds anything else."""
+    if not kept.exists() or not kept.read_bytes().strip():
+        return []
+    try:
+        with Lines(str(kept)) as lines:
+            try:
+                return [msgspec.json.decode(text, type=Campaign) for _, text in json_texts(lines)]
+            except (msgspec.DecodeError, UnicodeDecodeError) as error:
+                raise lines.unreadable(str(error)) from None
+    except Unreadable as error:
+        raise click.ClickException(str(error)) from None
+
+
+def append(kept: Path, campaign: Campaign) -> None:
+    """Add a record. The file is replaced atomically, as JSON Lines."""
+    write_whole(kept, msgspec.json.Encoder().encode_lines([*read_campaigns(kept), campaign]))
+
+
+def failing_before(kept: Path) -> list[str]:
+    """Return the commands of earlier failures that no later campaign has cleared."""
+    found: dict[str, None] = {}
+    for campaign in read_campaigns(kept):
+        found = {command: None for command in found if campaign.repeated.get(command) not in (FIXED, CHANGED)}
+        found |= dict.fromkeys(campaign.failing)
+    return list(found)

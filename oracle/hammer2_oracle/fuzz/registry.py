@@ -1,0 +1,8 @@
+"""The packaged state machines, by import path so that `--help` does not load them."""
+
+from typing import Final
+
+MACHINES: Final = {
+    "resolve": "hammer2_oracle.fuzz.resolve_machine:ResolveMachine",
+    "operations": "hammer2_proofs.operations.machine:OperationsMachine",
+}

@@ -1,0 +1,19 @@
+"""A state machine that compares resolve with its specification while members join, change and leave."""
+
+from hammer2_oracle.testing import DecisionMachine
+from hammer2_spec.configuration import Configuration, Slot, Verdict
+from hammer2_spec.resolve import resolve
+from hammer2_spec.semantics import REPAIRED_2
+from hammer2_spec.vocabulary import PfsType
+
+__all__ = ["Configuration", "PfsType", "ResolveMachine", "Slot"]  # the names in a printed failure
+
+
+class ResolveMachine(DecisionMachine):
+    """DecisionMachine with the specification in the place of a port."""
+
+    semantics = REPAIRED_2
+
+    def decide(self, configuration: Configuration) -> Verdict:
+        """Return the specified verdict."""
+        return resolve(*configuration, self.semantics)

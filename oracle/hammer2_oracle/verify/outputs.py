@@ -1,0 +1,91 @@
+"""A verification run as JSON, JUnit XML and a self-contained HTML page."""
+
+import json
+from io import BytesIO
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
+from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
+
+from hammer2_oracle.conform.junit import printable
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.verify import results, summary
+from hammer2_oracle.verify.runner import Run
+from hammer2_oracle.verify.step import WORDS, Kind, Step
+
+
+def _skipped(run: Run) -> dict[Step, str]:
+    return {**run.not_run, **dict.fromkeys(run.left_out, "left out by --quick")}
+
+
+def as_json(run: Run) -> bytes:
+    """Return the JSON report."""
+    steps = [
+        {
+            "name": it.step.name,
+            "kind": it.step.kind.name.lower(),
+            "command": it.step.shown,
+            "status": it.status,
+            "result": WORDS[it.status],
+            "said": it.summary,
+            "seconds": it.seconds,
+            "cpu_seconds": it.cpu_seconds,
+            "cpu_budget": it.step.cpu_budget,
+            "over_budget": it.over_budget,
+            "memory": it.memory,
+            "noticed": it.killed,
+            "output": it.output,
+        }
+        for it in run.results
+    ]
+    reasons = {step.name: reason for step, reason in _skipped(run).items()}
+    document = {
+        "command": "verify",
+        "status": run.status,
+        "seconds": run.seconds,
+        "cpu_seconds": run.cpu_seconds,
+        "steps": steps,
+        "not_run": [*reasons],
+        "not_run_reasons": reasons,
+    }
+    return json.dumps(document, indent=2).encode() + b"\n"
+
+
+def as_junit(run: Run) -> bytes:
+    """Return JUnit XML with one test case per step."""
+    suite = TestSuite("hammer2-cluster verify")
+    for result in run.results:
+        case = TestCase(result.step.name, "verify", result.seconds)
+        case.system_out = printable(result.output)
+        if result.status:
+            problem = (Failure if result.status is Status.DIFFER else Error)(
+                printable(result.summary), WORDS[result.status]
+            )
+            problem.text = f"Reproduce with: {result.step.shown}"
+            case.result = [problem]
+        suite.add_testcase(case)
+    for step, reason in _skipped(run).items():
+        case = TestCase(step.name, "verify")
+        case.result = [Skipped(reason)]
+        suite.add_testcase(case)
+    xml, text = JUnitXml(), BytesIO()
+    xml.add_testsuite(suite)
+    xml.update_statistics()
+    xml.write(text, pretty=True)
+    return text.getvalue()
+
+
+def as_html(run: Run) -> bytes:
+    """Return the page. It shows only the properties and counterexamples that this run confirmed."""
+    templates = Environment(
+        loader=PackageLoader("hammer2_oracle", "verify"), autoescape=True, undefined=StrictUndefined
+    )
+    page = templates.get_template("report.html").render(
+        run=run,
+        kinds=Kind,
+        words=WORDS,
+        summary=summary,
+        skipped=_skipped(run),
+        tables=[*results.property_tables(run)],
+        counterexamples=[*results.counterexamples(run)],
+    )
+    return page.encode(errors="backslashreplace")

@@ -1,0 +1,134 @@
+"""Run one verification step in its own process group, with limits and orderly interruption."""
+
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+
+from hammer2_oracle.claims import evidence
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.verify.step import WORDS, Result, Step
+
+LIMIT_FACTOR = 10
+"""A process is stopped, undecided, after this many times the step's CPU budget."""
+MINIMUM_SECONDS = 120
+DEADLOCK_FACTOR = 50
+"""A deadlocked step uses no CPU time. It is stopped after this many times its limit in wall-clock time."""
+GRACE_SECONDS = 10
+"""Time that an interrupted step gets to report its partial results."""
+LIMITED = ("/bin/sh", "-c", 'ulimit -c 0; ulimit -S -t "$0" 2>/dev/null; exec "$@"')
+
+
+class Running:
+    """A step's process, with all that it has started."""
+
+    def __init__(self, process: subprocess.Popen[str]) -> None:
+        self.why = ""
+        """Why it is being stopped, if it is."""
+        self._process = process
+
+    def stop(self, number: signal.Signals, why: str) -> None:
+        """Send a signal and keep the reason."""
+        self.why = why
+        self.send(number)
+
+    def send(self, number: signal.Signals) -> None:
+        """Send a signal to all of it."""
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(self._process.pid, number)
+
+
+class Stopper:
+    """Ends running steps when their time is up, or on Ctrl-C or SIGTERM; a second one does not wait any longer."""
+
+    def __init__(self) -> None:
+        self.running: list[Running] = []
+        self.interrupted = False
+
+    @contextlib.contextmanager
+    def listening(self) -> Iterator[None]:
+        """Take the signals that mean: come to an end."""
+        numbers = (
+            signal.SIGINT,
+            signal.SIGTERM,
+            *([] if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [signal.SIGHUP]),
+        )
+        before = [signal.signal(number, self.interrupt) for number in numbers]
+        try:
+            yield
+        finally:
+            for number, handler in zip(numbers, before, strict=True):
+                signal.signal(number, handler)
+
+    @contextlib.contextmanager
+    def watching(self, process: subprocess.Popen[str], seconds: float) -> Iterator[Running]:
+        """Give a process that many seconds, and end what it leaves running."""
+        running = Running(process)
+        self.running.append(running)
+        timer = threading.Timer(seconds, running.stop, (signal.SIGKILL, f"stopped after {seconds:.0f} s"))
+        timer.start()
+        if self.interrupted:
+            running.stop(signal.SIGINT, "interrupted")
+        try:
+            yield running
+        finally:
+            timer.cancel()
+            running.send(signal.SIGKILL)
+            self.running.remove(running)
+
+    def interrupt(self, _number: int, _frame: object) -> None:
+        """Let the running steps come to an end within the seconds of grace, or at once when asked again."""
+        for running in list(self.running):
+            running.stop(signal.SIGKILL if self.interrupted else signal.SIGINT, "interrupted")
+        self.interrupted = True
+        timer = threading.Timer(GRACE_SECONDS, self._end)
+        timer.daemon = True
+        timer.start()
+
+    def _end(self) -> None:
+        for running in list(self.running):
+            running.send(signal.SIGKILL)
+
+
+def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
+    """Run a step, passing each line of its output to ``say``."""
+    started, limit = time.monotonic(), max(LIMIT_FACTOR * step.cpu_budget, MINIMUM_SECONDS)
+    process = subprocess.Popen(  # noqa: S603 - our own commands
+        [*LIMITED, str(limit), *step.argv],
+        cwd=step.directory,
+        env=os.environ | {"PYTHONUNBUFFERED": "1"},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        process_group=0,
+    )
+    summary, output, killed = "", list[str](), dict[str, list[str]]()
+    with process, stopper.watching(process, DEADLOCK_FACTOR * limit) as running:
+        for line in process.stdout or ():
+            say(line)
+            output.append(line)
+            evidence.note(line, killed)
+            if line.strip() and not line.startswith("Reproduce with:") and not running.why:
+                summary = line.strip()
+        _, wait_status, usage = os.wait4(process.pid, 0)
+        process.returncode = code = os.waitstatus_to_exitcode(wait_status)
+    if running.why or code == -signal.SIGXCPU:
+        status, remark = Status.UNDECIDED, running.why or f"stopped after {limit} s of CPU time"
+    else:
+        status, remark = (Status(code), "") if code in WORDS else (Status.DIFFER, f"ended with {code}")
+    return Result(
+        step,
+        status,
+        summary=": ".join(filter(None, [remark, summary])),
+        output="".join(output),
+        seconds=time.monotonic() - started,
+        cpu_seconds=usage.ru_utime + usage.ru_stime,
+        memory=usage.ru_maxrss * (1 if sys.platform == "darwin" else 1024),
+        killed=killed,
+    )

@@ -1,0 +1,93 @@
+"""Run verification steps in parallel and store their results for the claims ledger."""
+
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+import click
+
+from hammer2_oracle.claims import evidence
+from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.verify import process
+from hammer2_oracle.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
+from hammer2_proofs.support.progress import progress_display
+
+
+@dataclass(frozen=True)
+class Run:
+    """The results of one invocation."""
+
+    results: Sequence[Result]
+    not_run: Mapping[Step, str]
+    """Requested steps that did not run, with the reasons."""
+    seconds: float
+    left_out: Sequence[Step] = ()
+    """Steps that ``--quick`` excluded."""
+
+    @property
+    def status(self) -> Status:
+        """The worst status. A missing step makes the run undecided, unless no installed package has that step."""
+        complete = self.results and set(self.not_run.values()) <= {NEEDS_CHECKOUT}
+        return worst(*(it.status for it in self.results), Status.AGREE if complete else Status.UNDECIDED)
+
+    @property
+    def cpu_seconds(self) -> float:
+        """The CPU time of all steps."""
+        return sum(it.cpu_seconds for it in self.results)
+
+    def passed(self, name: str) -> bool:
+        """Return whether the named step ran and passed."""
+        return any(it.step.name == name and it.status is Status.AGREE for it in self.results)
+
+
+def run_steps(
+    steps: Sequence[Step], jobs: int = 1, say: Callable[[Step, str], object] = lambda *_: None, *, keep: bool = False
+) -> Run:
+    """Run the steps until Ctrl-C, passing each line of their output to ``say``. ``keep`` stores results for git."""
+    started, stopper = time.monotonic(), process.Stopper()
+    runnable = [step for step in steps if not step.obstacle]
+    if jobs > 1:
+        runnable.sort(key=lambda step: -step.cpu_budget)  # so that all jobs end at about the same time
+
+    def perform(step: Step) -> Result | None:
+        if stopper.interrupted:
+            return None
+        sources = evidence.sources_of(step.command)
+        result = process.run(step, stopper, lambda line: say(step, line))
+        if not stopper.interrupted and evidence.sources_of(step.command) == sources:
+            _store(result, sources, keep=keep)
+        return result
+
+    done: dict[Step, Result] = {}
+    click.echo(f"verify: running {len(runnable)} of {len(steps)} steps, {jobs} at a time", err=True)
+    with stopper.listening(), progress_display("steps", len(runnable)) as update, ThreadPoolExecutor(jobs) as pool:
+        for future in as_completed([pool.submit(perform, step) for step in runnable]):
+            if result := future.result():
+                done[result.step] = result
+                print(f"[{len(done)}/{len(runnable)}] {result.step.name}: {WORDS[result.status]}", file=sys.stderr)
+                update(1)
+    not_run = {step: step.obstacle or "interrupted" for step in steps if step not in done}
+    return Run([done[step] for step in steps if step in done], not_run, time.monotonic() - started)
+
+
+def _store(result: Result, sources: str, *, keep: bool) -> None:
+    step, date = result.step, datetime.now(UTC).isoformat(timespec="seconds")
+    record = evidence.Record(
+        step.name,
+        step.command,
+        date,
+        sources,
+        WORDS[result.status],
+        result.summary,
+        round(result.cpu_seconds, 1),
+        result.killed,
+    )
+    if keep:
+        evidence.write(record, evidence.KEPT)
+    else:
+        with suppress(OSError):  # without a writable cache, `claims` shows the step as not run
+            evidence.write(record, evidence.LAST)

@@ -1,0 +1,103 @@
+"""A verification step and its result."""
+
+import sys
+from dataclasses import dataclass
+from enum import Enum
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.program import NAME, from_here, pasted, python, quoted
+from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support import paths
+from hammer2_proofs.support.optional import missing
+
+WORDS: Final = {
+    Status.AGREE: "passed",
+    Status.DIFFER: "failed",
+    Status.BAD_INPUT: "broken",
+    Status.UNDECIDED: "undecided",
+}
+NEEDS_CHECKOUT: Final = "needs a checkout of the project"
+
+
+class Kind(Enum):
+    """The strength of a step's result. The values are the headings of the summary."""
+
+    RECORDED = "Compared with recordings of the C code"
+    PROVED = "Proved for all inputs"
+    EXPLORED = "Explored exhaustively within bounds"
+    DEFECTS = "Known defects, reproduced as expected"
+    TESTED = "Tests and checks of the checkers"
+
+
+class Step(NamedTuple):
+    """A command that exits with a Status and sums up its result in its last line of output."""
+
+    name: str
+    command: tuple[str, ...]
+    """Starts with ``python`` or ``hammer2-cluster``. Paths are relative to the checkout."""
+    cpu_budget: int
+    """Expected CPU seconds. Exceeding them is reported, but is not a failure."""
+    kind: Kind = Kind.TESTED
+    about: str = ""
+    """The subject and bounds, where the command's last line does not give them."""
+    needs: tuple[str, ...] = ()
+    """Optional packages."""
+    quick: bool = False
+
+    @property
+    def needs_checkout(self) -> bool:
+        """Whether the step uses tests/ or tools/, which a wheel does not have."""
+        return any(word == "pytest" or word.startswith("tools/") for word in self.command)
+
+    @property
+    def obstacle(self) -> str:
+        """The reason why the step cannot run here, or an empty string."""
+        if paths.INSTALLED and self.needs_checkout:
+            return NEEDS_CHECKOUT
+        absent = missing(*self.needs)
+        return f"needs {' and '.join(absent)}, not installed" if absent else ""
+
+    @property
+    def directory(self) -> Path | None:
+        """The working directory of the command, if it matters."""
+        return paths.ROOT if self.needs_checkout else None
+
+    @property
+    def argv(self) -> list[str]:
+        """The command for this Python. -P keeps files in the user's directory from shadowing modules."""
+        entry = ["-m", "hammer2_oracle"] if self.command[0] == NAME else []
+        return [sys.executable, *([] if self.needs_checkout else ["-P"]), *entry, *self._arguments()]
+
+    @property
+    def shown(self) -> str:
+        """The command as a user pastes it into a shell."""
+        if self.command[0] == NAME:
+            return pasted(*self._arguments())
+        if self.directory not in (None, Path.cwd()):
+            return pasted("verify", "--verbose", self.name)
+        return " ".join(map(quoted, [python(), *self._arguments()]))
+
+    def _arguments(self) -> list[str]:
+        return [from_here(str(paths.DATA.parent / it)) if it.startswith("data/") else it for it in self.command[1:]]
+
+
+@dataclass(frozen=True)
+class Result:
+    """The result of one step."""
+
+    step: Step
+    status: Status
+    summary: str
+    output: str
+    seconds: float
+    cpu_seconds: float
+    memory: int
+    """Peak of the largest process, in bytes."""
+    killed: dict[str, list[str]]
+    """The mutants that each check killed."""
+
+    @property
+    def over_budget(self) -> bool:
+        """Whether the step took more CPU time than expected."""
+        return self.cpu_seconds > self.step.cpu_budget

@@ -1,0 +1,132 @@
+"""The steps of `hammer2-cluster verify`. To add a check, add a Step to one of the three lists."""
+
+from collections.abc import Sequence
+from typing import Final
+
+import click
+
+from hammer2_oracle.verify.step import Kind, Step
+
+PYTEST: Final = ("python", "-m", "pytest", "-q")
+CHECK: Final = ("hammer2-cluster", "check", "--records")
+PROVE: Final = ("hammer2-cluster", "prove")
+LLVM: Final = ("llvmlite",)
+
+
+def _module(name: str, *arguments: str) -> tuple[str, ...]:
+    return "python", "-m", f"hammer2_proofs.{name}", *arguments
+
+
+def _tool(name: str, *arguments: str) -> tuple[str, ...]:
+    return "python", f"tools/{name}.py", *arguments
+
+
+STEPS: tuple[Step, ...] = (
+    Step(
+        "recorded-calls",
+        (*CHECK, "90992", "data/golden/resolve-public.jsonl.xz"),
+        5,
+        Kind.RECORDED,
+        "resolve (2015)",
+        quick=True,
+    ),
+    Step(
+        "recorded-traces",
+        (*CHECK, "3120", "data/golden/traces-public.jsonl.xz"),
+        5,
+        Kind.RECORDED,
+        "operations (2015)",
+        quick=True,
+    ),
+    Step(
+        "every-small-configuration",
+        _module("decision.enumeration"),
+        45,
+        Kind.EXPLORED,
+        "resolve against a naive reference, up to 4 slots",
+        ("numba",),
+    ),
+    Step(
+        "proofs",
+        (*PROVE, "equivalence", "induction", "counting", "sizes", "completeness", "master-count"),
+        110,
+        Kind.PROVED,
+        "resolve equals its specification, and quorums intersect",
+        ("cvc5",),
+    ),
+    Step("properties", _module("decision.matrix"), 60, Kind.PROVED, "resolve, 0 to 8 slots", quick=True),
+    Step("mutation", (*PROVE, "--teeth"), 90),
+    Step("operations", _module("operations"), 130, Kind.EXPLORED),
+    Step("contracts", _module("contracts.check"), 60, Kind.PROVED, "CrossHair"),
+    Step("calibration", _module("protocol.verification", "calibration"), 8, needs=LLVM, quick=True),
+    Step("protocol", _module("protocol.verification", "protocol", "tree"), 180, Kind.EXPLORED, needs=LLVM),
+    Step("schedules", _module("schedules"), 120, Kind.EXPLORED, needs=LLVM),
+    Step("findings", ("python", "-m", "hammer2_oracle.verify.defects"), 30, Kind.DEFECTS, quick=True),
+    Step(
+        "tested-claims", (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"), 120
+    ),
+)
+
+VECTORS: Final = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength", "--least", "75")
+STORE_TESTS: Final = (
+    "tests/cluster/filesystem",
+    "tests/oracle/store/test_kills.py",
+    "tests/stateful",
+    "--ignore",
+    "tests/stateful/test_cluster_machine.py",
+)
+DEEP_STEPS: tuple[Step, ...] = (
+    Step("operations-deep", _module("operations", "2", "1"), 300, Kind.EXPLORED),
+    Step("protocol-findings", _module("protocol.ablations", "--again"), 400, Kind.DEFECTS, needs=LLVM),
+    Step("needs", _tool("needs", "--check"), 300, Kind.DEFECTS, needs=LLVM),
+    Step("protocol-decisions", _module("protocol.decisions"), 300, Kind.EXPLORED, needs=LLVM),
+    Step("protocol-proofs", (*PROVE, "protocol"), 150, Kind.PROVED),
+    Step("protocol-deep", _module("protocol.verification", "--deep"), 900, Kind.EXPLORED, needs=LLVM),
+    Step("contracts-mutation", _tool("mutate_contracts", "--most", "12"), 240),
+    Step(
+        "protocol-mutation", _module("protocol.mutation", "protocol", "--sample", "120", "--seed", "1"), 300, needs=LLVM
+    ),
+    Step("tree-mutation", _module("protocol.mutation", "tree", "--least", "80"), 200, needs=LLVM),
+    Step("every-configuration-deep", _module("decision.enumeration", "--deep"), 400, Kind.EXPLORED, needs=("numba",)),
+    Step("store", (*PYTEST, "--hypothesis-profile=fuzz", *STORE_TESTS), 1000),
+    Step("vectors-mutation", (*VECTORS, "--every", "10"), 120),
+    Step("claims-mutation", _tool("mutate_claims"), 200),
+    Step("failures-mutation", _tool("mutate_store", "--of", "failures", "--sample", "120"), 1200),
+)
+
+NIGHTLY: Final = (*PYTEST, "--hypothesis-profile=nightly")
+SCHEDULES: Final = _module("schedules", "--jobs", "2")
+NIGHTLY_STEPS: tuple[Step, ...] = (
+    Step("schedules-complete", (*SCHEDULES, "--seconds", "3000", "--complete"), 3600, Kind.EXPLORED, needs=LLVM),
+    Step("schedules-deep", (*SCHEDULES, "--deep"), 5700, Kind.EXPLORED, needs=LLVM),
+    Step("schedules-mutation", _module("schedules.ablation"), 2400),
+    Step("survivors", _tool("hunt_survivors", "--seconds", "2", "--days", "50"), 3600),
+    Step("operations-mutation", _tool("mutate_operations", "properties", "--sample", "300"), 1500),
+    Step("replay-mutation", _tool("mutate_operations", "replay", "--sample", "300"), 1500),
+    Step("stateful", (*NIGHTLY, "-n", "auto", "tests/stateful/test_cluster_machine.py"), 12000),
+    Step("stress", (*NIGHTLY, "tests/cluster/test_service.py"), 900),
+    Step("vectors-all-mutants", VECTORS, 1500),
+    Step("failures-all-mutants", _tool("mutate_store", "--of", "failures"), 20000),
+)
+
+LEDGER: Final = Step("claims", _tool("claims", "--check"), 5, quick=True)
+"""Part of every run: a claim without a check is a failure."""
+
+
+def present_name(name: str) -> str:
+    """Translate the released name of a step."""
+    return {"days": "stateful", "hostile-day": "stress"}.get(name, name.replace("teeth", "mutation"))
+
+
+def level(*, deep: bool = True, nightly: bool = True) -> tuple[Step, ...]:
+    """Return the steps of a standard, deep or nightly run."""
+    return *STEPS, *DEEP_STEPS * (deep or nightly), *NIGHTLY_STEPS * nightly, LEDGER
+
+
+def selected(steps: Sequence[Step], names: Sequence[str]) -> list[Step]:
+    """Return the named steps. Raise click.UsageError for an unknown name."""
+    known = [step.name for step in steps]
+    for name in names:
+        if present_name(name) not in known:
+            raise click.UsageError(f"no step is called {name!r}; there are: {', '.join(known)}")
+    return [step for step in steps if step.name in map(present_name, names)]

@@ -1,0 +1,60 @@
+"""The summary of a verification run, for a terminal."""
+
+from collections import Counter
+from collections.abc import Iterator
+from textwrap import wrap
+from typing import Final
+
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.verify.runner import Run
+from hammer2_oracle.verify.step import WORDS, Kind, Result
+
+WIDTH: Final = 120
+INDENT: Final = " " * 4
+STYLES: Final = {Status.AGREE: "", Status.UNDECIDED: "yellow"}
+FAILURE_LINES: Final = 20
+"""Lines of output that are shown of the first step that did not pass."""
+
+
+def duration(seconds: float) -> str:
+    """Format a duration: 4.2 s, 3 min 07 s."""
+    return f"{seconds:.1f} s" if seconds < 59.95 else "{} min {:02} s".format(*divmod(round(seconds), 60))
+
+
+def described(result: Result) -> str:
+    """Return the subject and summary of a result."""
+    return ": ".join(filter(None, [result.step.about, result.summary.removeprefix(f"{result.step.name}: ")]))
+
+
+def conclusion(run: Run) -> str:
+    """Return the last line of the summary."""
+    counts = Counter(WORDS[status] for status in sorted(it.status for it in run.results))
+    counts.update({"not run": len(run.not_run), "left out": len(run.left_out)})
+    counted = ", ".join(f"{count} {word}" for word, count in counts.items() if count)
+    return f"verify: {counted} in {duration(run.seconds)} ({duration(run.cpu_seconds)} of CPU time)"
+
+
+def lines(run: Run) -> Iterator[tuple[str, str]]:
+    """Yield each line with its style."""
+    failed = [it for it in run.results if it.status]
+    for result in failed[:1]:
+        yield f"End of the output of {result.step.name}", "bold"
+        yield from ((INDENT + line, "") for line in result.output.splitlines()[-FAILURE_LINES:])
+    for kind in Kind:
+        if results := [it for it in run.results if it.step.kind is kind]:
+            yield kind.value, "bold"
+        for result in results:
+            text = f"  {result.step.name}: {WORDS[result.status]}. {described(result)}"
+            yield from _wrapped(text, STYLES.get(result.status, "red"))
+    for step, reason in run.not_run.items():
+        yield f"{step.name}: not run ({reason})", "yellow"
+    if run.left_out:
+        yield from _wrapped(f"Left out by --quick: {', '.join(step.name for step in run.left_out)}", "yellow")
+    if slow := [it.step.name for it in run.results if it.over_budget]:
+        yield from _wrapped(f"More CPU time than expected: {', '.join(slow)}", "dim")
+    yield conclusion(run), "bold red" if run.status else "bold green"
+    yield from ((f"Reproduce with: {it.step.shown}", "") for it in failed)
+
+
+def _wrapped(text: str, style: str) -> Iterator[tuple[str, str]]:
+    return ((line, style) for line in wrap(text, WIDTH, subsequent_indent=INDENT, break_on_hyphens=False, max_lines=4))

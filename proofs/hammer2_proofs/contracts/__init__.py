@@ -1,0 +1,1 @@
+"""Check the icontract contracts of hammer2_cluster with CrossHair."""

@@ -1,0 +1,94 @@
+"""`hammer2-cluster fuzz` gives every machine a turn, and keeps, replays and clears failures."""
+
+import json
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, rule
+
+from hammer2_oracle.cli import main
+from hammer2_oracle.fuzz import machines, record
+from hammer2_oracle.fuzz.registry import MACHINES
+
+KEPT = Path(".hypothesis/campaigns.jsonl")
+
+
+class Counter(RuleBasedStateMachine):
+    fault = "step"
+    total = 0
+
+    @rule(number=st.integers(0, 9))
+    def add(self, number):
+        self.total += number
+        if self.total > 20:
+            assert self.fault != "step"
+            while self.fault == "loop":
+                pass
+            if self.fault == "interrupt":
+                raise KeyboardInterrupt
+
+    def teardown(self):
+        assert self.total <= 20 or self.fault not in ("teardown", "interrupt")
+
+
+@pytest.fixture(autouse=True)
+def counter(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("ICONTRACT_SLOW", "")  # restored afterwards
+    monkeypatch.setitem(MACHINES, "resolve", f"{__name__}:Counter")
+
+
+def fuzz(minutes=0.001):
+    return CliRunner().invoke(main, ["fuzz", "--machine=resolve", "--seed=1", f"--minutes={minutes}"])
+
+
+@pytest.mark.parametrize("fault", ["step", "teardown"])
+def test_a_failure_is_shrunk_kept_and_replayed_until_it_is_fixed(monkeypatch, fault):
+    monkeypatch.setattr(Counter, "fault", fault)
+    found = fuzz(1)
+    assert (found.exit_code, found.stdout.count("state.add(")) == (1, 3)
+    program = found.stdout[found.stdout.index(f"from {__name__} import") : found.stdout.index("fuzz: failed")]
+    with pytest.raises(AssertionError):
+        exec(program, {})  # noqa: S102 - the printed program is under test
+    command = found.stdout.splitlines()[-1].removeprefix("Reproduce with: ")
+    assert CliRunner().invoke(main, shlex.split(command)[1:]).exit_code == 1
+    again = fuzz()
+    assert (again.exit_code, "round 1" in again.stdout, record.failing_before(KEPT)) == (1, False, [command])
+    monkeypatch.setattr(Counter, "fault", "")
+    assert CliRunner().invoke(main, shlex.split(command)[1:]).exit_code == 0
+    fixed = fuzz()
+    assert (fixed.exit_code, f"fixed: {command}" in fixed.stdout, record.failing_before(KEPT)) == (0, True, [])
+
+
+def test_ctrl_c_inside_a_step_is_recorded_and_is_no_failure(monkeypatch):
+    monkeypatch.setattr(Counter, "fault", "interrupt")
+    assert fuzz(1).exit_code == 3
+    assert [(it.outcome, it.failing) for it in record.read_campaigns(KEPT)] == [("stopped", [])]
+
+
+@pytest.mark.slow
+def test_an_endless_loop_is_a_failure(monkeypatch):
+    monkeypatch.setattr(Counter, "fault", "loop")
+    monkeypatch.setattr(machines, "RUN_CPU_SECONDS", 0.5)
+    monkeypatch.setattr(machines, "SHRINK_SECONDS", 0)
+    result = fuzz(1)
+    assert (result.exit_code, "a loop without an end" in result.stdout) == (1, True)
+
+
+def test_an_example_that_no_longer_fits_is_not_called_fixed():
+    assert machines.replay("resolve", "AAAA") == (record.CHANGED, None)
+
+
+@pytest.mark.slow
+def test_the_shortest_campaign_runs_every_machine_with_contracts_on():
+    code = (
+        "import atexit, hammer2_oracle.cli as c; atexit.register(lambda: print(__import__('icontract').SLOW)); c.main()"
+    )
+    printed = subprocess.check_output([sys.executable, "-c", code, "fuzz", "--minutes=1e-6", "--seed=1", "--json"])
+    report, contracts = printed.splitlines()
+    assert (json.loads(report)["runs"], contracts) == (dict.fromkeys(MACHINES, 3), b"True")
