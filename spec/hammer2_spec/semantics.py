@@ -192,8 +192,8 @@ def parse(text: str) -> Semantics:
 
 def describe(semantics: Semantics) -> str:
     """The shortest text that ``parse`` reads back as this value."""
-    for name, base in BASES.items():
-        if semantics == base:
+    for name, named in BASES.items():
+        if semantics == named:
             return name
     added = [f"+{name}" for name, on in zip(Semantics._fields, semantics, strict=True) if on]
     base = "repaired-2" if any(getattr(semantics, name) for name in VERSION_2_REPAIRS) else "repaired"

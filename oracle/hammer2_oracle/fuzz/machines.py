@@ -21,6 +21,7 @@ from hammer2_oracle.conform.searching import BACKEND
 from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED
 from hammer2_oracle.fuzz.registry import MACHINES
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
+from hypothesis.core import decode_failure, encode_failure
 
 LEAST_RUNS: Final = 3
 """Runs in every turn, however short. The first one that Hypothesis draws is trivial."""
@@ -88,7 +89,9 @@ class Turn:
 def replay(name: str, blob: str) -> tuple[str, Failure | None]:
     """Repeat the run that a blob encodes. Return FAILS with the failure, FIXED or CHANGED."""
     try:
-        _run(name, hypothesis.reproduce_failure(hypothesis.__version__, blob.encode()), SETTINGS, lambda _: False)
+        # A run that failed in a step lacks the last choice, "stop here", which it needs once it passes.
+        example = encode_failure([*decode_failure(blob.encode()), True])
+        _run(name, hypothesis.reproduce_failure(hypothesis.__version__, example), SETTINGS, lambda _: False)
     except (DidNotReproduce, InvalidArgument) as error:
         return FIXED if "completed successfully" in str(error) else CHANGED, None
     except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test

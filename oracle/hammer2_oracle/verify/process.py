@@ -111,11 +111,11 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
     summary, output, killed = "", list[str](), dict[str, list[str]]()
     with process, stopper.watching(process, DEADLOCK_FACTOR * limit) as running:
         for line in process.stdout or ():
-            say(line)
             output.append(line)
             evidence.note(line, killed)
             if line.strip() and not line.startswith("Reproduce with:") and not running.why:
                 summary = line.strip()
+            say(line)
         _, wait_status, usage = os.wait4(process.pid, 0)
         process.returncode = code = os.waitstatus_to_exitcode(wait_status)
     if running.why or code == -signal.SIGXCPU:

@@ -58,7 +58,7 @@ def run_steps(
             return None
         sources = evidence.sources_of(step.command)
         result = process.run(step, stopper, lambda line: say(step, line))
-        if not stopper.interrupted and evidence.sources_of(step.command) == sources:
+        if evidence.sources_of(step.command) == sources and not stopper.interrupted:
             _store(result, sources, keep=keep)
         return result
 
