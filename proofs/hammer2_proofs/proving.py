@@ -41,10 +41,11 @@ class Question(NamedTuple):
     solver: Solver
 
 
-def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED) -> list[Obligation]:
+def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED, *, lift: bool = True) -> list[Obligation]:
     """The obligations whose names contain any of these texts; all of them without any.
 
     Each name begins with its family's. The semantics are those under which the properties are to hold.
+    Without ``lift`` the result is only for listing: an obligation that is slow to lift gets the goal False.
     Raises ValueError for a text that no name contains, a family that has lost obligations, and two with one name.
     """
 
@@ -52,7 +53,16 @@ def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED) -> l
         return not names or any(text in name for text in names)
 
     def named(family: str) -> Iterator[Obligation]:
-        for obligation in FAMILIES[family](semantics, lambda name: wanted(f"{family}: {name}")):
+        made: list[Obligation] = []
+
+        def to_lift(name: str) -> bool:
+            if not lift:
+                made.append(Obligation(name, (), goal=False))
+            return lift and wanted(f"{family}: {name}")
+
+        for obligation in FAMILIES[family](semantics, to_lift):
+            made.append(obligation)  # noqa: PERF402 - to_lift appends in between
+        for obligation in made:
             yield replace(obligation, name=f"{family}: {obligation.name}")
 
     whole = set(names) <= set(FAMILIES)

@@ -9,6 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
+from hammer2_oracle.fuzz.pytest_rounds import relocated
+from hammer2_oracle.fuzz.record import failing_before, read_campaigns
 
 RELEASE = Path(__file__).with_name("07c0c7e")
 
@@ -51,3 +53,20 @@ def test_the_store_opens_whole(tmp_path, modified):
 def test_the_divergence_is_replayed(semantics, status):
     port = RELEASE.parents[1] / "ports" / "port.py"
     run("replay", RELEASE / "resolve.divergence.json", "--", sys.executable, port, semantics, status=status)
+
+
+def test_the_vectors_of_the_repaired_semantics_keep_their_verdicts(tmp_path):
+    unpack("vectors", tmp_path)
+    run("check", "--vectors", tmp_path / "vectors", "--receipt", tmp_path / "receipt.jsonl")
+    run("check", tmp_path / "receipt.jsonl")
+
+
+def test_the_itf_trace_agrees():
+    run("check", RELEASE / "counterexample.itf.json.xz")
+
+
+def test_the_failure_of_the_campaign_leads_to_its_moved_test():
+    [campaign] = read_campaigns(RELEASE / "campaigns.jsonl")
+    assert (campaign.seed, campaign.outcome, campaign.failed) == (5, "failed", 1)
+    [command] = failing_before(RELEASE / "campaigns.jsonl")
+    assert relocated(command.split()[3]).endswith("tests/spec/test_semantics.py::test_what_is_described_is_read_back")

@@ -46,6 +46,7 @@ PLANTS: dict[str, tuple[State, State]] = {
     "the_focus_is_modified": ({"first": NO_DATA}, {"first": {**NO_DATA, **UNMODIFIED}}),
     "the_focus_can_be_written": ({}, {"first": NO_DATA}),
     "members_agree_on_what_they_found": ({}, {"second": {"bytes": 2048}}),
+    "access_needs_a_focus": ({"error": Error.IO, "first": UNMODIFIED}, {"error": Error.IO, "focus": None}),
     "has_members": ({"flags": ACCESS, "focus": None}, {"flags": ACCESS, "focus": None, "empty": True}),
 }
 

@@ -72,7 +72,7 @@ def prove(
 
     try:
         with prove_report.lifting():
-            asked = obligations(names, semantics)
+            asked = obligations(names, semantics, lift=not listing)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     except Refused as refused:

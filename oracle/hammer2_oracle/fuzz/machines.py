@@ -12,6 +12,7 @@ from unittest.mock import patch
 
 import hypothesis
 from hypothesis import HealthCheck, Phase, settings
+from hypothesis.core import decode_failure, encode_failure
 from hypothesis.errors import DidNotReproduce, InvalidArgument, UnsatisfiedAssumption
 from hypothesis.reporting import with_reporter
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
@@ -21,7 +22,6 @@ from hammer2_oracle.conform.searching import BACKEND
 from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED
 from hammer2_oracle.fuzz.registry import MACHINES
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
-from hypothesis.core import decode_failure, encode_failure
 
 LEAST_RUNS: Final = 3
 """Runs in every turn, however short. The first one that Hypothesis draws is trivial."""

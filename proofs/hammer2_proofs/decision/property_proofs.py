@@ -172,12 +172,11 @@ def _obligations(
     for count in (0, MAXCLUSTER):
         for case in cases(prop, count):
             which = f"{name}: {count} slots" + (f", case {case}" if len(cases(prop, count)) > 1 else "")
-            if not wanted(which):
-                continue
-            asked = question(prop, semantics, count, case, None if prop.holds in COUNTED else Counts())
-            if count == 0 and _impossible(asked.given):
+            if count == 0 and _impossible(question(prop, semantics, 0, case).given):
                 continue  # nothing is said of a cluster without slots
-            yield Obligation(which, asked.given, asked.holds, reproduce)
+            if wanted(which):
+                asked = question(prop, semantics, count, case, None if prop.holds in COUNTED else Counts())
+                yield Obligation(which, asked.given, asked.holds, reproduce)
 
 
 def all_properties(semantics: Semantics, wanted: Wanted) -> Iterator[Obligation]:

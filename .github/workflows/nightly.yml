@@ -1,0 +1,35 @@
+name: Nightly fuzzing
+on:
+  schedule:
+    - cron: "0 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  fuzz:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.13"
+      # Restore and save are separate steps because actions/cache saves nothing after a failure.
+      - uses: actions/cache/restore@v4
+        with:
+          path: .hypothesis
+          key: fuzz-${{ github.run_id }}
+          restore-keys: fuzz-
+      - run: make fuzz MINUTES=40
+      - run: make fuzz MINUTES=20 ARGS=tests
+      - if: always()
+        uses: actions/cache/save@v4
+        with:
+          path: .hypothesis
+          key: fuzz-${{ github.run_id }}-${{ github.run_attempt }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: failures
+          path: .hypothesis
+          include-hidden-files: true

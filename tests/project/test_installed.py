@@ -1,0 +1,111 @@
+"""The commands work from an installed package in an empty directory, also on systems that lack optional parts."""
+
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import sysconfig
+import venv
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from hammer2_oracle.cli import COMMANDS
+from tests.support.paths import PORTS, ROOT
+
+pytestmark = pytest.mark.slow
+
+VECTOR = '{"k":"a","m":1,"f":5892,"p":1,"s":[[16,3,0],[6,2,0],[5,3,0]],"o":"ok","F":2,"e":0,"g":16132}\n'
+PORT = shlex.join([sys.executable, str(PORTS / "faulty_port.py")])
+PORTABLE = {
+    "resolve --nmasters 1 master:0X1F": 0,
+    "check vectors.jsonl": 0,
+    **{f"findings {number}": 0 for number in ("", "F03", "F20", "P01", "V02")},
+    f"conform --slots 0 --lives 2 -- {PORT} skips": 3,
+    f"conform --slots 0 -- {PORT} wrong": 1,
+    "replay divergences": 1,
+    "harness c": 0,
+    "store init s --size 1M": 0,
+    "store put s vectors.jsonl": 0,
+    "claims C36": 3,
+    "verify recorded-traces claims --html report.html": 0,
+    "fuzz --minutes 0.001 --seed 1": 0,
+}
+"""Commands that need neither numba, llvmlite nor cvc5, with their exit statuses."""
+COMPILED = {"explore calibration --tids 1": "llvmlite", "prove counting --solver cvc5": "cvc5"}
+OTHER_SYSTEM = "import os, sys; sys.modules.update(numba=None, llvmlite=None, cvc5=None); vars(os).pop('fdatasync', 0)"
+
+
+def install(source, target):
+    options = ["--no-deps", "--no-build-isolation", "--no-index", "--no-compile", "--target", target]
+    subprocess.run([sys.executable, "-m", "pip", "-qq", "install", *options, source], check=True)
+    files = (it for it in target.glob("hammer2_*/**/*") if it.is_file() and "dist-info" not in str(it))
+    return {it.relative_to(target): it.read_bytes() for it in files}
+
+
+@pytest.fixture(scope="module")
+def built(tmp_path_factory):
+    """An environment with the wheel and our dependencies, in which the checkout cannot be imported."""
+    home = tmp_path_factory.mktemp("installed")
+    subprocess.run([sys.executable, "-m", "hatchling", "build", "-d", home], cwd=ROOT, check=True)
+    venv.create(home / "env", symlinks=True)
+    [packages] = home.glob("env/lib/*/site-packages")
+    files = install(*home.glob("*.whl"), packages)
+    (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
+    return home, files
+
+
+@pytest.fixture
+def python(built, tmp_path):
+    (tmp_path / "vectors.jsonl").write_text(VECTOR * 501)
+    unwritable = str(tmp_path / "vectors.jsonl" / "cache")
+    environment = os.environ | {"HAMMER2_CACHE": unwritable, "PYTHONPATH": str(tmp_path)}
+    run = partial(subprocess.run, cwd=tmp_path, env=environment, capture_output=True, text=True)
+    return lambda line: run([built[0] / "env/bin/python", *shlex.split(line)])
+
+
+def test_the_sdist_and_a_git_url_install_the_same_files_as_the_wheel(built, tmp_path):
+    home, files = built
+    [sdist] = home.glob("*.tar.gz")
+    assert install(sdist, tmp_path / "sdist") == files
+    shutil.unpack_archive(sdist, tmp_path, filter="data")
+    [source] = tmp_path.glob("hammer2_cluster-*")
+    for command in ("init -q", "add .", "-c user.name=test -c user.email=test@localhost commit -qm test"):
+        subprocess.run([shutil.which("git"), *command.split()], cwd=source, check=True)
+    assert install(f"git+{source.as_uri()}", tmp_path / "git") == files
+
+
+def test_released_import_paths_work_and_have_stubs(built, python):
+    done = python("-c 'import hammer2_cluster.resolve as a, hammer2_proofs.induction.rule; print(a.__file__)'")
+    assert Path(done.stdout.strip()).is_relative_to(built[0])
+    assert built[1][Path("hammer2_cluster/resolve.pyi")] == b"from hammer2_cluster.decision.resolve import *\n"
+
+
+def test_every_command_is_tried():
+    assert {line.split()[0] for line in (*PORTABLE, *COMPILED, "vectors")} == set(COMMANDS)
+
+
+def test_without_the_optional_packages_a_command_works_or_names_the_missing_one(python, tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(OTHER_SYSTEM)
+    for line, status in PORTABLE.items():
+        done = python(f"-m hammer2_oracle {line}")
+        assert done.returncode == status, (line, done.stdout, done.stderr)
+    for line, package in COMPILED.items():
+        done = python(f"-m hammer2_oracle {line}")
+        assert (done.returncode, done.stderr) == (
+            2,
+            f"hammer2-cluster: this command needs {package}, which is not installed\n",
+        )
+
+
+@pytest.mark.parametrize("line", [*COMPILED, "vectors --out v"])
+def test_the_other_commands_work_without_a_cache(python, line):
+    done = python(f"-m hammer2_oracle {line}")
+    assert done.returncode == 0, done.stderr
+
+
+def test_the_installed_ledger_knows_the_checks_of_every_claim(python):
+    assert all(claim["checks"] for claim in json.loads(python("-m hammer2_oracle claims --json").stdout)["claims"])
