@@ -1,11 +1,12 @@
-"""``hammer2-cluster check``: judge recorded calls of another implementation."""
+"""``hammer2-cluster check``: judge recorded calls of another implementation, and concurrent histories."""
 
+from functools import partial
 from pathlib import Path
 
 import click
 
 from hammer2_cluster.decision.registry import Decision
-from hammer2_oracle.terminal.options import decision_option, json_option, semantics_option
+from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, semantics_option
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.semantics import Semantics
 
@@ -19,7 +20,7 @@ from hammer2_spec.semantics import Semantics
     type=click.IntRange(min=0),
     default=20,
     show_default=True,
-    help="List so many differing fields, 0 for all. All are counted.",
+    help="Number of differing fields to list and of histories to explain, 0 for all. All are counted.",
 )
 @click.option("--records", type=click.IntRange(min=1), help="There must be just so many: no file has been cut short.")
 @click.option(
@@ -34,8 +35,27 @@ from hammer2_spec.semantics import Semantics
     show_default=True,
     help="With --vectors: where the receipt is written.",
 )
+@click.option(
+    "--html", type=click.Path(path_type=Path, dir_okay=False), help="Draw the histories' timelines in this file."
+)
+@click.option(
+    "--time-limit", type=SECONDS, default=60, show_default=True, metavar="SECONDS", help="CPU time for each history."
+)
+@click.option(
+    "--memory-limit",
+    type=click.IntRange(1, 2**30),
+    default=2048,
+    show_default=True,
+    metavar="MB",
+    help="Memory for the search in each history.",
+)
+@click.option(
+    "--failed-cas",
+    type=click.Choice(["compared", "ignored"]),
+    help="Whether a failed cas found another value or tells nothing.  [default: compared in JSON, ignored in EDN]",
+)
 @json_option
-def check(
+def check(  # noqa: PLR0913 - one for each option
     files: tuple[str, ...],
     semantics: Semantics,
     decision: Decision,
@@ -44,14 +64,23 @@ def check(
     vectors: Path | None,
     receipt: Path,
     as_json: bool,
+    html: Path | None = None,
+    time_limit: float = 60,
+    memory_limit: int = 2048,
+    failed_cas: str | None = None,
 ) -> Status:
     """Judge the records in FILE... (JSON or JSON Lines, compressed or not; - for standard input).
 
     A record says what an implementation was asked and what it answered, or what happened to a cluster; it agrees when
-    the reference answers the same, or allows it.
+    the reference answers the same, or allows it. A file that holds a concurrent history (JSON, or Jepsen's EDN) is
+    checked for linearizability.
     """
     if bool(files) == (vectors is not None):
         raise click.UsageError("expected FILE... or --vectors DIR")
+    if html and html.exists() and any(Path(it).exists() and html.samefile(it) for it in files):
+        raise click.UsageError(f"--html would overwrite the input {html}; choose another name")
+    if html and vectors:
+        raise click.UsageError("--html draws histories: expected FILE... instead of --vectors")
     if vectors is not None:
         if as_json:
             raise click.UsageError("with --vectors the receipt is the JSON: expected no --json")
@@ -61,11 +90,18 @@ def check(
     from hammer2_oracle.records import check as judge
     from hammer2_oracle.records.reading import Unreadable
     from hammer2_oracle.reports.check import report
+    from hammer2_oracle.reports.histories import Histories
     from hammer2_oracle.terminal.progress import reading_progress
 
+    histories = Histories(time_limit, memory_limit, failed_cas, max_divergences, html)
     with reading_progress(files) as watcher:
-        tally = judge.check(files, decision, semantics, max_divergences, watcher)
-    if records is not None and tally.records != records:
-        tally.note(Unreadable(" ".join(files), None, None, f"{tally.records:,} records, expected {records:,}"))
+        tally = judge.check(files, decision, semantics, max_divergences, watcher, partial(histories.take, watcher))
+    count = tally.records + len(histories.reports)
+    if records is not None and count != records:
+        tally.note(Unreadable(" ".join(files), None, None, f"{count:,} records, expected {records:,}"))
+    if histories.reports:
+        return histories.report(tally, files, decision, semantics, records, as_json)
     report(tally, files, decision, semantics, max_divergences, records, as_json)
+    if html and not (tally.unreadable or tally.interrupted):
+        raise click.UsageError("--html draws histories, and no file holds one")
     return tally.status

@@ -1,0 +1,79 @@
+"""Check a history key by key: it is linearizable exactly if the history of each key is."""
+
+from collections import deque
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from hammer2_oracle.history import explanation
+from hammer2_oracle.history.budget import DEFAULT_MEGABYTES, DEFAULT_SECONDS, Budget, LimitReached
+from hammer2_oracle.history.explanation import Violation, first_unplaceable, prefix
+from hammer2_oracle.history.model import History, Operation
+from hammer2_oracle.history.search import obstacle
+from hammer2_oracle.terminal.status import Status
+
+EXPLANATION_SECONDS: Final = 10
+"""The time for the possible values and the reduced history."""
+
+
+class Verdict(NamedTuple):
+    """The result of a check."""
+
+    linearizable: bool | None
+    """None if a limit was reached first."""
+    key: str | None = None
+    """The key that is not linearizable, or undecided."""
+    violation: Violation | None = None
+    limit: str | None = None
+    """Why the verdict, or the search for the first violation, is incomplete."""
+
+    @property
+    def status(self) -> Status:
+        """The exit status."""
+        return {True: Status.AGREE, False: Status.DIFFER, None: Status.UNDECIDED}[self.linearizable]
+
+
+def check_history(
+    history: History,
+    *,
+    seconds: float = DEFAULT_SECONDS,
+    megabytes: int = DEFAULT_MEGABYTES,
+    explain: bool = True,
+    progress: Callable[[Verdict], None] = lambda _: None,
+) -> Verdict:
+    """Decide whether a history is linearizable.
+
+    Args:
+        history: the operations. Every key is absent at first.
+        seconds: the limit of CPU time.
+        megabytes: the limit of additional memory.
+        explain: whether to locate and reduce a violation.
+        progress: receives the verdict so far before each key and before the explanation.
+    """
+    budget, keys = Budget(seconds, megabytes), history.by_key()
+    queue = deque((key, False) for key in keys)
+    verdict, culprit = Verdict(linearizable=True), None
+    while queue:
+        key, retry = queue.popleft()
+        refuted = verdict.linearizable is False
+        progress(verdict if refuted else Verdict(None, key))
+        operations: list[Operation] = prefix(keys[key], culprit.end) if culprit else keys[key]
+        # A hard key is put off, so that it cannot hide a plain violation in another.
+        patient = retry or not queue
+        try:
+            if near := obstacle(operations, budget if patient else budget.part(budget.remaining / 4)):
+                verdict = Verdict(linearizable=False, key=key)
+                if not explain:
+                    break
+                progress(verdict)
+                culprit = first_unplaceable(operations, near, budget)
+        except LimitReached as limit:
+            if not patient:
+                queue.append((key, True))
+            elif verdict.linearizable:
+                verdict = Verdict(None, key, limit=str(limit))
+            else:
+                verdict = verdict._replace(limit=str(limit))
+    if culprit:
+        violation = explanation.explain(keys[culprit.key], culprit, budget.part(EXPLANATION_SECONDS))
+        return verdict._replace(key=culprit.key, violation=violation)
+    return verdict

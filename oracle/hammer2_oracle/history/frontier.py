@@ -1,0 +1,205 @@
+"""Advance a set of partial linearizations past one completion.
+
+This is Lowe's just-in-time linearization: actions are placed only when a completion forces it, and equal
+configurations are merged. These reductions lose no linearization:
+
+- A read or a mismatch is placed as soon as the state allows it.
+- A write *hides* the pending writes and appends. They could have come just before it, so they become optional.
+- Of interchangeable actions, only the one that completes first is tried.
+- A write never follows actions that no observer needed, because hiding them is at least as good.
+- A pinned setter is not overwritten before its observers are placed.
+- All values that no observer in reach names are one state, UNSEEN.
+- A configuration is dropped if another has the same state and a subset of its debts.
+"""
+
+from bisect import bisect_left
+from collections.abc import Iterator
+from heapq import heappop, heappush
+from typing import Final
+
+from hammer2_oracle.history.budget import Budget
+from hammer2_oracle.history.model import NEVER, as_text
+from hammer2_oracle.history.plan import ANY, APPEND, CAS, MISMATCH, READ, UNSEEN, WRITE, Action, Plan, State, Step
+
+EFFORT: Final = 3
+"""Configurations that a step expands per unit of width, once it has a result."""
+
+Configuration = tuple[State, Action | None, int, int, int]
+"""The state, the last setter if it is pinned, and three bit sets of debts: the pending actions that are still *owed*,
+those that are *spent*, and the timed-out actions that are *used*."""
+
+
+def advance(
+    plan: Plan, step: Step, frontier: list[Configuration], width: int, counted: int, budget: Budget
+) -> tuple[list[Configuration], bool]:
+    """Return up to ``width`` configurations after the step, and whether none had to be left out.
+
+    Timed-out actions outside the bit set ``counted`` may take effect any number of times.
+    """
+    target = step.pending[0]
+    bit = target.bit
+    done: list[Configuration] = []
+    unfinished: list[Configuration] = []
+    for state, owner, before, spent, used in frontier:
+        owed = before
+        for it in step.invoked:
+            if not _satisfied(it, state):
+                owed |= it.bit
+        if not owed & bit:
+            done.append((state, owner, owed, spent & ~bit, used))
+        if owed & bit or (target.kind >= WRITE and not spent & bit):
+            unfinished.append((state, owner, owed, spent, used))
+    budget.spend(len(frontier))
+    complete = not unfinished or _Moves(plan, step, counted).explore(unfinished, done, width, budget)
+    if len(done) > 1 and (unfinished or len(done) > width):
+        done = _best(done, width + 1, plan.slots, budget)
+    return done[:width], complete and len(done) <= width
+
+
+def _satisfied(action: Action, state: State) -> bool:
+    if action.kind == READ:
+        return state == action.expected or state is ANY
+    if action.kind == MISMATCH:
+        return state != action.expected
+    return action.kind == APPEND and (state is UNSEEN or state is ANY)
+
+
+def _promise(it: Configuration) -> tuple[int, int]:
+    return it[4].bit_count(), 2 * it[2].bit_count() + it[3].bit_count()
+
+
+def _best(found: list[Configuration], count: int, slots: int, budget: Budget) -> list[Configuration]:
+    """Return the most promising configurations that no other one dominates, spread over many states."""
+    kept: list[tuple[int, int, Configuration]] = []
+    rivals: dict[tuple[State, Action | None], list[int]] = {}
+    for it in sorted(found, key=_promise):
+        debts = (it[4] << slots | it[3]) << slots | it[2]
+        group = rivals.setdefault(it[:2], [])
+        if len(group) == count:
+            continue
+        budget.spend(len(group) >> 5)
+        for other in group:
+            if other & debts == other:
+                break
+        else:
+            group.append(debts)
+            kept.append((len(group), len(kept), it))
+    return [it for _, _, it in sorted(kept)[:count]]
+
+
+class _Moves:
+    """The ways to extend a configuration at one step."""
+
+    def __init__(self, plan: Plan, step: Step, counted: int) -> None:
+        self.plan, self.counted, self.target = plan, counted, step.pending[0]
+        self.offered = (1 << step.timeouts) - 1
+        self.demand = plan.demand(step)
+        self.mutators: list[Action] = []
+        self.flips: dict[State, int] = {}
+        """XOR with ``mismatches`` gives the actions that a state satisfies."""
+        self.pins: dict[Action, int] = {}
+        self.mismatches = self.hidden = 0
+        self.finished: list[Action] = []
+        """Pinned writes whose readers have all begun, and can be hidden together with them."""
+        for it in step.pending:
+            if it.source:
+                self.pins[it.source] = self.pins.get(it.source, 0) | it.bit
+            if it.kind < WRITE:
+                self.flips[it.expected] = self.flips.get(it.expected, 0) | it.bit
+                if it.kind == MISMATCH:
+                    self.mismatches |= it.bit
+                continue
+            self.mutators.append(it)
+            if it.kind == APPEND:
+                self.flips[UNSEEN] = self.flips.get(UNSEEN, 0) | it.bit
+            if it.kind != CAS and not it.pinned_until:
+                self.hidden |= it.bit
+            elif it.kind == WRITE and plan.last_read.get(plan.root(it.value), NEVER) < self.target.end:
+                self.finished.append(it)
+
+    def explore(self, starts: list[Configuration], done: list[Configuration], width: int, budget: Budget) -> bool:
+        """Add the extensions that place the target to ``done``, cheapest first. Return whether all were tried."""
+        bit, mutates = self.target.bit, self.target.kind >= WRITE
+        seen = set(starts)
+        queue = sorted((it[4].bit_count(), 0, order, False, it) for order, it in enumerate(starts))
+        expanded = 0
+        while queue:
+            expanded += 1
+            if expanded > width * (EFFORT if done else 16 * EFFORT):
+                return False
+            budget.spend(4)
+            _, depth, _, idle, parent = heappop(queue)
+            for child, useless in self._children(parent, idle):
+                state, owner, owed, spent, used = child
+                if spent & bit or parent[2] & ~owed & bit:
+                    done.append((state, owner, owed, spent & ~bit, used))
+                if (owed & bit or (mutates and not spent & bit)) and child not in seen:
+                    seen.add(child)
+                    heappush(queue, (used.bit_count(), depth + 1, len(seen), useless, child))
+        return True
+
+    def _candidates(self, parent: Configuration, may_write: bool) -> Iterator[tuple[Action, int]]:
+        """Yield one applicable action of each effect, with the timed-out actions that are then used."""
+        state, _, owed, spent, used = parent
+        plan, tried = self.plan, set()
+        for it in self.mutators:
+            if spent & it.bit or (it.kind == CAS and state != it.expected and state is not ANY):
+                continue
+            effect = it.effect if it.kind == WRITE or owed & it.bit else ~it.effect
+            if effect not in tried and (may_write or it.kind != WRITE):
+                tried.add(effect)
+                yield it, used
+        free = self.offered & ~used
+        if state is not ANY:
+            free &= plan.unconditional_timeouts | plan.timeouts_expecting.get(state, 0)
+        while free:
+            lowest = free & -free
+            it = plan.timeouts[lowest.bit_length() - 1]
+            free &= ~plan.timeouts_by_effect[it.effect]
+            if it.effect not in tried and (may_write or it.kind != WRITE):
+                yield it, used | lowest & self.counted
+
+    def _children(self, parent: Configuration, idle: bool) -> Iterator[tuple[Configuration, bool]]:
+        """Yield each extension by one action, and whether that action served no observer."""
+        state, owner, owed, spent, _ = parent
+        waiting = 0  # the observers that pin the last setter; all bits if some have yet to begin
+        if owner:
+            waiting = -1 if owner.pinned_until > self.target.end else owed & self.pins.get(owner, 0)
+        for it, used in self._candidates(parent, not (idle or waiting)):
+            if it.kind != APPEND:
+                if waiting & ~it.bit:
+                    continue
+                after, setter = it.result, it if it.pinned_until else None
+            elif state is UNSEEN or state is ANY:
+                continue
+            else:
+                after, setter = as_text(state) + as_text(it.value), owner
+            if after not in self.demand and after not in self.plan.standing:
+                after = UNSEEN
+                if (waiting and it.kind == APPEND) or not (it.bit or self._may_mismatch(it, owed)):
+                    continue
+            left = owed & ~(it.bit | self.mismatches ^ self.flips.get(after, 0))
+            useless = not (it.pinned_until or (owed ^ left) & ~self.hidden)
+            if it.kind == WRITE:
+                left &= ~self.hidden
+                if self.finished:
+                    fewer, more, safe = self._hide_finished(left, spent | it.bit)
+                    yield (after, setter, fewer, more, used), useless
+                    if safe:
+                        continue
+            yield (after, setter, left, spent | it.bit, used), useless
+
+    def _may_mismatch(self, timeout: Action, owed: int) -> bool:
+        """Tell whether a mismatch may need a timed-out action now. Nothing else has use for an UNSEEN result."""
+        return bool(owed & self.mismatches) or (timeout.kind != WRITE and bool(self.plan.mismatches))
+
+    def _hide_finished(self, owed: int, spent: int) -> tuple[int, int, bool]:
+        """Place the finished writes and their readers. That is safe unless a later mismatch might need such a write."""
+        last = 0
+        for it in self.finished:
+            if not spent & it.bit:
+                owed &= ~(it.bit | self.mismatches ^ self.flips.get(it.result, 0))
+                spent |= it.bit
+                last = it.end
+        starts = self.plan.mismatches
+        return owed, spent, bisect_left(starts, last) <= bisect_left(starts, self.target.end)

@@ -1,0 +1,182 @@
+"""Histories of a key-value store: operations, faults, and the recorder that pairs events into them."""
+
+import json
+import sys
+import threading
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+Value = int | str | None
+"""The value of a key. None means that the key is absent."""
+Process = int | str
+
+NEMESIS: Final = "nemesis"
+"""The process whose events are faults."""
+FUNCTIONS: Final = ("read", "write", "cas", "append", "remove")
+NEVER: Final = sys.maxsize
+
+
+class MalformedEvent(ValueError):
+    """An event is invalid, or does not fit the events before it."""
+
+
+class Operation(NamedTuple):
+    """An invocation and its completion. ``start`` and ``end`` number the events of the history from 1."""
+
+    process: Process
+    f: str
+    key: str
+    value: Value
+    """The value that was read, written or appended; the new value of a cas."""
+    expected: Value
+    outcome: str
+    """``ok``, ``info`` (unknown), ``fail`` (no effect) or ``mismatch`` (a cas that found another value)."""
+    start: int
+    end: int
+    """NEVER if the history ends first."""
+    line: int
+    end_line: int | None
+
+    @property
+    def deadline(self) -> int:
+        """The event before which the operation takes effect."""
+        return NEVER if self.outcome == "info" else self.end
+
+    @property
+    def mutates(self) -> bool:
+        """Whether the operation may have changed the value."""
+        return self.f != "read" and self.outcome in {"ok", "info"}
+
+    @property
+    def certain(self) -> bool:
+        """Whether every linearization must contain the operation."""
+        return self.outcome in {"ok", "mismatch"}
+
+    def __str__(self) -> str:
+        if self.f == "cas":
+            return f"cas {literal(self.expected)} to {literal(self.value)}"
+        if self.f == "remove" or (self.f == "read" and self.outcome != "ok"):
+            return self.f
+        return f"{self.f} {literal(self.value)}"
+
+
+class Fault(NamedTuple):
+    """An action of the fault injector. It appears in timelines and does not affect the verdict."""
+
+    f: str
+    detail: str
+    at: int
+    line: int
+
+
+def literal(value: object) -> str:
+    """Format a value as JSON."""
+    return json.dumps(value, ensure_ascii=False, default=str)
+
+
+def as_text(value: Value) -> str:
+    """Return the text that an append extends."""
+    return "" if value is None else str(value)
+
+
+def events_of(operations: Iterable[Operation], faults: Iterable[Fault] = ()) -> list[dict[str, Any]]:
+    """Return JSON events in real-time order, in the format that ``check`` reads."""
+    events: dict[int, dict[str, Any]] = {
+        it.at: {"process": NEMESIS, "type": "info", "f": it.f, "value": it.detail} for it in faults
+    }
+    for it in operations:
+        value = [it.expected, it.value] if it.f == "cas" else it.value
+        event = {"process": it.process, "type": "invoke", "f": it.f, "key": it.key, "value": value}
+        events[it.start] = event | {"value": None} if it.f == "read" else event
+        if it.end != NEVER:
+            events[it.end] = event | {"type": "fail" if it.outcome == "mismatch" else it.outcome}
+            if (it.f, it.outcome) == ("cas", "fail"):
+                events[it.end]["compared"] = False
+    return [events[at] for at in sorted(events)]
+
+
+@dataclass
+class History:
+    """Operations and faults in real-time order. Threads may record into one history.
+
+    Call ``invoke`` before sending a request and ``complete`` after its response. An operation that is never completed
+    counts as timed out. ``line`` is the event's place in a file, and defaults to its number.
+    """
+
+    operations: list[Operation] = field(default_factory=list, init=False)
+    faults: list[Fault] = field(default_factory=list, init=False)
+
+    def __post_init__(self) -> None:
+        self._open: dict[Process, int] = {}
+        self._clock = 0
+        self._lock = threading.Lock()
+
+    def invoke(self, process: Process, f: str, key: str, value: object = None, *, line: int = 0) -> None:
+        """Record the start of an operation. The value of a cas is ``(expected, new)``. Raise MalformedEvent."""
+        new, expected = arguments(f, value)
+        with self._lock:
+            if process in self._open:
+                earlier = self.pending(process)
+                raise MalformedEvent(f"process {process} has not completed its {earlier.f} of line {earlier.line}")
+            self._clock = now = self._clock + 1
+            self._open[process] = len(self.operations)
+            self.operations.append(Operation(process, f, key, new, expected, "info", now, NEVER, line or now, None))
+
+    def pending(self, process: Process) -> Operation:
+        """Return the operation that a process has in progress. Raise MalformedEvent."""
+        if process not in self._open:
+            raise MalformedEvent(f"process {process} has no operation in progress; expected an invoke first")
+        return self.operations[self._open[process]]
+
+    def complete(self, process: Process, outcome: str, value: object = None, *, line: int = 0) -> None:
+        """Record the ``Operation.outcome`` of a process's operation, and a read's result. Raise MalformedEvent."""
+        with self._lock:
+            it = self.pending(process)
+            if outcome not in {"ok", "fail", "info"} and (it.f, outcome) != ("cas", "mismatch"):
+                raise MalformedEvent(f"a {it.f} cannot end with {literal(outcome)}; expected ok, fail or info")
+            result = _value(value) if (it.f, outcome) == ("read", "ok") else it.value
+            self._clock = now = self._clock + 1
+            done = Operation(process, it.f, it.key, result, it.expected, outcome, it.start, now, it.line, line or now)
+            self.operations[self._open.pop(process)] = done
+
+    def fault(self, f: str, detail: str = "", *, line: int = 0) -> None:
+        """Record a fault or its repair, such as ``fault("partition", "n1 | n2 n3")``."""
+        with self._lock:
+            self._clock += 1
+            self.faults.append(Fault(f, detail, self._clock, line or self._clock))
+
+    def events(self) -> list[dict[str, Any]]:
+        """Return the history as JSON events."""
+        with self._lock:
+            return events_of(self.operations, self.faults)
+
+    def by_key(self) -> dict[str, list[Operation]]:
+        """Group the operations that can affect the verdict by key, in order of invocation."""
+        groups: dict[str, list[Operation]] = {}
+        for it in self.operations:
+            if it.certain or it.mutates:
+                groups.setdefault(it.key, []).append(it)
+        return groups
+
+
+def arguments(f: str, value: object) -> tuple[Value, Value]:
+    """Return the new and the expected value of an invocation. Raise MalformedEvent."""
+    match f, value:
+        case "read" | "remove", _:
+            return None, None
+        case ("write", _) | ("append", str()):
+            return _value(value), None
+        case "cas", [expected, new]:
+            return _value(new), _value(expected)
+        case "cas", _:
+            raise MalformedEvent(f"the value of a cas is {literal(value)}; expected [expected, new]")
+        case "append", _:
+            raise MalformedEvent(f"the value of an append is {literal(value)}; expected a string")
+    raise MalformedEvent(f"f is {literal(f)}; expected one of {', '.join(FUNCTIONS)}")
+
+
+def _value(value: object) -> Value:
+    if value is None or (isinstance(value, int | str) and not isinstance(value, bool)):
+        return value
+    raise MalformedEvent(f"the value is {literal(value)}; expected an integer, a string or null")

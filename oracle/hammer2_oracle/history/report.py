@@ -1,0 +1,91 @@
+"""Describe the verdict on a history, as text and as JSON."""
+
+from os.path import commonprefix
+from typing import Any, Final, NamedTuple
+
+from hammer2_oracle.history.checker import Verdict
+from hammer2_oracle.history.explanation import Violation
+from hammer2_oracle.history.model import NEVER, History, Operation, events_of, literal
+from hammer2_oracle.terminal.words import counted, shortened
+
+LISTED: Final = 30
+OUTCOMES: Final = {"ok": "ok", "info": "outcome unknown", "fail": "failed", "mismatch": "found another value"}
+VERDICTS: Final = {True: "linearizable", False: "not linearizable", None: "undecided"}
+
+
+class Report(NamedTuple):
+    """A verdict, with the name and size of its history."""
+
+    name: str
+    counts: dict[str, int]
+    verdict: Verdict
+
+    @classmethod
+    def of(cls, name: str, history: History, verdict: Verdict) -> "Report":
+        """Count the operations and faults of a history."""
+        operations = history.operations
+        counts = {
+            "operations": len(operations),
+            "acknowledged": sum(it.certain for it in operations),
+            "timeouts": sum(it.outcome == "info" and it.end != NEVER for it in operations),
+            "unfinished": sum(it.end == NEVER for it in operations),
+            "faults": len(history.faults),
+        }
+        return cls(name, counts, verdict)
+
+    def headline(self) -> str:
+        """Return the verdict in one line."""
+        parts = [counted(self.counts["operations"], "operation"), f"{self.counts['acknowledged']:,} acknowledged"]
+        nouns = {"timeouts": "timeout", "unfinished": "unfinished operation", "faults": "fault event"}
+        parts += [counted(self.counts[name], noun) for name, noun in nouns.items() if self.counts[name]]
+        return f"{self.name}: {VERDICTS[self.verdict.linearizable]} ({', '.join(parts)})"
+
+    def reasons(self) -> list[str]:
+        """Return the lines that explain the verdict."""
+        linearizable, key, violation, limit = self.verdict
+        lines = [] if key is None else [f"Key: {literal(key)}"]
+        if violation:
+            lines.append(f"First operation that cannot be placed: {described(violation.operation)}")
+            lines.append(_possible(violation))
+        if limit:
+            lines.append(f"The search{'' if linearizable is None else ' for the first violation'} stopped: {limit}")
+        return [shortened(it) for it in lines]
+
+    def details(self) -> list[str]:
+        """Return the reasons, followed by the reduced history."""
+        lines = self.reasons()
+        if violation := self.verdict.violation:
+            cut = f"the last {LISTED} of " if len(violation.reduced) > LISTED else ""
+            lines.append(f"Reduced history ({cut}{counted(len(violation.reduced), 'operation')}):")
+            for it in violation.reduced[-LISTED:]:
+                lines.append(f"{'>' if it == violation.operation else ' '} {described(it)}")
+        return lines
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the object that docs/reference/histories.md describes."""
+        result = {"file": self.name, **self.counts, **self.verdict._asdict()}
+        if found := self.verdict.violation:
+            result["violation"] = {
+                "operation": events_of([found.operation])[-1],
+                "invoke_line": found.operation.line,
+                "line": found.operation.end_line,
+                "possible": found.possible,
+                "exhaustive": found.exhaustive,
+                "reduced": events_of(found.reduced),
+            }
+        return result
+
+
+def described(it: Operation) -> str:
+    """Describe an operation and its place in the file."""
+    place = f"lines {it.line}-{it.end_line}" if it.end_line else f"from line {it.line}"
+    return shortened(f"{place}, process {it.process}: {it} ({OUTCOMES[it.outcome] if it.end_line else 'in progress'})")
+
+
+def _possible(violation: Violation) -> str:
+    if not violation.possible:
+        return "Possible values: none found within the limits of the explanation"
+    texts = [literal(it) for it in violation.possible]
+    shared = len(commonprefix([*texts, literal(violation.operation.value)]))  # noqa: RUF071 - not paths
+    values = ", ".join(f"...{it[shared - 20 :]}" if shared > 40 else it for it in texts)
+    return f"Possible values{'' if violation.exhaustive else ' include'}: {values}"

@@ -1,0 +1,123 @@
+"""The checker against brute force, and on histories too large for that."""
+
+import random
+from functools import cache
+
+import pytest
+
+from hammer2_oracle.history import History, budget, check_history, search
+from hammer2_oracle.history.budget import Budget
+from hammer2_oracle.history.explanation import prefix
+from hammer2_oracle.history.model import FUNCTIONS
+from hammer2_oracle.history.plan import Plan
+from hammer2_oracle.history.simulation import simulate
+
+REGISTER, STRINGS = ("read", "write", "cas"), ("read", "write", "append")
+MIXES = [REGISTER, STRINGS, FUNCTIONS, ("read", "write"), ("read", "append"), (*REGISTER, "cas", "remove")]
+
+
+def brute_force(operations, probe=None):
+    """Try every order. Return the values at the probe in the valid ones; the set is empty if none is valid."""
+
+    @cache
+    def orders(left, value):
+        if all(it.outcome == "info" for it in left):
+            return {None}
+        found, deadline = set(), min(it.end for it in left if it.outcome != "info")
+        for it in left:
+            if it.start > deadline:
+                continue
+            rest = left - {it}
+            if it == probe:
+                found |= {value for _ in orders(rest, value)}
+            elif it.f == "read" or it.outcome == "mismatch":
+                if value == it.value if it.f == "read" else value != it.expected:
+                    found |= orders(rest, value)
+            elif it.f == "append":
+                found |= orders(rest, ("" if value is None else str(value)) + it.value)
+            elif it.f != "cas" or value == it.expected:
+                found |= orders(rest, it.value)
+            if found and not probe:
+                break
+        return found
+
+    return orders(frozenset(operations), None)
+
+
+def small_history(seed):
+    draw = random.Random(seed)
+    shape = draw.randint(3, 12), draw.randint(2, 5), draw.choice(MIXES)
+    history = simulate(seed, *shape, values=draw.choice([2, 3, None]), timeouts=draw.choice([0, 0.25]), stale=0.5)
+    if seed % 4 == 0:  # values that are empty, of mixed types, and prefixes of each other
+        values = [None, "", 1, "1", "11"]
+        history.operations = [
+            it._replace(value=draw.choice(["", "1"] if it.f == "append" else values), expected=draw.choice(values))
+            for it in history.operations
+        ]
+    return history
+
+
+def cross_check(seed):
+    history = small_history(seed)
+    operations, verdict = history.by_key().get("k0", []), check_history(history)
+    assert verdict.linearizable == bool(brute_force(operations)), seed
+    if verdict.linearizable:
+        plan = Plan(operations)
+        for first in range(len(plan.steps)):
+            assert not search.window_refuted(plan, first, len(plan.steps) - 1, 999, -(first % 2), Budget()), seed
+        return True
+    culprit, possible, exhaustive, reduced = verdict.violation
+    assert brute_force(prefix(operations, culprit.end - 1)), seed
+    assert not brute_force(prefix(operations, culprit.end)), seed
+    assert not brute_force(reduced), seed
+    assert brute_force(prefix(reduced, culprit.end - 1)), seed
+    values = brute_force(prefix(operations, culprit.end), culprit)
+    assert set(possible) == values if exhaustive else set(possible) <= values, seed
+    return False
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("narrow", [False, True])
+def test_verdicts_and_explanations_match_brute_force(monkeypatch, narrow):
+    if narrow:
+        monkeypatch.setattr(search, "WIDTH", 1)
+        monkeypatch.setattr(search, "STRIDE", 1)
+    assert 500 < sum(cross_check(seed + 2000 * narrow) for seed in range(2000)) < 1500
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("functions", "values"), [(REGISTER, 5), (REGISTER, None), (STRINGS, None)])
+@pytest.mark.parametrize(("clients", "timeouts"), [(5, 0.2), (50, 0.05)])
+def test_large_histories_are_decided(functions, values, clients, timeouts):
+    history = simulate(1, 1000, clients, functions, values=values, timeouts=timeouts)
+    assert check_history(history).linearizable
+    history.invoke("writer", "write", "k0", "once")
+    for f, value in [("read", "once"), ("write", "other"), ("read", "once")]:
+        history.invoke("client", f, "k0", value)
+        history.complete("client", "ok", value)
+    assert check_history(history, explain=False).linearizable is False
+
+
+def test_timeouts_may_take_effect_late_and_in_either_order():
+    history = History()
+    for process in (1, 2):
+        history.invoke(process, "write", "a", process)
+        history.complete(process, "info")
+    for value, legal in [(None, True), (2, True), (1, True), (2, False)]:
+        history.invoke(0, "read", "a")
+        history.complete(0, "ok", value)
+        assert check_history(history).linearizable is legal
+
+
+def test_the_first_violation_of_all_keys_is_reported():
+    history = History()
+    for key, value in [("a", None), ("b", 1), ("a", 1)]:
+        history.invoke(0, "read", key)
+        history.complete(0, "ok", value)
+    assert check_history(history).key == "b"
+
+
+def test_the_memory_limit_leaves_a_history_undecided(monkeypatch):
+    monkeypatch.setattr(budget, "peak_megabytes", iter(range(99)).__next__)
+    verdict = check_history(simulate(1, 2000), megabytes=2)
+    assert (verdict.linearizable, verdict.limit) == (None, "the memory limit of 2 MB was reached")
