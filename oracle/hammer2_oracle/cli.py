@@ -25,7 +25,7 @@ COMMANDS: Final = {
     "verify": "Run the proofs and model checkers.",
     "fuzz": "Run the state machines with random steps.",
     "resolve": "Decide one configuration, and say why.",
-    "check": "Judge recorded calls of another implementation.",
+    "check": "Judge recorded calls, or check a history for linearizability.",
     "prove": "Ask the solvers for the proof obligations.",
     "claims": "Show what the original promises, and what checks it.",
     "findings": "Show what is wrong with the original, and what mends it.",
@@ -35,6 +35,7 @@ COMMANDS: Final = {
     "replay": "Ask an implementation again where it once went wrong.",
     "vectors": "Write vectors and traces for an implementation to consume.",
     "store": "Run a real cluster on file-backed nodes.",
+    "image": "Read, verify and compare real HAMMER2 images.",
 }
 """Each is a function of the same name in a module of the same name under hammer2_oracle.commands."""
 

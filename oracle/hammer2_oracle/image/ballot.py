@@ -1,0 +1,66 @@
+"""Put the copies of one path to the cluster's vote, as a lookup would: first the directory entry, then the inode."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from hammer2_cluster.decision.vote import scan
+from hammer2_oracle.image.errors import Damage
+from hammer2_oracle.image.pfs import Entry
+from hammer2_oracle.image.tree import Node, Scope
+from hammer2_spec.vote import calls
+from hammer2_spec.vote.constants import ECHECK, EDEADLK, EINPROGRESS, EIO, ENOENT, INVALID, OK, PFSBOUNDARY
+from hammer2_spec.vote.repairs import Repairs
+
+CODES: Final = {
+    OK: "OK",
+    EIO: "EIO",
+    ECHECK: "ECHECK",
+    ENOENT: "ENOENT",
+    EINPROGRESS: "EINPROGRESS",
+    EDEADLK: "EDEADLK",
+}
+
+
+class Copy(NamedTuple):
+    """One node's copy of a path. All fields are None if the node is known to lack the path."""
+
+    dirent: Node | None = None
+    entry: Entry | None = None
+    content: str | None = None
+    damage: Damage | None = None
+
+    @property
+    def tids(self) -> tuple[int, int]:
+        """The modify_tid of the directory entry and of the inode, 0 where there is none."""
+        return self.dirent.ref.modify_tid if self.dirent else 0, self.entry.node.ref.modify_tid if self.entry else 0
+
+
+class Answer(NamedTuple):
+    """The result of a lookup. After OK, ``focus`` is the node that is read, and ``valid`` has those that match it."""
+
+    code: str
+    focus: int | None = None
+    valid: tuple[int, ...] = ()
+
+
+def look_up(copies: Sequence[Copy], types: Sequence[int], nmasters: int, repairs: Repairs) -> Answer:
+    """Collect the answers of all nodes, none of which is late. A bad block of a file counts against its inode."""
+    rounds = [[_feed(it.entry.node if it.entry else None, it.damage) for it in copies]]
+    if any(it.dirent for it in copies):
+        rounds.insert(0, [_feed(it.dirent, None if it.dirent else it.damage) for it in copies])
+    valid, focus = tuple(range(len(copies))), None
+    for feeds in rounds:
+        answer = next(scan(types, nmasters, feeds, repairs))
+        if answer.code != OK:
+            return Answer(CODES.get(answer.code, f"{answer.code:#x}"))
+        valid, focus = tuple(it for it in valid if not answer.slot_flags[it] & INVALID), answer.focus
+    return Answer("OK", focus, valid)
+
+
+def _feed(node: Node | None, damage: Damage | None) -> list[calls.Entry]:
+    error = ECHECK if damage else OK
+    if not node:
+        return [calls.Entry(error=error)]
+    # Copies are matched by path, so they share a key even if their inode numbers differ.
+    ref, flags = node.ref, PFSBOUNDARY if node.scope is Scope.SUPERROOT else 0
+    return [calls.Entry(calls.Chain(1, ref.keybits, ref.type, ref.size, ref.modify_tid, error, flags), error)]

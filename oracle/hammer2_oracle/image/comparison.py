@@ -1,0 +1,179 @@
+"""Compare the replicas of a PFS path by path: content, metadata, and the result of the vote."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import combinations
+from typing import Final, NamedTuple
+
+from hammer2_oracle.image.ballot import Answer, Copy, look_up
+from hammer2_oracle.image.errors import Damage
+from hammer2_oracle.image.membership import Membership, membership
+from hammer2_oracle.image.pfs import Entry, Lost, Pfs
+from hammer2_oracle.image.reader import Image
+from hammer2_spec.vote.constants import VOTERS
+from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM
+
+KINDS: Final = {
+    "conflict": "equal tids, different content",
+    "damaged": "unreadable on some node",
+    "changed": "different content",
+    "removed": "on node 0, missing on another",
+    "added": "missing on node 0",
+    "metadata": "same content, different metadata",
+}
+"""The kinds of difference, worst first."""
+ROOT_FIELDS: Final = ("mode", "uid", "gid", "uflags")
+"""Each node creates its own PFS root, so the times of the roots differ in a healthy cluster."""
+FIELDS: Final = (*ROOT_FIELDS, "inum", "nlinks", "mtime", "ctime", "btime")
+
+
+class Difference(NamedTuple):
+    """A path on which the replicas do not agree. Nodes are numbered like the images, from 0."""
+
+    path: str
+    kind: str
+    fields: list[str]
+    quorum: list[int]
+    """The masters whose equal, undamaged copies won the repaired vote, or that agree on the path's absence."""
+    states: list[str]
+    copies: list[Copy]
+    upstream: Answer
+    repaired: Answer
+
+    @property
+    def votes_differ(self) -> bool:
+        """Whether the two votes give different codes or read different versions."""
+        first, second = (
+            (it.code, None if it.focus is None else _version(self.copies[it.focus]))
+            for it in (self.upstream, self.repaired)
+        )
+        return first != second
+
+
+@dataclass
+class Comparison:
+    """The result of ``compare``."""
+
+    cluster: Membership
+    paths: int = 0
+    differences: list[Difference] = field(default_factory=list)
+    interrupted: bool = False
+
+    @property
+    def agree(self) -> bool | None:
+        """Whether the replicas agree; None if the run was interrupted before it found a difference."""
+        if self.differences or self.cluster.problems:
+            return False
+        return None if self.interrupted else True
+
+
+def compare(images: Sequence[Image], pfs: str | None = None, nmasters: int | None = None) -> Comparison:
+    """Compare a PFS across 2 to 8 images. Ctrl-C returns the differences so far. Raise ImageError."""
+    result = Comparison(cluster := membership(images, pfs, nmasters))
+    try:
+        for path, copies in _merged(images, cluster.members):
+            result.paths += 1
+            if kind := _kind(copies):
+                result.differences.append(_difference(path, kind, copies, cluster))
+    except KeyboardInterrupt:
+        result.interrupted = True
+    return result
+
+
+def _merged(images: Sequence[Image], members: list[Pfs | None]) -> Iterator[tuple[str, list[Copy]]]:
+    """Walk all replicas together, one directory at a time."""
+    seen: list[set[int]] = [set() for _ in members]
+    roots = [
+        _copy(pfs, pfs.root) if pfs else Copy(damage=next(iter(image.lost), None))
+        for image, pfs in zip(images, members, strict=True)
+    ]
+    stack = [("/", roots)]
+    while stack:
+        path, copies = stack.pop()
+        listings = [_listing(*it) for it in zip(members, copies, seen, strict=True)]
+        yield path, [it._replace(damage=it.damage or gap) for it, (_, gap) in zip(copies, listings, strict=True)]
+        children = sorted({child for found, _ in listings for child in found}, reverse=True)
+        stack += [(child, [found.get(child, Copy(damage=gap)) for found, gap in listings]) for child in children]
+
+
+def _listing(pfs: Pfs | None, parent: Copy, seen: set[int]) -> tuple[dict[str, Copy], Damage | None]:
+    """Return the children by path, and any damage that may hide others."""
+    if not (pfs and parent.entry):
+        return {}, parent.damage
+    found = list(pfs.listdir(parent.entry, seen)) if parent.entry.inode.kind == "directory" else []
+    gap = next((it.damage for it in found if isinstance(it, Lost) and not it.dirent), None)
+    return {it.path: _copy(pfs, it) for it in found if it.dirent}, gap
+
+
+def _copy(pfs: Pfs, found: Entry | Lost) -> Copy:
+    if isinstance(found, Lost):
+        return Copy(found.dirent, damage=found.damage)
+    try:
+        return Copy(found.dirent, found, pfs.fingerprint(found))
+    except Damage as damage:
+        return Copy(found.dirent, found, damage=damage)
+
+
+def _metadata(copy: Copy) -> dict[str, object]:
+    if not copy.entry:
+        return {}
+    fields = {name: getattr(copy.entry.inode, name) for name in (FIELDS if copy.dirent else ROOT_FIELDS)}
+    key = copy.dirent.ref.key if copy.dirent else None
+    return fields | {"modify_tid": copy.tids[1], "dirent_tid": copy.tids[0], "dirent_key": key}
+
+
+def _version(copy: Copy) -> tuple[object, ...]:
+    return copy.content, bool(copy.damage), *_metadata(copy).values()
+
+
+def _conflict(first: Copy, second: Copy) -> bool:
+    return (
+        bool(first.content and second.content) and first.content != second.content and first.tids[1] == second.tids[1]
+    )
+
+
+def _kind(copies: list[Copy]) -> str | None:
+    if any(_conflict(*pair) for pair in combinations(copies, 2)):
+        return "conflict"
+    if any(it.damage for it in copies):
+        return "damaged"
+    if len({it.content for it in copies if it.entry}) > 1:
+        return "changed"
+    if not all(it.entry for it in copies):
+        return "removed" if copies[0].entry else "added"
+    return "metadata" if len(set(map(_version, copies))) > 1 else None
+
+
+def _difference(path: str, kind: str, copies: list[Copy], cluster: Membership) -> Difference:
+    upstream, repaired = (look_up(copies, cluster.types, cluster.nmasters, it) for it in (UPSTREAM, REPAIRED))
+    present = [_metadata(it) for it in copies if it.entry]
+    fields = [name for name in (present[0] if present else ()) if len({it[name] for it in present}) > 1]
+    quorum = _quorum(copies, repaired, cluster)
+    states = [_state(it, copies[quorum[0]] if quorum else None, copies) for it in copies]
+    return Difference(path, kind, fields, quorum, states, copies, upstream, repaired)
+
+
+def _quorum(copies: list[Copy], answer: Answer, cluster: Membership) -> list[int]:
+    """Keep those winners of the vote that also have equal content and metadata, which the vote does not look at."""
+    winners = [node for node, it in enumerate(copies) if not it.entry] if answer.code == "ENOENT" else answer.valid
+    voters = [it for it in winners if cluster.types[it] in VOTERS and cluster.members[it] and not copies[it].damage]
+    support = Counter(_version(copies[it]) for it in voters)
+    return [it for it in voters if support[_version(copies[it])] >= cluster.quorum]
+
+
+def _state(copy: Copy, agreed: Copy | None, copies: list[Copy]) -> str:
+    if copy.damage:
+        return "damaged"
+    if not copy.entry:
+        return "missing"
+    if agreed and _version(copy) == _version(agreed):
+        return "current"
+    if agreed and not agreed.entry:
+        return "extra"
+    if any(_conflict(copy, it) for it in copies):
+        return "conflicting"
+    own, reference = copy.tids[::-1], max(it.tids[::-1] for it in ([agreed] if agreed else copies))
+    if own != reference:
+        return "behind" if own < reference else "ahead"
+    return "different" if agreed else "newest"

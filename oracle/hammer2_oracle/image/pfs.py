@@ -1,0 +1,173 @@
+"""The directories and files of one PFS."""
+
+import hashlib
+import posixpath
+from collections.abc import Iterator
+from itertools import groupby
+from typing import NamedTuple
+
+from hammer2_oracle.image.errors import Damage
+from hammer2_oracle.image.layout import BLOCK_BYTES, KEY_END, NAME_KEYS, PFS_TYPES, Inode, decode_name
+from hammer2_oracle.image.tree import ALL_KEYS, Node, Tree
+
+
+class Entry(NamedTuple):
+    """A path with its inode. The root has no directory entry."""
+
+    path: str
+    dirent: Node | None
+    node: Node
+    inode: Inode
+
+
+class Lost(NamedTuple):
+    """A path whose inode is unreadable or, without ``dirent``, a directory of which some entries are."""
+
+    path: str
+    dirent: Node | None
+    damage: Damage
+
+
+class Pfs:
+    """One filesystem in an image. Symbolic links are never followed."""
+
+    def __init__(self, tree: Tree, node: Node) -> None:
+        self._tree = tree
+        self.root = Entry("/", None, node, tree.inode(node))
+        self.name = self.root.inode.name
+        self.type = PFS_TYPES.get(self.root.inode.pfs_type, f"{self.root.inode.pfs_type:#x}")
+        self.cluster_id = self.root.inode.pfs_clid.hex()
+        self.empty = not tree.children(node)
+
+    def lookup(self, path: str) -> Entry:
+        """Find a path. Raise ImageError if it does not exist, and Damage if it is or may be hidden by damage."""
+        entry = self.root
+        for name in filter(None, posixpath.normpath(f"/{path}").split("/")):
+            if entry.inode.kind != "directory":
+                raise self._tree.volume.error(f"{entry.path} is a {entry.inode.kind}, not a directory")
+            names, damages = self._names(entry)
+            if name not in names:
+                raise damages[0] if damages else self._tree.volume.error(f"{path} does not exist in PFS {self.name}")
+            entry = self._entry(posixpath.join(entry.path, name), names[name])
+        return entry
+
+    def listdir(self, directory: Entry, seen: set[int] | None = None) -> Iterator[Entry | Lost]:
+        """Yield the entries by name. ``seen`` collects the directories of a walk, so that none is entered twice."""
+        seen = set() if seen is None else seen
+        seen.add(directory.inode.inum)
+        names, damages = self._names(directory)
+        yield from (Lost(directory.path, None, it) for it in damages)
+        for name, dirent in sorted(names.items()):
+            path = posixpath.join(directory.path, name)
+            try:
+                entry = self._entry(path, dirent)
+            except Damage as damage:
+                yield Lost(path, dirent, damage)
+                continue
+            if entry.inode.kind == "directory":
+                if entry.inode.inum in seen or self._belongs_elsewhere(entry, directory):
+                    yield Lost(path, dirent, dirent.damage(f"cycle or second link to directory {entry.inode.inum}"))
+                    continue
+                seen.add(entry.inode.inum)
+            yield entry
+
+    def walk(self, path: str = "/", *, recursive: bool = True) -> Iterator[Entry | Lost]:
+        """Yield everything below a directory, depth first, or the path itself if it is not a directory."""
+        start = self.lookup(path)
+        seen: set[int] = set()
+        stack = [self.listdir(start, seen) if start.inode.kind == "directory" else iter([start])]
+        while stack:
+            if (it := next(stack[-1], None)) is None:
+                stack.pop()
+                continue
+            yield it
+            if recursive and isinstance(it, Entry) and it.inode.kind == "directory":
+                stack.append(self.listdir(it, seen))
+
+    def read(self, file: str | Entry) -> Iterator[bytes]:
+        """Yield the content of a file or link in verified pieces. Raise Damage at the first bad block."""
+        entry = self.lookup(file) if isinstance(file, str) else file
+        if entry.inode.kind not in {"file", "symlink"}:
+            raise self._tree.volume.error(f"{entry.path} is a {entry.inode.kind}; expected a file")
+        position = 0
+        for offset, data in self._extents(entry):
+            yield from _zeros(offset - position)
+            yield data
+            position = offset + len(data)
+        yield from _zeros(entry.inode.size - position)
+
+    def target(self, link: Entry) -> str:
+        """Return the target of a symbolic link. Raise Damage."""
+        return decode_name(b"".join(self.read(link)))
+
+    def fingerprint(self, entry: Entry) -> str:
+        """Hash the type and content, however they are stored, without expanding holes. Raise Damage."""
+        inode = entry.inode
+        if inode.kind == "directory":
+            return inode.kind
+        digest = hashlib.sha256(b"%d %d %d %d;" % (inode.objtype, inode.size, inode.rmajor, inode.rminor))
+        for number, extents in groupby(self._extents(entry), key=lambda it: it[0] // BLOCK_BYTES):
+            block = b""
+            for offset, data in extents:
+                block = block.ljust(offset % BLOCK_BYTES, b"\0") + data
+            if block := block.rstrip(b"\0"):
+                digest.update(b"%d %d;%b" % (number, len(block), block))
+        return digest.hexdigest()
+
+    def _extents(self, entry: Entry) -> Iterator[tuple[int, bytes]]:
+        size = entry.inode.size
+        if entry.inode.embedded:
+            yield 0, entry.inode.body[:size]
+            return
+        for it in self._tree.leaves(self._tree.children(entry.node), range(size)):
+            if isinstance(it, Damage):
+                raise it
+            yield it.ref.key, self._tree.data(it)[: size - it.ref.key]
+
+    def _dirents(self, directory: Node) -> Iterator[Node | Damage]:
+        keys = range(NAME_KEYS, KEY_END) if directory == self.root.node else ALL_KEYS
+        return self._tree.leaves(self._tree.children(directory), keys)
+
+    def _names(self, directory: Entry) -> tuple[dict[str, Node], list[Damage]]:
+        names: dict[str, Node] = {}
+        damages = []
+        for it in self._dirents(directory.node):
+            try:
+                if isinstance(it, Damage):
+                    damages.append(it)
+                elif names.setdefault(name := self._tree.name(it), it) is not it:
+                    damages.append(it.damage(f"the name {name} appears twice"))
+            except Damage as damage:
+                damages.append(damage)
+        return names, damages
+
+    def _find_inode(self, inum: int) -> Node | Damage | None:
+        if inum == self.root.inode.inum:
+            return self.root.node
+        found = self._tree.leaves(self._tree.children(self.root.node), range(inum, min(inum + 1, NAME_KEYS)))
+        return min(found, key=lambda it: isinstance(it, Damage), default=None)
+
+    def _entry(self, path: str, dirent: Node) -> Entry:
+        node = self._find_inode(dirent.ref.inum) or dirent.damage(f"inode {dirent.ref.inum} does not exist")
+        if isinstance(node, Damage):
+            raise node
+        inode = self._tree.inode(node)
+        if inode.objtype != dirent.ref.objtype:
+            raise dirent.damage(f"the entry has type {dirent.ref.objtype}, but inode {inode.inum} is a {inode.kind}")
+        return Entry(path, dirent, node, inode)
+
+    def _belongs_elsewhere(self, entry: Entry, directory: Entry) -> bool:
+        """Tell whether a subdirectory's recorded parent links to it too, so that this link is the stray one."""
+        if entry.node == self.root.node:
+            return True
+        parent = None if entry.inode.iparent == directory.inode.inum else self._find_inode(entry.inode.iparent)
+        try:
+            links = self._dirents(parent) if isinstance(parent, Node) else ()
+            return any(isinstance(it, Node) and it.ref.inum == entry.inode.inum for it in links)
+        except Damage:
+            return False
+
+
+def _zeros(count: int) -> Iterator[bytes]:
+    for done in range(0, count, BLOCK_BYTES):
+        yield bytes(min(BLOCK_BYTES, count - done))

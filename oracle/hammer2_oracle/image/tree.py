@@ -1,0 +1,202 @@
+"""Walk the tree of blockrefs. Its structure is validated too, because a check code can be right for a wrong block.
+
+Sibling key ranges must be disjoint and lie within their parent's, and inodes nest at most three deep. That bounds
+every walk, even where check codes are switched off.
+"""
+
+import zlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import Enum
+from functools import lru_cache
+from typing import Final
+
+import lz4.block
+
+from hammer2_oracle.image.errors import Damage
+from hammer2_oracle.image.layout import (
+    BLOCK_BYTES,
+    BLOCKREF,
+    EMBEDDED_BYTES,
+    INODE,
+    INODE_BYTES,
+    KEY_END,
+    LONGEST_NAME,
+    NAME_KEYS,
+    SHORT_NAME,
+    Blockref,
+    BlockType,
+    Inode,
+    decode_name,
+)
+from hammer2_oracle.image.volume import Volume
+
+DEPTH_LIMIT: Final = 128
+CACHED_TABLES: Final = 128
+ALL_KEYS: Final = range(KEY_END)
+BRANCHES: Final = (BlockType.INDIRECT, BlockType.FREEMAP_NODE)
+
+
+class Scope(Enum):
+    """The owner of a block table."""
+
+    VOLUME = "the volume header"
+    SUPERROOT = "the super-root"
+    PFS = "a PFS root"
+    DIRECTORY = "a directory"
+    FILE = "a file"
+    FREEMAP = "the freemap"
+
+    def allows(self, ref: Blockref) -> bool:
+        """Tell whether such a table can hold a blockref."""
+        if self is Scope.FREEMAP:
+            return ref.type in {BlockType.FREEMAP_NODE, BlockType.FREEMAP_LEAF}
+        if ref.type == BlockType.INDIRECT:
+            return True
+        if self is Scope.FILE:
+            return ref.type == BlockType.DATA and 1 << ref.keybits <= BLOCK_BYTES
+        named = self is Scope.DIRECTORY or (self is Scope.PFS and ref.key >= NAME_KEYS)
+        return ref.type == (BlockType.DIRENT if named else BlockType.INODE) and not ref.keybits
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """A blockref at its place in the tree."""
+
+    place: str
+    ref: Blockref
+    scope: Scope
+    keys: range
+    ancestors: tuple[int, ...]
+    """The offsets of the blocks above."""
+
+    def damage(self, reason: str) -> Damage:
+        """Blame this block."""
+        return Damage(self.place, reason, self.ref, self.keys)
+
+
+class Tree:
+    """The blocks under the current volume header. Methods that return one block's content raise Damage."""
+
+    def __init__(self, volume: Volume) -> None:
+        self.volume = volume
+        self.children = lru_cache(CACHED_TABLES)(self._children)
+
+    def top(self, scope: Scope) -> list[Node | Damage]:
+        """Return the header's table for the VOLUME or the FREEMAP."""
+        header = self.volume.current
+        if scope is Scope.FREEMAP:
+            return _table(header.freemap, "freemap[{}]", scope, ALL_KEYS, ()) if header else []
+        if not header:
+            return [Damage("sroot", "no volume header is valid")]
+        return _table(header.sroot, "sroot[{}]", scope, ALL_KEYS, ()) or [Damage("sroot", "the super-root is missing")]
+
+    def _children(self, node: Node) -> list[Node | Damage]:
+        """Return the table of an inode or indirect block: misplaced entries first, then the others by key."""
+        if node.ref.type in BRANCHES:
+            data, scope, keys = self.volume.read(node.place, node.ref), node.scope, node.keys
+            if len(data) < BLOCKREF.size:
+                raise node.damage("the indirect block is smaller than a blockref")
+        else:
+            inode = self.inode(node)
+            own = Scope.DIRECTORY if inode.kind == "directory" else Scope.FILE
+            scope = {Scope.VOLUME: Scope.SUPERROOT, Scope.SUPERROOT: Scope.PFS}.get(node.scope, own)
+            data, keys = b"" if inode.embedded else inode.body, ALL_KEYS
+        return _table(data, node.place + "/{}", scope, keys, (*node.ancestors, node.ref.offset))
+
+    def leaves(self, table: list[Node | Damage], keys: range = ALL_KEYS) -> Iterator[Node | Damage]:
+        """Yield the entries in a range of keys, descending through indirect blocks."""
+        low, high = keys.start, keys.stop
+        for it in table:
+            if it.keys.start >= high or it.keys.stop <= low:
+                continue
+            if isinstance(it, Damage) or it.ref.type not in BRANCHES:
+                yield it
+                continue
+            try:
+                yield from self.leaves(self.children(it), keys)
+            except Damage as damage:
+                yield damage
+
+    def inode(self, node: Node) -> Inode:
+        """Read an inode."""
+        data = self.volume.read(node.place, node.ref)
+        if len(data) != INODE_BYTES:
+            raise node.damage(f"the inode has {len(data):,} bytes instead of {INODE_BYTES:,}")
+        inode = Inode._make(INODE.unpack(data))
+        if node.scope is Scope.PFS and inode.inum != node.ref.key:
+            raise node.damage(f"found inode {inode.inum} instead of {node.ref.key}")
+        if node.scope is not Scope.PFS and (inode.kind != "directory" or inode.name_len > LONGEST_NAME):
+            raise node.damage("the root inode is not a directory with a valid name")
+        if inode.embedded and inode.kind == "directory":
+            raise node.damage("the directory has embedded data")
+        limit = EMBEDDED_BYTES if inode.embedded else BLOCK_BYTES if inode.kind == "symlink" else 2**63 - 1
+        if inode.size > limit:
+            raise node.damage(f"the size {inode.size:,} exceeds the limit of {limit:,}")
+        return inode
+
+    def name(self, node: Node) -> str:
+        """Read the name of a directory entry."""
+        ref = node.ref
+        name = (ref.check if ref.name_len <= SHORT_NAME else self.volume.read(node.place, ref))[: ref.name_len]
+        if ref.name_len > min(len(name), LONGEST_NAME) or name in {b"", b".", b".."} or b"/" in name or 0 in name:
+            raise node.damage("the directory entry has an invalid name")
+        return decode_name(name)
+
+    def data(self, node: Node) -> bytes:
+        """Read and decompress a block of a file."""
+        stored, limit = self.volume.read(node.place, node.ref), len(node.keys)
+        try:
+            data = _decompressed(node.ref.methods & 15, stored, limit)
+        except (ValueError, zlib.error) as error:
+            raise node.damage(f"cannot decompress: {error}") from None
+        if len(data) > limit:
+            raise node.damage(f"the data is larger than its key range of {limit:,} bytes")
+        return data
+
+
+def _table(data: bytes, place: str, scope: Scope, keys: range, ancestors: tuple[int, ...]) -> list[Node | Damage]:
+    used = [(slot, Blockref._make(it)) for slot, it in enumerate(BLOCKREF.iter_unpack(data)) if it[0]]
+    misplaced: list[Node | Damage] = []
+    placed: list[Node | Damage] = []
+    end = 0
+    for slot, ref in sorted(used, key=lambda it: it[1].key):
+        node = Node(place.format(slot), ref, scope, ref.keys, ancestors)
+        # The right key of a misplaced entry is unknown, so no gap in this table can be taken for a hole.
+        if ref.key not in keys or node.keys.stop > keys.stop or ref.key % (1 << ref.keybits):
+            misplaced.append(Damage(node.place, "the key range is misaligned or outside its parent's", ref, keys))
+            continue
+        if ref.key < end:
+            misplaced.append(Damage(node.place, "the key range overlaps another", ref, keys))
+            continue
+        end = node.keys.stop
+        if ref.offset in ancestors:
+            placed.append(node.damage("cycle: the blockref points to a block above it"))
+        elif len(ancestors) > DEPTH_LIMIT:
+            placed.append(node.damage(f"the tree is deeper than {DEPTH_LIMIT} levels"))
+        elif not scope.allows(ref):
+            placed.append(node.damage(f"this type or key range is impossible in {scope.value}"))
+        else:
+            placed.append(node)
+    return misplaced + placed
+
+
+def _decompressed(method: int, stored: bytes, limit: int) -> bytes:
+    match method:
+        case 0 | 1:
+            return stored
+        case 2:
+            length = int.from_bytes(stored[:4], "little")
+            if length > len(stored) - 4:
+                raise ValueError("the lz4 data is longer than its block")
+            try:
+                return bytes(lz4.block.decompress(stored[4 : 4 + length], uncompressed_size=limit))
+            except lz4.block.LZ4BlockError:
+                raise ValueError(f"the lz4 data is invalid or expands beyond {limit:,} bytes") from None
+        case 3:
+            stream = zlib.decompressobj()
+            data = stream.decompress(stored, limit + 1)
+            if not stream.eof:
+                raise ValueError(f"the zlib data is incomplete or expands beyond {limit:,} bytes")
+            return data
+    raise ValueError(f"unknown compression method {method}")

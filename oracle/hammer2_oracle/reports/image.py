@@ -1,0 +1,187 @@
+"""The output of ``hammer2-cluster image``: a JSON object for each command, and the text made from that object."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from hammer2_oracle.image import Comparison, Damage, Difference, Entry, FsckReport, Image, Lost, Pfs
+from hammer2_oracle.image.comparison import KINDS
+from hammer2_oracle.image.layout import ZONE_BYTES
+from hammer2_oracle.terminal.words import counted
+
+Json = dict[str, Any]
+SUBTYPES: Final = {1: " snapshot", 2: " automatic snapshot"}
+
+
+def info_json(image: Image) -> Json:
+    """Describe the headers and the PFSs."""
+    volume, current = image.volume, image.volume.current
+    headers = [
+        {
+            "index": it.copy,
+            "offset": it.copy * ZONE_BYTES,
+            "mirror_tid": it.mirror_tid,
+            "freemap_tid": it.freemap_tid,
+            "valid": not it.problem,
+            "sums": it.sums,
+            "problem": it.problem,
+        }
+        for it in volume.headers
+    ]
+    return {
+        "image": volume.name,
+        "size": volume.size,
+        "version": current.version if current else None,
+        "fsid": current.fsid.hex() if current else None,
+        "current_header": current.copy if current else None,
+        "headers": headers,
+        "pfs": [_pfs_json(it) for it in image.filesystems.values()],
+        "damage": [str(it) for it in image.lost],
+    }
+
+
+def _pfs_json(pfs: Pfs) -> Json:
+    inode, ref = pfs.root.inode, pfs.root.node.ref
+    return {
+        "name": pfs.name,
+        "type": pfs.type,
+        "subtype": inode.pfs_subtype,
+        "cluster_id": pfs.cluster_id,
+        "fsid": inode.pfs_fsid.hex(),
+        "nmasters": inode.pfs_nmasters,
+        "modify_tid": ref.modify_tid,
+        "mirror_tid": ref.mirror_tid,
+    }
+
+
+def info_text(info: Json) -> Iterator[str]:
+    """Yield a line for the volume, each header and each PFS."""
+    yield f"{info['image']}: HAMMER2 version {info['version'] or 'unknown'}, {info['size']:,} bytes"
+    for it in info["headers"]:
+        state = "current" if it["index"] == info["current_header"] else it["problem"] or "valid"
+        yield f"header {it['index']}: mirror_tid {it['mirror_tid']}, freemap_tid {it['freemap_tid']}, {state}"
+    for it in info["pfs"]:
+        numbers = ", ".join(f"{name} {it[name]}" for name in ("nmasters", "modify_tid", "mirror_tid"))
+        kind = it["type"] + SUBTYPES.get(it["subtype"], "")
+        yield f"PFS {it['name']}: {kind}, cluster id {it['cluster_id']}, {numbers}"
+    yield from (f"damaged: {it}" for it in info["damage"])
+
+
+def entry_json(pfs: Pfs, entry: Entry | Lost) -> Json:
+    """Describe a path, or the damage that hides it."""
+    if isinstance(entry, Lost):
+        return {"path": entry.path, "damage": str(entry.damage)}
+    try:
+        link = {"target": pfs.target(entry)} if entry.inode.kind == "symlink" else {}
+    except Damage as damage:
+        return {"path": entry.path, "damage": str(damage)}
+    fields = {name: getattr(entry.inode, name) for name in ("inum", "size", "mode", "nlinks", "mtime")}
+    tids = {"modify_tid": entry.node.ref.modify_tid, "dirent_tid": entry.dirent and entry.dirent.ref.modify_tid}
+    return {"path": entry.path, "type": entry.inode.kind} | fields | tids | link
+
+
+def entry_text(entry: Json) -> str:
+    """Return a line of a listing."""
+    if "damage" in entry:
+        return f"{'damaged':<27} {entry['path']}: {entry['damage']}"
+    target = f" -> {entry['target']}" if "target" in entry else ""
+    return f"{entry['type']:<9} {entry['mode']:04o} {entry['size']:>12} {entry['path']}{target}"
+
+
+def fsck_json(name: str, report: FsckReport) -> Json:
+    """Describe the bad blocks."""
+    bad = []
+    for damage, pfs, inum, affected in report.findings:
+        ref = damage.ref
+        block = {"type": ref.type_name, "key": ref.key, "offset": ref.offset, "bytes": ref.size} if ref else {}
+        paths = [{"path": path, "part": part} for path, part in affected.items()]
+        bad.append(
+            {"place": damage.place, **block, "reason": damage.reason, "pfs": pfs, "inum": inum, "affected": paths}
+        )
+    counts = {"blockrefs": report.blockrefs, "unchecked": report.unchecked}
+    return {
+        "image": name,
+        "clean": not (bad or report.interrupted),
+        "bad": bad,
+        **counts,
+        "interrupted": report.interrupted,
+    }
+
+
+def fsck_text(report: Json) -> Iterator[str]:
+    """Yield each bad block with its paths, then the totals."""
+    for it in report["bad"]:
+        block = f" ({it['type']} at {it['offset']:#x})" if "type" in it else ""
+        yield f"{it['place']}{block}: {it['reason']}"
+        for lost in it["affected"]:
+            yield f"    PFS {it['pfs']}: {lost['path']} {lost['part']}".rstrip()
+        if it["pfs"] is None and it["place"].startswith("sroot"):
+            yield "    / and everything below it, in each PFS stored there"
+        elif it["pfs"] is not None and not it["affected"]:
+            yield f"    PFS {it['pfs']}: no path was found to inode {it['inum'] or 'numbers in this block'}"
+    verdict = "clean" if report["clean"] else "damaged" if report["bad"] else "undecided"
+    counts = f"{counted(report['blockrefs'], 'blockref')}, {counted(len(report['bad']), 'bad block')}"
+    unchecked = f", {report['unchecked']:,} without a check code" if report["unchecked"] else ""
+    yield f"{report['image']}: {verdict}; {counts}{unchecked}"
+
+
+def compare_json(names: Sequence[str], result: Comparison) -> Json:
+    """Describe the cluster and each difference."""
+    cluster = result.cluster
+    return {
+        "pfs": cluster.pfs,
+        "agree": result.agree,
+        "nodes": [
+            {"image": name} | (_pfs_json(it) if it else {}) for name, it in zip(names, cluster.members, strict=True)
+        ],
+        "nmasters": cluster.nmasters,
+        "derivation": cluster.derivation,
+        "quorum": cluster.quorum,
+        "problems": cluster.problems,
+        "paths": result.paths,
+        "differences": [_difference_json(it) for it in result.differences],
+        "interrupted": result.interrupted,
+    }
+
+
+def _difference_json(it: Difference) -> Json:
+    nodes = [
+        {"state": state, "modify_tid": copy.tids[1] if copy.entry else None, "damage": copy.damage and str(copy.damage)}
+        for state, copy in zip(it.states, it.copies, strict=True)
+    ]
+    votes = {"upstream": it.upstream._asdict(), "repaired": it.repaired._asdict(), "votes_differ": it.votes_differ}
+    return {"path": it.path, "kind": it.kind, "fields": it.fields, "quorum": it.quorum, "nodes": nodes} | votes
+
+
+def compare_text(report: Json) -> Iterator[str]:
+    """Yield the nodes, the differences with the worst kind first, and the totals."""
+    for node, it in enumerate(report["nodes"]):
+        yield f"node {node}: {it['image']} ({it.get('type', 'no PFS')})"
+    yield f"{counted(report['nmasters'], 'master')}, quorum {report['quorum']} ({report['derivation']})"
+    yield from report["problems"]
+    totals = Counter(it["kind"] for it in report["differences"])
+    kinds = [it for it in KINDS if totals[it]]
+    for kind in kinds:
+        yield f"{kind} ({KINDS[kind]}):"
+        for it in report["differences"]:
+            if it["kind"] == kind:
+                yield from _difference_text(it)
+    verdict = {True: "the replicas agree", False: "the replicas differ", None: "undecided"}[report["agree"]]
+    counts = [counted(report["paths"], "path"), *(f"{totals[it]:,} {it}" for it in kinds)]
+    yield f"PFS {report['pfs']}: {verdict}; {', '.join(counts)}"
+
+
+def _difference_text(difference: Json) -> Iterator[str]:
+    quorum = ", ".join(map(str, difference["quorum"]))
+    parts = [f"quorum {quorum}" if quorum else "no quorum"]
+    for node, it in enumerate(difference["nodes"]):
+        parts.append(f"node {node} {it['state']}" + ("" if it["modify_tid"] is None else f" (tid {it['modify_tid']})"))
+    fields = f" [{', '.join(difference['fields'])}]" if difference["kind"] == "metadata" else ""
+    yield f"  {difference['path']}{fields}: {'; '.join(parts)}"
+    yield from (f"      node {node}: {it['damage']}" for node, it in enumerate(difference["nodes"]) if it["damage"])
+    if difference["votes_differ"] or difference["kind"] == "conflict":
+        yield "      " + "; ".join(f"{it} vote: {_answer(difference[it])}" for it in ("upstream", "repaired"))
+
+
+def _answer(answer: Json) -> str:
+    return str(answer["code"]) if answer["focus"] is None else f"reads node {answer['focus']}"

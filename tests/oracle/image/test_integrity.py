@@ -1,0 +1,136 @@
+"""Damage is found, attributed to its paths, contained, and never read as data."""
+
+import random
+import zlib
+from contextlib import suppress
+
+import lz4.block
+import pytest
+
+from hammer2_oracle.image import Damage, Entry, Image, ImageError, compare, fsck
+from tests.support.image_kit import Sample, number, run
+
+FILE = "/d1/d2/t100000"
+
+
+def readable(image):
+    """Return the fingerprint of each path that can be read."""
+    found = {}
+    for pfs in image.filesystems.values():
+        for it in pfs.walk():
+            with suppress(Damage):
+                if isinstance(it, Entry):
+                    found[it.path] = pfs.fingerprint(it)
+    return found
+
+
+@pytest.mark.slow
+def test_each_corrupt_block_is_reported_alone_and_hides_only_its_subtree(tmp_path):
+    sample, draw = Sample("mx1", tmp_path), random.Random(1)
+    with Image(sample.path) as image:
+        whole = readable(image)
+    places = {path: [sample.place(path), sample.place(path, "DIRENT")] for path in whole}
+    for place in [place for place, it in sample.refs.items() if it["check_ok"]]:
+        sample.corrupt(place, draw.randrange(sample.refs[place]["bytes"]))
+        hit = [path for path in whole if any(f"{it}/".startswith(f"{place}/") for it in places[path])]
+        hit += [path for path in whole if whole[path] != "directory" and place.startswith(f"{places[path][0]}/")]
+        kept = {path: it for path, it in whole.items() if not any(f"{path}/".startswith(f"{top}/") for top in hit)}
+        with Image(sample.path) as image:
+            (finding,) = fsck(image).findings
+            assert (finding.damage.place, readable(image)) == (place, kept)
+            assert image.lost or all(path.startswith(tuple(finding.affected)) for path in hit)
+        sample.restore()
+
+
+def test_cat_stops_before_a_bad_block(tmp_path):
+    good, bad = (run("cat", Sample(it, tmp_path).path, FILE) for it in ("mx1", "baddata"))
+    assert (good.exit_code, bad.exit_code, bad.stdout_bytes) == (0, 1, good.stdout_bytes[:65536])
+
+
+BOMB = lz4.block.compress(bytes(2**20), store_size=False)
+FORGERIES = {
+    "outside the image": lambda it, at: it.edit_ref(at, 32, number(2**63 + 10)),
+    "impossible block size": lambda it, at: it.edit_ref(at, 32, b"\x3f"),
+    "cycle": lambda it, at: it.edit_ref(at, 32, number(it.offset("sroot[0]") + 10)),
+    "impossible in a file": lambda it, at: it.edit_ref(at, 0, b"\1"),
+    "overlaps": lambda it, at: it.edit_ref(at, 8, number(65536)),
+    "misaligned": lambda it, at: it.edit_ref(at, 8, number(2**40 + 1)),
+    "lz4 data is invalid or expands": lambda it, at: it.edit_block(at, 0, number(len(BOMB), 4) + BOMB),
+    "zlib data is incomplete or expands": lambda it, at: (
+        it.edit_ref(at, 1, b"\x33") or it.edit_block(at, 0, zlib.compress(bytes(2**20)))
+    ),
+    "inode 9 does not exist": lambda it, _: it.edit_ref(it.place(FILE, "DIRENT"), 48, number(9)),
+    "exceeds the limit of 512": lambda it, _: it.edit_block(it.place(FILE), 0x51, b"\1"),
+}
+
+
+@pytest.mark.parametrize("cause", FORGERIES)
+def test_damage_with_valid_check_codes_is_found(cause, tmp_path):
+    sample = Sample("mx1", tmp_path)
+    FORGERIES[cause](sample, sample.place(FILE) + "/0")
+    checked, read = run("fsck", sample.path), run("cat", sample.path, FILE)
+    assert (checked.exit_code, read.exit_code, read.stdout) == (1, 1, "")
+    assert cause in checked.stdout
+    assert FILE in checked.stdout
+
+
+@pytest.mark.parametrize("inum", [1, 1033, 1040])
+def test_a_stray_link_to_a_directory_is_not_followed(inum, tmp_path):
+    sample = Sample("mx1", tmp_path)
+    sample.edit_ref(sample.place("/d1/d2", "DIRENT"), 48, number(inum))
+    assert "/d1/d2 and everything below it" in run("fsck", sample.path).stdout
+    listed = run("ls", "-R", sample.path)
+    assert (listed.exit_code, listed.stdout.count(" /many/file")) == (1, 120)
+
+
+def test_an_image_without_a_valid_header_is_damaged(tmp_path):
+    sample = Sample("mx3", tmp_path)
+    for copy in range(4):
+        sample.write((copy << 31) + 0x2000, b"x")
+    assert [run(it, sample.path).exit_code for it in ("info", "ls", "fsck")] == [1, 1, 1]
+
+
+def test_an_interrupted_run_is_not_a_pass(tmp_path):
+    def interrupt(size):
+        if size > 1024:
+            raise KeyboardInterrupt
+
+    with Image(Sample("mx1", tmp_path).path, interrupt) as image:
+        assert fsck(image).interrupted
+        assert compare([image, image]).agree is None
+
+
+def mutate(sample, draw):
+    place = draw.choice(list(sample.refs))
+    data = draw.choice([bytes([draw.randrange(8)]), draw.randbytes(1), b"\xff" * 8, bytes(8)])
+    match draw.randrange(8):
+        case 0:
+            sample.edit_header(draw.randrange(0x80), data)
+        case 1 | 2 | 3 if sample.refs[place]["check_ok"]:
+            sample.edit_block(place, draw.choice([0, 0x50, 0x51, 0x58, 0x60, 0x80, 0x87, draw.randrange(1016)]), data)
+        case 4:  # another block, unchecked
+            sample.edit_ref(place, 32, number(int(draw.choice(list(sample.refs.values()))["data_off"], 16)))
+            sample.edit_ref(place, 1, b"\0")
+        case _:
+            sample.edit_ref(place, draw.choice([0, 1, 3, 8, 15, 24, 32, 34, 48, 56, 58, 64]), data)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "rounds"), [("mx3", 400), ("mx1", 40), ("mx2", 40)])
+def test_mutations_with_recomputed_check_codes(name, rounds, tmp_path):
+    sample, original, statuses = Sample(name, tmp_path), Sample(name, tmp_path / "original"), set()
+    with Image(original.path) as image:
+        whole = readable(image)
+    for seed in range(rounds):
+        draw = random.Random(seed)
+        for _ in range(draw.randint(1, 3)):
+            mutate(sample, draw)
+        commands = [["fsck"], ["compare", "--pfs=CL", original.path], ["ls", "-R", "--pfs=CL"], ["info"]]
+        checked, compared, listed, shown = (run(*it, sample.path) for it in commands)
+        assert {it.exit_code for it in (checked, compared, listed, shown)} <= {0, 1, 2}, seed
+        assert checked.exit_code or "damaged" not in compared.stdout + listed.stdout, seed
+        with suppress(ImageError), Image(sample.path) as image:
+            assert compared.exit_code or readable(image) == whole, seed
+        statuses.add(checked.exit_code)
+        sample.restore()
+    assert statuses >= {0, 1}

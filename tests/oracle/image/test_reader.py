@@ -1,0 +1,94 @@
+"""The reader against the facts of the sample images, and the files that it refuses."""
+
+import hashlib
+import json
+import os
+
+import pytest
+
+from hammer2_oracle.image import Image, fsck
+from tests.support.image_kit import Sample, number, run
+
+
+@pytest.mark.parametrize("name", ["na", "nb", "nc", "mx1", "mx2", "mx3", "baddata", "badheader"])
+def test_the_facts_are_reproduced(name, tmp_path):
+    sample = Sample(name, tmp_path)
+    facts, info = sample.facts, json.loads(run("info", sample.path, "--json").stdout)
+    assert info["current_header"] == facts["current_header"]
+    for ours, theirs in zip(info["headers"], facts["headers"], strict=True):
+        assert theirs.items() <= (ours | {f"icrc_{it}_ok": ok for it, ok in ours["sums"].items()}).items()
+    for ours, theirs in zip(info["pfs"], facts["pfs"], strict=True):
+        assert all(ours[it] == theirs[it] for it in ("name", "modify_tid", "mirror_tid"))
+        assert (ours["cluster_id"], ours["type"]) == (theirs["pfs_clid"], {3: "SLAVE", 6: "MASTER"}[theirs["pfs_type"]])
+    with Image(sample.path) as image:
+        report = fsck(image)
+        assert report.blockrefs == len(facts["blockrefs"])
+        assert [it.damage.place for it in report.findings] == (["header[2]"] if name == "badheader" else facts["bad"])
+        assert [" ".join(pair) for it in report.findings for pair in it.affected.items()] == facts.get("affected", [])
+        for pfs, entries in facts.get("trees", {}).items():
+            for entry, expected in zip(image.pfs(pfs).walk(), entries, strict=True):
+                found = as_fact(image, image.pfs(pfs), entry)
+                assert {it: found[it] for it in expected} == expected
+    assert run("fsck", sample.path).exit_code == name.startswith("bad")
+
+
+def as_fact(image, pfs, entry):
+    inode, dirent = entry.inode, entry.dirent.ref
+    fact = inode._asdict() | {"path": entry.path, "mode": oct(inode.mode), "embedded": inode.embedded}
+    fact |= {"dirent_objtype": dirent.objtype, "dirent_key": hex(dirent.key), "dirent_modify_tid": dirent.modify_tid}
+    if inode.kind != "directory":
+        fact |= {"sha256": hashlib.sha256(b"".join(pfs.read(entry.path))).hexdigest(), "target": pfs.target(entry)}
+        refs, methods = (
+            [it.ref for it in image.tree.leaves(image.tree.children(entry.node))],
+            ["none", "autozero", "lz4", "zlib"],
+        )
+        fact["blocks"] = [[it.key, methods[it.methods & 15], it.size, len(it.keys)] for it in refs]
+    return fact | {"inode_modify_tid": entry.node.ref.modify_tid}
+
+
+REFUSED = {
+    "is empty": lambda it: os.truncate(it.path, 0),
+    "truncated inside": lambda it: os.truncate(it.path, 1000),
+    "truncated to 1,073,741,824": lambda it: os.truncate(it.path, 2**30),
+    "no HAMMER2 volume header": lambda it: it.path.write_text("text"),
+    "unpack it": lambda it: it.path.write_bytes(b"\xfd7zXZ\0"),
+    "big-endian": lambda it: it.path.write_bytes(it.read(0, 8)[::-1]),
+    "version 3": lambda it: it.edit_header(0x30, b"\3"),
+    "multi-volume": lambda it: it.edit_header(0x3C, b"\2"),
+    "check method sha192": lambda it: it.edit_ref("sroot[0]/0", 1, b"\x40"),
+    "No such file": lambda it: it.path.unlink(),
+    "is a directory": lambda it: it.path.unlink() or it.path.mkdir(),
+    "is a pipe": lambda it: it.path.unlink() or os.mkfifo(it.path),
+}
+
+
+@pytest.mark.parametrize("cause", REFUSED)
+def test_an_unusable_file_gets_one_line(cause, tmp_path):
+    REFUSED[cause](sample := Sample("mx3", tmp_path))
+    for command in ("info", "ls", "fsck"):
+        result = run(command, sample.path)
+        assert (result.exit_code, result.stdout, result.stderr.count("\n")) == (2, "", 1)
+        assert cause in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("arguments", "cause"),
+    [("/x", "does not exist"), ("/d1", "is a directory"), ("/one/x", "not a directory"), ("/one --pfs X", "CL, LOCAL")],
+)
+def test_a_wrong_name_is_bad_usage(arguments, cause, tmp_path):
+    result = run("cat", Sample("mx1", tmp_path).path, *arguments.split())
+    assert result.exit_code == 2
+    assert cause in result.stderr
+
+
+def test_any_name_is_listed_safely_and_can_be_read(tmp_path):
+    sample = Sample("mx1", tmp_path)
+    sample.edit_ref(sample.place("/one", "DIRENT"), 64, b"\x1b\xff\n")
+    assert r"/\x1b\xff\n" in run("ls", sample.path).stdout
+    assert len(run("cat", sample.path, "\x1b\udcff\n").stdout_bytes) == 1
+
+
+def test_holes_cost_nothing(tmp_path):
+    sample = Sample("mx1", tmp_path)
+    sample.edit_block(sample.place("/d1/t5000"), 0x60, number(2**60))
+    assert run("fsck", sample.path).exit_code == run("compare", sample.path, sample.path).exit_code == 0
