@@ -124,12 +124,15 @@ def _reductions(operations: list[Operation], culprit: Operation, budget: Budget)
     while not obstacle(part := visibility.closure(fixed + others[:size], budget), budget):
         size *= 2
     yield part
-    seeds = others[:size]
+    # Observers come last and so are dropped first: each brings its possible sources along.
+    seeds = sorted((it for it in part if it.certain and it not in fixed), key=lambda it: (it.f in {"read", "cas"}, it.end))
+    size = 2 << len(seeds).bit_length()
     while size := size // 2:
         for at in reversed(range(0, len(seeds), size)):
-            fewer = seeds[:at] + seeds[at + size :]
-            if obstacle(part := visibility.closure(fixed + fewer, budget), budget):
-                seeds = fewer
+            smaller = visibility.closure(fixed + seeds[:at] + seeds[at + size :], budget)
+            if len(smaller) < len(part) and obstacle(smaller, budget):
+                kept = set(part := smaller)
+                seeds = [it for it in seeds if it in kept]
                 yield part
 
 

@@ -87,5 +87,5 @@ def _possible(violation: Violation) -> str:
         return "Possible values: none found within the limits of the explanation"
     texts = [literal(it) for it in violation.possible]
     shared = len(commonprefix([*texts, literal(violation.operation.value)]))  # noqa: RUF071 - not paths
-    values = ", ".join(f"...{it[shared - 20 :]}" if shared > 40 else it for it in texts)
+    values = ", ".join(f'"...{it[shared - 10 :]}' if shared > 24 and it[0] == '"' else it for it in texts)
     return f"Possible values{'' if violation.exhaustive else ' include'}: {values}"

@@ -1,4 +1,4 @@
-"""Draw histories as one self-contained HTML page, with a row for each client."""
+"""Draw histories as one self-contained HTML page, with a row for each client process."""
 
 from bisect import bisect_left
 from collections.abc import Sequence
@@ -59,14 +59,7 @@ def _layout(title: str, operations: list[Operation], faults: list[Fault], culpri
 
 
 def _rows(operations: list[Operation]) -> list[list[Operation]]:
-    """Group by client. A client gets a new process number after a timeout, so a new process continues such a row."""
     processes: dict[Process, list[Operation]] = {}
     for it in operations:
         processes.setdefault(it.process, []).append(it)
-    rows: list[list[Operation]] = []
-    for own in processes.values():
-        if row := next((it for it in rows if it[-1].outcome == "info" and it[-1].end < own[0].start), None):
-            row.extend(own)
-        else:
-            rows.append(own)
-    return sorted(rows, key=lambda row: (isinstance(row[0].process, str), row[0].process))
+    return sorted(processes.values(), key=lambda row: (isinstance(row[0].process, str), row[0].process))
