@@ -28,6 +28,7 @@ PORTABLE = {
     f"conform --slots 0 -- {PORT} wrong": 1,
     "replay divergences": 1,
     "harness c": 0,
+    "image info vectors.jsonl": 2,
     "store init s --size 1M": 0,
     "store put s vectors.jsonl": 0,
     "claims C36": 3,

@@ -11,7 +11,6 @@ from itertools import groupby, pairwise
 from typing import TYPE_CHECKING, Any
 
 from hammer2_proofs.explorer.layout import WORD_BITS, Key, Layout, alike_keys
-from hammer2_proofs.explorer.machine import Machine, place
 from hammer2_proofs.explorer.translate import CHOICE, Translator
 from hammer2_spec.transition_system import Action, Model
 
@@ -259,7 +258,7 @@ class Kernels:
 
     def begin(self) -> "Machine":
         """What is there, else machine code that is made sooner and runs slower: enough for the first states."""
-        from hammer2_proofs.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
+        from hammer2_proofs.explorer.machine import Machine, place  # noqa: PLC0415 - llvmlite is optional
 
         is_there = self._machine is not None or place(self.text).exists()
         return self.load() if is_there else Machine(self.text, level=0)
