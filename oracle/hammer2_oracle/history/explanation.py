@@ -125,7 +125,9 @@ def _reductions(operations: list[Operation], culprit: Operation, budget: Budget)
         size *= 2
     yield part
     # Observers come last and so are dropped first: each brings its possible sources along.
-    seeds = sorted((it for it in part if it.certain and it not in fixed), key=lambda it: (it.f in {"read", "cas"}, it.end))
+    seeds = sorted(
+        (it for it in part if it.certain and it not in fixed), key=lambda it: (it.f in {"read", "cas"}, it.end)
+    )
     size = 2 << len(seeds).bit_length()
     while size := size // 2:
         for at in reversed(range(0, len(seeds), size)):

@@ -15,7 +15,7 @@ configurations are merged. These reductions lose no linearization:
 from bisect import bisect_left
 from collections.abc import Iterator
 from heapq import heappop, heappush
-from typing import Final
+from typing import Final, NamedTuple
 
 from hammer2_oracle.history.budget import Budget
 from hammer2_oracle.history.model import NEVER, as_text
@@ -29,14 +29,26 @@ Configuration = tuple[State, Action | None, int, int, int]
 those that are *spent*, and the timed-out actions that are *used*."""
 
 
-def advance(
-    plan: Plan, step: Step, frontier: list[Configuration], width: int, counted: int, budget: Budget
-) -> tuple[list[Configuration], bool]:
-    """Return up to ``width`` configurations after the step, and whether none had to be left out.
+class Beam(NamedTuple):
+    """How thoroughly a step searches."""
 
-    Timed-out actions outside the bit set ``counted`` may take effect any number of times.
-    """
-    target = step.pending[0]
+    width: int
+    """The number of configurations to keep."""
+    counted: int = -1
+    """Timed-out actions outside this bit set may take effect any number of times."""
+    scarce: int = 0
+    """Timed-out actions to save for later if possible."""
+
+    def cost(self, used: int) -> int:
+        """Weigh the timed-out actions that a configuration has used."""
+        return used.bit_count() + 4 * (used & self.scarce).bit_count()
+
+
+def advance(
+    plan: Plan, step: Step, frontier: list[Configuration], beam: Beam, budget: Budget
+) -> tuple[list[Configuration], bool]:
+    """Return the configurations after the step, and whether none had to be left out."""
+    target, width = step.pending[0], beam.width
     bit = target.bit
     done: list[Configuration] = []
     unfinished: list[Configuration] = []
@@ -50,9 +62,9 @@ def advance(
         if owed & bit or (target.kind >= WRITE and not spent & bit):
             unfinished.append((state, owner, owed, spent, used))
     budget.spend(len(frontier))
-    complete = not unfinished or _Moves(plan, step, counted).explore(unfinished, done, width, budget)
+    complete = not unfinished or _Moves(plan, step, beam).explore(unfinished, done, budget)
     if len(done) > 1 and (unfinished or len(done) > width):
-        done = _best(done, width + 1, plan.slots, budget)
+        done = _best(done, beam, plan.slots, budget)
     return done[:width], complete and len(done) <= width
 
 
@@ -64,18 +76,16 @@ def _satisfied(action: Action, state: State) -> bool:
     return action.kind == APPEND and (state is UNSEEN or state is ANY)
 
 
-def _promise(it: Configuration) -> tuple[int, int]:
-    return it[4].bit_count(), 2 * it[2].bit_count() + it[3].bit_count()
-
-
-def _best(found: list[Configuration], count: int, slots: int, budget: Budget) -> list[Configuration]:
+def _best(found: list[Configuration], beam: Beam, slots: int, budget: Budget) -> list[Configuration]:
     """Return the most promising configurations that no other one dominates, spread over many states."""
     kept: list[tuple[int, int, Configuration]] = []
     rivals: dict[tuple[State, Action | None], list[int]] = {}
-    for it in sorted(found, key=_promise):
+    for it in sorted(
+        found, key=lambda it: (beam.cost(it[4]), it[0] is UNSEEN, 2 * it[2].bit_count() + it[3].bit_count())
+    ):
         debts = (it[4] << slots | it[3]) << slots | it[2]
         group = rivals.setdefault(it[:2], [])
-        if len(group) == count:
+        if len(group) > beam.width:
             continue
         budget.spend(len(group) >> 5)
         for other in group:
@@ -84,15 +94,15 @@ def _best(found: list[Configuration], count: int, slots: int, budget: Budget) ->
         else:
             group.append(debts)
             kept.append((len(group), len(kept), it))
-    return [it for _, _, it in sorted(kept)[:count]]
+    return [it for _, _, it in sorted(kept)]
 
 
 class _Moves:
     """The ways to extend a configuration at one step."""
 
-    def __init__(self, plan: Plan, step: Step, counted: int) -> None:
-        self.plan, self.counted, self.target = plan, counted, step.pending[0]
-        self.offered = (1 << step.timeouts) - 1
+    def __init__(self, plan: Plan, step: Step, beam: Beam) -> None:
+        self.plan, self.beam, self.target = plan, beam, step.pending[0]
+        self.offered, self.expired = (1 << step.timeouts) - 1, step.expired
         self.demand = plan.demand(step)
         self.mutators: list[Action] = []
         self.flips: dict[State, int] = {}
@@ -117,25 +127,28 @@ class _Moves:
             elif it.kind == WRITE and plan.last_read.get(plan.root(it.value), NEVER) < self.target.end:
                 self.finished.append(it)
 
-    def explore(self, starts: list[Configuration], done: list[Configuration], width: int, budget: Budget) -> bool:
+    def explore(self, starts: list[Configuration], done: list[Configuration], budget: Budget) -> bool:
         """Add the extensions that place the target to ``done``, cheapest first. Return whether all were tried."""
         bit, mutates = self.target.bit, self.target.kind >= WRITE
         seen = set(starts)
-        queue = sorted((it[4].bit_count(), 0, order, False, it) for order, it in enumerate(starts))
+        queue = sorted((self.beam.cost(it[4]), 0, order, False, it) for order, it in enumerate(starts))
         expanded = 0
         while queue:
             expanded += 1
-            if expanded > width * (EFFORT if done else 16 * EFFORT):
+            if expanded > self.beam.width * (EFFORT if done else 16 * EFFORT):
                 return False
             budget.spend(4)
-            _, depth, _, idle, parent = heappop(queue)
+            cost, depth, _, idle, parent = heappop(queue)
             for child, useless in self._children(parent, idle):
                 state, owner, owed, spent, used = child
                 if spent & bit or parent[2] & ~owed & bit:
                     done.append((state, owner, owed, spent & ~bit, used))
                 if (owed & bit or (mutates and not spent & bit)) and child not in seen:
                     seen.add(child)
-                    heappush(queue, (used.bit_count(), depth + 1, len(seen), useless, child))
+                    heappush(
+                        queue,
+                        (cost if used == parent[4] else self.beam.cost(used), depth + 1, len(seen), useless, child),
+                    )
         return True
 
     def _candidates(self, parent: Configuration, may_write: bool) -> Iterator[tuple[Action, int]]:
@@ -150,6 +163,8 @@ class _Moves:
                 tried.add(effect)
                 yield it, used
         free = self.offered & ~used
+        expired = free & self.expired
+        free ^= expired & (expired - 1)  # all but the first
         if state is not ANY:
             free &= plan.unconditional_timeouts | plan.timeouts_expecting.get(state, 0)
         while free:
@@ -157,7 +172,7 @@ class _Moves:
             it = plan.timeouts[lowest.bit_length() - 1]
             free &= ~plan.timeouts_by_effect[it.effect]
             if it.effect not in tried and (may_write or it.kind != WRITE):
-                yield it, used | lowest & self.counted
+                yield it, used | lowest & self.beam.counted
 
     def _children(self, parent: Configuration, idle: bool) -> Iterator[tuple[Configuration, bool]]:
         """Yield each extension by one action, and whether that action served no observer."""

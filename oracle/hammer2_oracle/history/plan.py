@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
+from heapq import heappop, heappush
 from itertools import pairwise
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -66,6 +67,8 @@ class Step(NamedTuple):
     """The actions that began since the previous step."""
     timeouts: int
     """The number of timed-out actions that have begun."""
+    expired: int
+    """The timed-out writes whose values no observer can use any more. They are interchangeable."""
 
 
 class Demand:
@@ -84,6 +87,33 @@ class Demand:
         text = as_text(state)
         at = bisect_left(self.texts, text)
         return at < len(self.texts) and self.texts[at].startswith(text)
+
+
+class _Supply:
+    """The setters of one value that have begun."""
+
+    __slots__ = ("_claimed", "_claimed_until", "_latest", "_timeouts")
+
+    def __init__(self) -> None:
+        self._latest: list[Action] = []
+        self._timeouts: list[Action] = []
+        self._claimed = self._claimed_until = 0
+
+    def add(self, setter: Action) -> None:
+        if setter.end == NEVER:
+            self._timeouts.append(setter)
+        else:
+            self._latest = sorted([*self._latest, setter], key=BY_END)[-2:]
+
+    def sources(self, since: int) -> list[Action]:
+        """Return enough setters that can take effect after an event to tell none, one and many apart."""
+        return [it for it in self._latest if it.end >= since] + self._timeouts[:2]
+
+    def claim(self, since: int, until: int) -> bool:
+        """Require a setter between two events. Return False if such disjoint spans outnumber the timed-out setters."""
+        if since > self._claimed_until and not (self._latest and self._latest[-1].end >= since):
+            self._claimed, self._claimed_until = self._claimed + 1, until
+        return self._claimed <= len(self._timeouts)
 
 
 class Plan:
@@ -140,9 +170,22 @@ class Plan:
             return [value[:length] for length in self._lengths if length <= len(value)]
         return [self.root(value)]
 
+    def suppliers(self, observer: Action, depth: int) -> int:
+        """Return the timed-out actions that lead to an observer's value in at most ``depth`` moves."""
+        wanted, bits = {observer.expected}, 0
+        for _ in range(depth):
+            roots = {root for value in wanted for root in self._roots(value)}
+            for at, it in enumerate(self.timeouts):
+                if it.start < observer.end and it.kind != APPEND and self.root(it.value) in roots:
+                    bits |= 1 << at
+                    if it.kind == CAS:
+                        wanted.add(it.expected)
+        return bits
+
     def _find_sources(self, actions: list[Action]) -> set[Action]:
         """Pin the sources, and return the mismatches that hold in every order."""
-        latest = {self.root(None): [self.initial]}  # for each root, the two setters that end last
+        supplies: dict[Value, _Supply] = defaultdict(_Supply)
+        supplies[self.root(None)].add(self.initial)
         horizon = 0  # a setter that ended before this has been overwritten
         redundant = set()
         events = {it.start: it for it in actions} | {it.end: it for it in actions if it.end != NEVER}
@@ -152,22 +195,22 @@ class Plan:
             if now == it.start:
                 self._horizons[it] = horizon
                 if it.kind in {WRITE, CAS}:
-                    root = self.root(it.value)
-                    latest[root] = sorted([*latest.get(root, ()), it], key=BY_END)[-2:]
+                    supplies[self.root(it.value)].add(it)
                 for root in roots if it.kind != MISMATCH else ():
                     plain = it.kind == READ and root == it.expected
                     self.last_read[root] = max(self.last_read.get(root, 0), now if plain else NEVER)
                 continue
             since = self._horizons[it]
-            sources = [setter for root in roots for setter in latest.get(root, ()) if setter.end >= since]
+            offers = [supplies[root] for root in roots if root in supplies]
+            sources = [setter for supply in offers for setter in supply.sources(since)]
             if it.kind == MISMATCH:
                 if not sources:
                     redundant.add(it)
-            elif len(sources) == 1:
-                it.source = sources[0]
-            elif roots and not sources:
+            elif (roots and not sources) or (len(offers) == 1 and not offers[0].claim(since, now)):
                 self.unexplained = now
                 break
+            elif len(sources) == 1:
+                it.source = sources[0]
             if it.kind in {WRITE, CAS}:
                 horizon = max(horizon, it.start)
         for it, source, end in [(it, it.source, it.end) for it in actions if it.source]:
@@ -192,21 +235,43 @@ class Plan:
                 useful.append(it)
         return useful
 
+    def _last_uses(self, actions: list[Action]) -> dict[Value, int]:
+        """Return the last completion that can depend on each root, directly or through a timed-out cas."""
+        inputs: dict[Value, list[Value]] = defaultdict(list)
+        for it in actions:
+            if it.kind == CAS and it.end == NEVER:
+                inputs[self.root(it.value)] += self._roots(it.expected)
+        last: dict[Value, int] = {}
+        for it in sorted(self._observers, key=BY_END, reverse=True):
+            roots = self._roots(it.expected)
+            while roots:
+                if (root := roots.pop()) not in last:
+                    last[root] = it.end
+                    roots += inputs.get(root, ())
+        return last
+
     def _schedule(self, actions: list[Action]) -> None:
         """Give each action a bit, which is reused after its completion, and list the steps."""
         pending: list[Action] = []
         invoked: list[Action] = []
         free: list[int] = []
+        last_use, expired = self._last_uses(actions), 0
+        expiring: list[tuple[int, int]] = []
 
         def complete_before(now: int) -> None:
+            nonlocal expired
             while pending and pending[0].end < now:
-                self.steps.append(Step(tuple(pending), tuple(invoked), len(self.timeouts)))
+                while expiring and expiring[0][0] < pending[0].end:
+                    expired |= 1 << heappop(expiring)[1]
+                self.steps.append(Step(tuple(pending), tuple(invoked), len(self.timeouts), expired))
                 invoked.clear()
                 free.append(pending.pop(0).bit)
 
         for it in actions:
             complete_before(it.start)
             if it.end == NEVER:
+                if it.kind == WRITE:
+                    heappush(expiring, (last_use.get(self.root(it.value), 0), len(self.timeouts)))
                 self._add_timeout(it)
                 continue
             it.bit = free.pop() if free else 1 << len(pending)

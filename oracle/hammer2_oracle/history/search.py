@@ -2,15 +2,17 @@
 
 A beam search sweeps over the completions and keeps only a few configurations, so its cost is linear. Reaching the
 end proves linearizability. Running out of configurations refutes it only if none was ever left out. Otherwise the
-search tries to refute a window before the obstacle from an unknown state, then backs up further with a wider beam.
-In the limit it is exhaustive.
+search tries to refute a window before the obstacle from an unknown state, then backs up. It widens the beam
+before the obstacle, and wherever it used a timed-out action that the obstacle needs. In the limit it is exhaustive.
 """
 
+from bisect import bisect_left
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
 from hammer2_oracle.history.budget import Budget
-from hammer2_oracle.history.frontier import Configuration, advance
+from hammer2_oracle.history.frontier import Beam, Configuration, advance
 from hammer2_oracle.history.model import Operation
 from hammer2_oracle.history.plan import ANY, Plan
 
@@ -18,7 +20,9 @@ WIDTH: Final = 2
 """The width of the beam while nothing is in its way."""
 STRIDE: Final = 8
 """Steps between checkpoints."""
-ALL: Final = -1
+
+Checkpoint = tuple[list[Configuration], bool]
+"""A frontier, and whether no configuration was left out on the way to it."""
 
 
 def obstacle(operations: Sequence[Operation], budget: Budget) -> int | None:
@@ -28,32 +32,42 @@ def obstacle(operations: Sequence[Operation], budget: Budget) -> int | None:
     if plan.unexplained:
         return plan.unexplained
     frontier: list[Configuration] = [(plan.state(None), plan.initial, 0, 0, 0)]
-    checkpoints: list[tuple[list[Configuration], bool]] = []
-    exact, at, furthest, level, calm = True, 0, -1, 0, 0
+    checkpoints: list[Checkpoint] = []
+    failures: Counter[int] = Counter()  # by step
+    levels: Counter[int] = Counter()  # by checkpoint; each level doubles the width
+    exact, at, scarce, beam = True, 0, 0, Beam(WIDTH)
     while at < len(plan.steps):
+        block = at // STRIDE
         if at % STRIDE == 0:
-            checkpoints[at // STRIDE :] = [(frontier, exact)]
-        if level and at > calm:
-            level -= 1
-            calm = at + _reach(level)
-        after, complete = advance(plan, plan.steps[at], frontier, WIDTH << level, ALL, budget)
+            checkpoints[block:] = [(frontier, exact)]
+            beam = Beam(WIDTH << levels[block], scarce=scarce)
+        after, complete = advance(plan, plan.steps[at], frontier, beam, budget)
         exact &= complete
         if after:
             frontier, at = after, at + 1
             continue
-        level = level + 1 if at <= furthest else max(level, 1)
-        furthest = max(furthest, at)
-        if exact or _refuted_locally(plan, furthest, level, _exhausted(plan, at, frontier), budget):
-            return plan.steps[furthest].pending[0].end
-        calm = furthest + STRIDE
-        at = max(0, at - _reach(level)) // STRIDE * STRIDE
-        frontier, exact = checkpoints[at // STRIDE]
+        failures[at] += 1
+        level, target = failures[at], plan.steps[at].pending[0]
+        if exact or _refuted_locally(plan, at, level, frontier, budget):
+            return target.end
+        suspects = list(range(max(0, block - (1 << level)), block + 1))
+        if level > 2:
+            scarce = plan.suppliers(target, (level - 1) // 2)
+            suspects += _uses(checkpoints, scarce, 1 << level - 2)
+        for it in suspects:
+            levels[it] = max(levels[it], level)
+        at, (frontier, exact) = min(suspects) * STRIDE, checkpoints[min(suspects)]
     return None
 
 
-def _reach(level: int) -> int:
-    """Return the number of steps by which the search backs up."""
-    return STRIDE << level
+def _uses(checkpoints: list[Checkpoint], timeouts: int, count: int) -> list[int]:
+    """Return the checkpoints shortly before the last few uses of some timed-out actions."""
+
+    def used(checkpoint: Checkpoint) -> int:
+        return min((it[4] & timeouts).bit_count() for it in checkpoint[0])
+
+    ends = [bisect_left(checkpoints, it + 1, key=used) for it in range(used(checkpoints[-1]))[-count:]]
+    return [block for end in ends for block in range(max(0, end - 4), end)]
 
 
 def _exhausted(plan: Plan, at: int, frontier: list[Configuration]) -> int:
@@ -62,12 +76,12 @@ def _exhausted(plan: Plan, at: int, frontier: list[Configuration]) -> int:
     return sum(bits for bits in plan.timeouts_by_effect.values() if any(not bits & offered & ~it[4] for it in frontier))
 
 
-def _refuted_locally(plan: Plan, last: int, level: int, scarce: int, budget: Budget) -> bool:
+def _refuted_locally(plan: Plan, last: int, level: int, frontier: list[Configuration], budget: Budget) -> bool:
     """Try windows of growing length. Not counting the plentiful timeouts keeps their frontiers small."""
-    starts = sorted({max(0, last - (1 << 2 * it)) for it in range(level + 1)}, reverse=True)
-    for counted in sorted({0, scarce}):
+    starts = sorted({max(0, last - (2 << it)) for it in range(2 * level)}, reverse=True)
+    for counted in sorted({0, _exhausted(plan, last, frontier) if level > 2 else 0}):
         for first in starts:
-            refuted = window_refuted(plan, first, last, 4 * WIDTH << level, counted, budget)
+            refuted = window_refuted(plan, first, last, Beam(4 * WIDTH << level, counted), budget)
             if refuted:
                 return True
             if refuted is None:
@@ -75,11 +89,11 @@ def _refuted_locally(plan: Plan, last: int, level: int, scarce: int, budget: Bud
     return False
 
 
-def window_refuted(plan: Plan, first: int, last: int, width: int, counted: int, budget: Budget) -> bool | None:
+def window_refuted(plan: Plan, first: int, last: int, beam: Beam, budget: Budget) -> bool | None:
     """Return whether some steps are impossible whatever came before them, or None if the width is too small."""
     frontier: list[Configuration] = [(ANY if first else plan.state(None), None, 0, 0, 0)]
     for at in range(first, last + 1):
-        frontier, complete = advance(plan, plan.steps[at], frontier, width, counted, budget)
+        frontier, complete = advance(plan, plan.steps[at], frontier, beam, budget)
         if not complete:
             return None
         if not frontier:

@@ -64,7 +64,9 @@ def cross_check(seed):
     if verdict.linearizable:
         plan = Plan(operations)
         for first in range(len(plan.steps)):
-            assert not search.window_refuted(plan, first, len(plan.steps) - 1, 999, -(first % 2), Budget()), seed
+            assert not search.window_refuted(
+                plan, first, len(plan.steps) - 1, search.Beam(999, -(first % 2)), Budget()
+            ), seed
         return True
     culprit, possible, exhaustive, reduced = verdict.violation
     assert brute_force(prefix(operations, culprit.end - 1)), seed

@@ -1,0 +1,54 @@
+"""The linearizability checker: growth with length, and the public histories.
+
+HAMMER2_HISTORIES names the directory with public.tar.xz.
+"""
+
+import json
+import os
+import sys
+import tarfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from bench import Figure
+from bench._process import usage_of
+from bench.command_line import COMMAND
+from hammer2_oracle.history import check_history
+from hammer2_oracle.history.simulation import simulate
+
+RECORDED_PORCUPINE_SECONDS = 2.4
+"""Porcupine 55508eb2 on the same files, with Go 1.26 and one thread, on the two-core development machine."""
+
+
+def figures() -> Iterator[Figure]:
+    """Measure simulated histories, and the public ones if they are available."""
+    for clients in (5, 50):
+        short, long = (_seconds(length, clients) for length in (10_000, 100_000))
+        yield Figure(f"history of 100,000 operations, {clients} clients, 5% timeouts", long, "CPU-s")
+        yield Figure(f"100,000 operations against 10,000, {clients} clients", long / short, "times", at_most=15)
+    if source := os.environ.get("HAMMER2_HISTORIES"):
+        with TemporaryDirectory() as directory, tarfile.open(Path(source, "public.tar.xz")) as archive:
+            archive.extractall(directory, filter="data")
+            yield from _public(Path(directory))
+    else:
+        print("skipped the public histories: HAMMER2_HISTORIES is not set", file=sys.stderr)
+
+
+def _seconds(length: int, clients: int) -> float:
+    history = simulate(1, length, clients, timeouts=0.05)
+    started = time.process_time()
+    if not check_history(history).linearizable:
+        raise AssertionError("a linearizable history was not accepted")
+    return time.process_time() - started
+
+
+def _public(directory: Path) -> Iterator[Figure]:
+    expected = json.loads((directory / "expected.json").read_text())
+    files, name = [directory / it for it in expected], f"{len(expected)} public histories"
+    ours = usage_of(COMMAND, "check", "--json", *files, status=1)
+    if [it["linearizable"] for it in json.loads(ours.output)["histories"]] != list(expected.values()):
+        raise AssertionError("a public history got the wrong verdict")
+    yield Figure(f"{name}: time", ours.cpu_seconds, "CPU-s", at_most=RECORDED_PORCUPINE_SECONDS)
+    yield Figure(f"{name}: memory", ours.megabytes, "MB", at_most=500)
