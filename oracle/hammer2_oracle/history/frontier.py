@@ -64,7 +64,7 @@ def advance(
     budget.spend(len(frontier))
     complete = not unfinished or _Moves(plan, step, beam).explore(unfinished, done, budget)
     if len(done) > 1 and (unfinished or len(done) > width):
-        done = _best(done, beam, plan.slots, budget)
+        done = _best(done, beam, plan, step, budget)
     return done[:width], complete and len(done) <= width
 
 
@@ -76,13 +76,26 @@ def _satisfied(action: Action, state: State) -> bool:
     return action.kind == APPEND and (state is UNSEEN or state is ANY)
 
 
-def _best(found: list[Configuration], beam: Beam, slots: int, budget: Budget) -> list[Configuration]:
+def _leads_to(state: State, value: State) -> bool:
+    return state == value or (isinstance(value, str) and isinstance(state, str | None) and value.startswith(state or ""))
+
+
+def _best(found: list[Configuration], beam: Beam, plan: Plan, step: Step, budget: Budget) -> list[Configuration]:
     """Return the most promising configurations that no other one dominates, spread over many states."""
+    slots, risks = plan.slots, plan.risks(step) if len(found) > beam.width else []
+
+    def rank(it: Configuration) -> tuple[int, int]:
+        state, _, owed, spent, used = it
+        starved = {  # each of these values will cost a timed-out action
+            value
+            for value, bit, sources, visible in risks
+            if not (sources & ~spent or bit & ~owed or (visible and _leads_to(state, value)))
+        }
+        return beam.cost(used) + len(starved), 2 * owed.bit_count() + spent.bit_count()
+
     kept: list[tuple[int, int, Configuration]] = []
     rivals: dict[tuple[State, Action | None], list[int]] = {}
-    for it in sorted(
-        found, key=lambda it: (beam.cost(it[4]), it[0] is UNSEEN, 2 * it[2].bit_count() + it[3].bit_count())
-    ):
+    for it in sorted(found, key=rank):
         debts = (it[4] << slots | it[3]) << slots | it[2]
         group = rivals.setdefault(it[:2], [])
         if len(group) > beam.width:

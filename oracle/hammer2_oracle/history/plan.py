@@ -54,6 +54,8 @@ class Action:
     effect: int = -1
     """Equal for interchangeable actions."""
     source: "Action | None" = None
+    last_chance: int = NEVER
+    """The last invocation of a completed setter that can be this observer's source."""
     pinned_until: int = 0
     """The last invocation of an observer that pins this setter, or 0."""
 
@@ -92,18 +94,19 @@ class Demand:
 class _Supply:
     """The setters of one value that have begun."""
 
-    __slots__ = ("_claimed", "_claimed_until", "_latest", "_timeouts")
+    __slots__ = ("_claimed", "_claimed_until", "_latest", "_timeouts", "last_start")
 
     def __init__(self) -> None:
         self._latest: list[Action] = []
         self._timeouts: list[Action] = []
-        self._claimed = self._claimed_until = 0
+        self._claimed = self._claimed_until = self.last_start = 0
 
     def add(self, setter: Action) -> None:
         if setter.end == NEVER:
             self._timeouts.append(setter)
         else:
             self._latest = sorted([*self._latest, setter], key=BY_END)[-2:]
+            self.last_start = setter.start
 
     def sources(self, since: int) -> list[Action]:
         """Return enough setters that can take effect after an event to tell none, one and many apart."""
@@ -161,6 +164,28 @@ class Plan:
             return self._whole
         return Demand([it for it in step.pending if it.kind in OBSERVERS] + self._observers[first:last], self._appends)
 
+    def risks(self, step: Step) -> list[tuple[Value, int, int, bool]]:
+        """List the nearby observers that no later invocation can serve.
+
+        Each has its value, its bit (0 if it has not begun), the bits of its pending sources, and whether it can see
+        the current state.
+        """
+        now = step.pending[0].end
+        first = bisect_left(self._observers, now, key=attrgetter("start"))
+        nearby = (*step.pending, *self._observers[first : first + 2 * len(step.pending)])
+        if not (observers := [it for it in nearby if it.last_chance < now]):
+            return []
+        setters: dict[Value, list[Action]] = defaultdict(list)
+        for it in step.pending[1:]:
+            if it.kind in {WRITE, CAS}:
+                setters[self.root(it.value)].append(it)
+        risks = []
+        for it in observers:
+            since = self._horizons[it]
+            bits = sum(one.bit for root in self._roots(it.expected) for one in setters[root] if one.end >= since)
+            risks.append((it.expected, it.bit if it.start < now else 0, bits, since < now))
+        return risks
+
     def root(self, value: Value) -> Value:
         """Return the name under which setters of a value are looked up."""
         return as_text(value) if self._appends else value
@@ -211,6 +236,8 @@ class Plan:
                 break
             elif len(sources) == 1:
                 it.source = sources[0]
+            elif sources:
+                it.last_chance = max(supply.last_start for supply in offers)
             if it.kind in {WRITE, CAS}:
                 horizon = max(horizon, it.start)
         for it, source, end in [(it, it.source, it.end) for it in actions if it.source]:
