@@ -12,7 +12,7 @@ from hammer2_oracle.history.search import obstacle
 from hammer2_oracle.terminal.status import Status
 
 EXPLANATION_SECONDS: Final = 10
-"""The time for the possible values and the reduced history."""
+"""The time for the possible values and the reduced history. A long check gets five times its own duration."""
 
 
 class Verdict(NamedTuple):
@@ -38,7 +38,7 @@ def check_history(
     seconds: float = DEFAULT_SECONDS,
     megabytes: int = DEFAULT_MEGABYTES,
     explain: bool = True,
-    progress: Callable[[Verdict], None] = lambda _: None,
+    progress: Callable[[Verdict, float], None] = lambda *_: None,
 ) -> Verdict:
     """Decide whether a history is linearizable.
 
@@ -47,24 +47,26 @@ def check_history(
         seconds: the limit of CPU time.
         megabytes: the limit of additional memory.
         explain: whether to locate and reduce a violation.
-        progress: receives the verdict so far before each key and before the explanation.
+        progress: receives the verdict so far, and the share of the history that has been searched.
     """
     budget, keys = Budget(seconds, megabytes), history.by_key()
     queue = deque((key, False) for key in keys)
     verdict, culprit = Verdict(linearizable=True), None
+
+    def advanced(share: float) -> None:
+        progress(verdict if verdict.linearizable is False else Verdict(None), 1 - (len(queue) + 1 - share) / len(keys))
+
     while queue:
         key, retry = queue.popleft()
-        refuted = verdict.linearizable is False
-        progress(verdict if refuted else Verdict(None, key))
         operations: list[Operation] = prefix(keys[key], culprit.end) if culprit else keys[key]
         # A hard key is put off, so that it cannot hide a plain violation in another.
         patient = retry or not queue
         try:
-            if near := obstacle(operations, budget if patient else budget.part(budget.remaining / 4)):
+            if near := obstacle(operations, budget if patient else budget.part(budget.remaining / 4), advanced):
                 verdict = Verdict(linearizable=False, key=key)
                 if not explain:
                     break
-                progress(verdict)
+                advanced(1)
                 culprit = first_unplaceable(operations, near, budget)
         except LimitReached as limit:
             if not patient:
@@ -74,6 +76,7 @@ def check_history(
             else:
                 verdict = verdict._replace(limit=str(limit))
     if culprit:
-        violation = explanation.explain(keys[culprit.key], culprit, budget.part(EXPLANATION_SECONDS))
+        allowed = max(EXPLANATION_SECONDS, 5 * (seconds - budget.remaining))
+        violation = explanation.explain(keys[culprit.key], culprit, budget.part(allowed))
         return verdict._replace(key=culprit.key, violation=violation)
     return verdict

@@ -77,7 +77,9 @@ def _satisfied(action: Action, state: State) -> bool:
 
 
 def _leads_to(state: State, value: State) -> bool:
-    return state == value or (isinstance(value, str) and isinstance(state, str | None) and value.startswith(state or ""))
+    return state == value or (
+        isinstance(value, str) and isinstance(state, str | None) and value.startswith(state or "")
+    )
 
 
 def _best(found: list[Configuration], beam: Beam, plan: Plan, step: Step, budget: Budget) -> list[Configuration]:
@@ -145,10 +147,11 @@ class _Moves:
         bit, mutates = self.target.bit, self.target.kind >= WRITE
         seen = set(starts)
         queue = sorted((self.beam.cost(it[4]), 0, order, False, it) for order, it in enumerate(starts))
-        expanded = 0
+        # Appends form long chains before the target can be placed.
+        expanded, effort = 0, self.beam.width * (EFFORT + 2 * self.flips.get(UNSEEN, 0).bit_count())
         while queue:
             expanded += 1
-            if expanded > self.beam.width * (EFFORT if done else 16 * EFFORT):
+            if expanded > (effort if done else 16 * effort):
                 return False
             budget.spend(4)
             cost, depth, _, idle, parent = heappop(queue)

@@ -38,7 +38,7 @@ def read_history(file: str | os.PathLike[str] | Lines, *, compared: bool | None 
     if edn := EDN.match(file.head()):
         from hammer2_oracle.history.edn import edn_events
 
-        events = edn_events(file)
+        events: Iterator[tuple[int, object]] = map(_empty_as_absent, edn_events(file))
     else:
         events = _json_events(file)
     history = History()
@@ -52,6 +52,14 @@ def read_history(file: str | os.PathLike[str] | Lines, *, compared: bool | None 
     if not history.operations:
         raise file.unreadable_file("has no client operations, expected at least one")
     return history
+
+
+def _empty_as_absent(found: tuple[int, object]) -> tuple[int, object]:
+    """Follow the convention of Porcupine's get and put logs, in which every key starts as the empty string."""
+    event = found[1]
+    if isinstance(event, dict) and str(event.get("f")) in {"get", "put"} and event.get("value") == "":
+        event["value"] = None
+    return found
 
 
 def _json_events(lines: Lines) -> Iterator[tuple[int, object]]:

@@ -8,7 +8,7 @@ before the obstacle, and wherever it used a timed-out action that the obstacle n
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from hammer2_oracle.history.budget import Budget
@@ -25,7 +25,9 @@ Checkpoint = tuple[list[Configuration], bool]
 """A frontier, and whether no configuration was left out on the way to it."""
 
 
-def obstacle(operations: Sequence[Operation], budget: Budget) -> int | None:
+def obstacle(
+    operations: Sequence[Operation], budget: Budget, progress: Callable[[float], None] = lambda _: None
+) -> int | None:
     """Return None if the operations are linearizable, else an event near the violation. Raise LimitReached."""
     budget.spend(len(operations))
     plan = Plan(operations)
@@ -39,6 +41,7 @@ def obstacle(operations: Sequence[Operation], budget: Budget) -> int | None:
     while at < len(plan.steps):
         block = at // STRIDE
         if at % STRIDE == 0:
+            progress(at / len(plan.steps))
             checkpoints[block:] = [(frontier, exact)]
             beam = Beam(WIDTH << levels[block], scarce=scarce)
         after, complete = advance(plan, plan.steps[at], frontier, beam, budget)
@@ -48,7 +51,7 @@ def obstacle(operations: Sequence[Operation], budget: Budget) -> int | None:
             continue
         failures[at] += 1
         level, target = failures[at], plan.steps[at].pending[0]
-        if exact or _refuted_locally(plan, at, level, frontier, budget):
+        if exact or (level > 1 and _refuted_locally(plan, at, level, frontier, budget)):
             return target.end
         suspects = list(range(max(0, block - (1 << level)), block + 1))
         if level > 2:

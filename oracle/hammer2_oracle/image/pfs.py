@@ -57,19 +57,20 @@ class Pfs:
         seen.add(directory.inode.inum)
         names, damages = self._names(directory)
         yield from (Lost(directory.path, None, it) for it in damages)
-        for name, dirent in sorted(names.items()):
+        found: list[Entry | Lost] = []
+        # In inode order, each block of the inode index is read once.
+        for name, dirent in sorted(names.items(), key=lambda it: it[1].ref.inum):
             path = posixpath.join(directory.path, name)
             try:
                 entry = self._entry(path, dirent)
+                if entry.inode.kind == "directory":
+                    if entry.inode.inum in seen or self._belongs_elsewhere(entry, directory):
+                        raise dirent.damage(f"cycle or second link to directory {entry.inode.inum}")
+                    seen.add(entry.inode.inum)
+                found.append(entry)
             except Damage as damage:
-                yield Lost(path, dirent, damage)
-                continue
-            if entry.inode.kind == "directory":
-                if entry.inode.inum in seen or self._belongs_elsewhere(entry, directory):
-                    yield Lost(path, dirent, dirent.damage(f"cycle or second link to directory {entry.inode.inum}"))
-                    continue
-                seen.add(entry.inode.inum)
-            yield entry
+                found.append(Lost(path, dirent, damage))
+        yield from sorted(found, key=lambda it: it.path)
 
     def walk(self, path: str = "/", *, recursive: bool = True) -> Iterator[Entry | Lost]:
         """Yield everything below a directory, depth first, or the path itself if it is not a directory."""

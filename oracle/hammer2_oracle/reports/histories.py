@@ -44,10 +44,14 @@ class Histories:
             return False
         compared = None if self.failed_cas is None else self.failed_cas == "compared"
         history, verdict = read_history(lines, compared=compared), Verdict(None)
+        shown = 0
 
-        def note(so_far: Verdict) -> None:
-            nonlocal verdict
+        def note(so_far: Verdict, share: float) -> None:
+            nonlocal verdict, shown
             verdict = so_far._replace(limit="interrupted")
+            if (more := int(share * lines.bytes_read) - shown) > 0:
+                watcher.advance(more, 0)
+                shown += more
 
         try:
             verdict = self._check(history, note)
@@ -55,10 +59,10 @@ class Histories:
             self.reports.append(Report.of(lines.file, history, verdict))
             if self.html:
                 self.drawn.append((self.reports[-1], history))
-        watcher.advance(lines.bytes_read, 1)
+        watcher.advance(lines.bytes_read - shown, 1)
         return True
 
-    def _check(self, history: History, note: Callable[[Verdict], None]) -> Verdict:
+    def _check(self, history: History, note: Callable[[Verdict, float], None]) -> Verdict:
         explain = not self.explanations or sum(bool(it.verdict.violation) for it in self.reports) < self.explanations
         return check_history(history, seconds=self.seconds, megabytes=self.megabytes, explain=explain, progress=note)
 

@@ -100,6 +100,11 @@ def test_a_failed_cas_follows_the_convention_of_the_format():
     assert (run(edn).exit_code, run(edn, "--failed-cas=compared").exit_code) == (0, 1)
 
 
+def test_an_edn_get_returns_the_empty_string_for_an_absent_key():
+    edn = '{:process 0 :type :invoke :f :get :key "a"} {:process 0 :type :ok :f :get :key "a" :value ""}'
+    assert (run(edn).exit_code, run(edn.replace("get", "read")).exit_code) == (0, 1)
+
+
 def test_a_recorded_history_is_read_back_unchanged(tmp_path):
     history = simulate(1, 100, functions=FUNCTIONS, keys=3, timeouts=0.1)
     history.fault("pause", "n1")

@@ -100,6 +100,20 @@ def test_large_histories_are_decided(functions, values, clients, timeouts):
     assert check_history(history, explain=False).linearizable is False
 
 
+@pytest.mark.slow
+def test_the_beam_search_matches_an_exhaustive_sweep(monkeypatch):
+    monkeypatch.setattr(search, "WIDTH", 1)
+    monkeypatch.setattr(search, "STRIDE", 1)
+    verdicts = set()
+    for seed in range(200):
+        operations = simulate(seed, 80, 5, MIXES[seed % 6], values=8, timeouts=0.08, stale=0.05).by_key()["k0"]
+        if not (plan := Plan(operations)).unexplained:
+            refuted = search.window_refuted(plan, 0, len(plan.steps) - 1, search.Beam(10**6), Budget())
+            assert bool(search.obstacle(operations, Budget())) is refuted, seed
+            verdicts.add(refuted)
+    assert verdicts == {False, True}
+
+
 def test_timeouts_may_take_effect_late_and_in_either_order():
     history = History()
     for process in (1, 2):
