@@ -6,6 +6,7 @@ nothing, to compile or to run.
 """
 
 import ast
+import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import groupby, pairwise
 from typing import TYPE_CHECKING, Any
@@ -51,6 +52,21 @@ def contribution(h: int) -> int:
     """What a state with this hash adds to the hash of a set of states."""
     z = (h ^ SEED) * FIRST & WORD
     return z ^ z >> 31
+
+
+def owner_of(h: int, workers: int) -> int:
+    """Return the partition of a hash. It uses bits that the table uses neither for the position nor for the tag."""
+    return (h >> 32 & 0xFFFF) * workers >> 16
+
+
+def vector_size(layout: Layout) -> int:
+    """Return the length of an unpacked state, padded to whole SIMD registers."""
+    return -(-layout.slots // 16) * 16
+
+
+def recent_size(layout: Layout) -> int:
+    """Return the number of states in the filter of recent successors: a power of two that fits a core's cache."""
+    return 2**15 >> (layout.words - 1).bit_length()
 
 
 def parts_of(key: Key) -> Iterator[tuple[int, int, int]]:
@@ -121,46 +137,48 @@ def hash_text(words: int) -> str:
     return "\n".join(lines)
 
 
+def _copy(target: str, at: str, source: str, row: str, words: int) -> str:
+    return "; ".join(f"{target}[{at} * {words} + {x}] = {source}[{row} * {words} + {x}]" for x in range(words))
+
+
+def _difference(one: str, at: str, other: str, row: str, words: int) -> str:
+    return " | ".join(f"({one}[{at} * {words} + {x}] ^ {other}[{row} * {words} + {x}])" for x in range(words))
+
+
 def table_text(words: int) -> str:
-    """The table of known states: entry = high half of the hash, index + 1 in the low half."""
-    same = " and ".join(f"store[old * {words} + {word}] == out[j * {words} + {word}]" for word in range(words))
-    copy = "\n".join(
-        f"            store[known * {words} + {word}] = out[j * {words} + {word}]" for word in range(words)
-    )
-    return f'''@entry
-def insert(table: words, size: int, store: words, parents: links, known: int, out: words, hashes: words,
-           sources: links, begin: int, many: int, total: words) -> int:
+    """Return the kernels of the hash table. An entry is a state's index + 1, with bits of its hash above that."""
+    return f'''def probe(table: links, mask: int, store: words, out: words, j: int, h: u64) -> int:
+    """The position of a state's entry, or of the empty entry where it belongs."""
+    tag = int(h >> 32) & ~mask
+    at = int(h) & mask
+    while table[at] != 0:
+        old = (table[at] ^ tag) - 1
+        if old < mask and ({_difference("store", "old", "out", "j", words)}) == 0:
+            break
+        at = (at + 1) & mask
+    return at
+
+
+@entry
+def insert(table: links, size: int, store: words, parents: links, known: int, out: words, hashes: words,
+           sources: links, many: int, total: words) -> int:
     """Returns how many states are known now; adds to total[0] what the new ones contribute to the hash of the set."""
-    mask = u64(size - 1)
-    low = u64({2**32 - 1})
-    high = ~low
+    mask = size - 1
     added = u64(0)
-    many += begin
-    for j in range(begin, many):
-        if j + 12 < many:
-            prefetch(table, hashes[j + 12] & mask)
-        if j + 5 < many:
-            entry = table[hashes[j + 5] & mask]
-            if entry != 0:
-                prefetch(store, (int(entry & low) - 1) * {words})
+    for j in range(many):
+        hashes[j] = mix(out, j * {words})
+    for j in range(many):
+        if j + 48 < many:
+            prefetch(table, int(hashes[j + 48]) & mask)
+            ahead = (table[int(hashes[j + 16]) & mask] ^ int(hashes[j + 16] >> 32) & ~mask) - 1
+            prefetch(store, max(0, min(ahead, known)) * {words})
         h = hashes[j]
-        tag = h & high
-        at = h & mask
-        fresh = True
-        entry = table[at]
-        while entry != 0:
-            if entry & high == tag:
-                old = int(entry & low) - 1
-                if {same}:
-                    fresh = False
-                    break
-            at = (at + 1) & mask
-            entry = table[at]
-        if fresh:
-{copy}
+        at = probe(table, mask, store, out, j, h)
+        if table[at] == 0:
+            {_copy("store", "known", "out", "j", words)}
             parents[known] = sources[j]
             known += 1
-            table[at] = tag | u64(known)
+            table[at] = int(h >> 32) & ~mask | known
             z = (h ^ {SEED}) * {FIRST}
             added += z ^ (z >> 31)
     total[0] += added
@@ -168,35 +186,36 @@ def insert(table: words, size: int, store: words, parents: links, known: int, ou
 
 
 @entry
-def refill(table: words, size: int, store: words, known: int):
+def refill(table: links, size: int, store: words, known: int):
     """Fill an empty table with the states that are known."""
-    mask = u64(size - 1)
-    high = ~u64({2**32 - 1})
+    mask = size - 1
     for j in range(known):
-        if j + 12 < known:
-            prefetch(table, mix(store, (j + 12) * {words}) & mask)
+        if j + 32 < known:
+            prefetch(table, int(mix(store, (j + 32) * {words})) & mask)
         h = mix(store, j * {words})
-        at = h & mask
+        at = int(h) & mask
         while table[at] != 0:
             at = (at + 1) & mask
-        table[at] = (h & high) | u64(j + 1)
+        table[at] = int(h >> 32) & ~mask | j + 1
 
 
-def find(table: words, size: int, store: words, out: words, j: int, h: u64) -> int:
-    """The index of a packed state, or -1."""
-    mask = u64(size - 1)
-    low = u64({2**32 - 1})
-    high = ~low
-    at = h & mask
-    entry = table[at]
-    while entry != 0:
-        if entry & high == h & high:
-            old = int(entry & low) - 1
-            if {same}:
-                return old
-        at = (at + 1) & mask
-        entry = table[at]
-    return -1'''
+@entry
+def route(rows: words, sources: links, many: int, workers: int, owners: ints, out: words, parents: links, ends: ints):
+    """Sort states by owner, as owner_of computes it, and note where each owner's part ends."""
+    for owner in range(workers):
+        ends[owner] = 0
+    for j in range(many):
+        owners[j] = int(mix(rows, j * {words}) >> 32 & 65535) * workers >> 16
+        ends[owners[j]] += 1
+    at = 0
+    for owner in range(workers):
+        at += ends[owner]
+        ends[owner] = at - ends[owner]
+    for j in range(many):
+        at = ends[owners[j]]
+        ends[owners[j]] = at + 1
+        {_copy("out", "at", "rows", "j", words)}
+        parents[at] = sources[j]'''
 
 
 CHOOSE = f'''@entry
@@ -225,6 +244,8 @@ class Kernels:
         self.instances = sum(self._count(model, action.over) for action in model.actions)
         self._model = model
         self._machine: Machine | None = None
+        self._unoptimised: Machine | None = None
+        self._loading = threading.Lock()
         self._steps = Translator(model, self.layout, "f_", variants)
         self._sentences = Translator(model, self.layout, "s_")
         words = self.layout.words
@@ -233,7 +254,7 @@ class Kernels:
             unpack_text(self.layout),
             hash_text(words),
             table_text(words),
-            self._note(),
+            self._reset(),
             *self._acts(),
             self._judge(),
             self._successors(),
@@ -250,18 +271,20 @@ class Kernels:
 
     def load(self, *, keep: bool = True) -> "Machine":
         """The machine code, from the disk if it has been there before; without ``keep`` it is never put there."""
-        if self._machine is None:
-            from hammer2_proofs.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
+        from hammer2_proofs.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
 
-            self._machine = Machine(self.text, keep=keep)
+        with self._loading:
+            self._machine = self._machine or Machine(self.text, keep=keep)
         return self._machine
 
     def begin(self) -> "Machine":
         """What is there, else machine code that is made sooner and runs slower: enough for the first states."""
         from hammer2_proofs.explorer.machine import Machine, place  # noqa: PLC0415 - llvmlite is optional
 
-        is_there = self._machine is not None or place(self.text).exists()
-        return self.load() if is_there else Machine(self.text, level=0)
+        if self._machine is not None or place(self.text).exists():
+            return self.load()
+        self._unoptimised = self._unoptimised or Machine(self.text, level=0)
+        return self._unoptimised
 
     @staticmethod
     def _count(model: Model[Any, Any], over: tuple[str, ...]) -> int:
@@ -270,48 +293,37 @@ class Kernels:
             product *= model.sizes[domain]
         return product
 
-    def _note(self) -> str:
-        """One successor becomes a packed row; what led to it is logged."""
-        return f'''@apart
-def note(w: values, rows: words, n: int, log: ints, symmetry: int, action: int, lane: int, me: int):
-    """Pack a successor into row n, and write down what led to it."""
-    if not pack(w, symmetry, rows, n * {self.layout.words}) and log[{LOG_OVERFLOW}] < 0:
-        log[{LOG_OVERFLOW}] = me
-        log[{LOG_CULPRIT}] = action
-    log[{LOG_ROWS} + 2 * n] = action
-    log[{LOG_ROWS + 1} + 2 * n] = lane'''
+    def _reset(self) -> str:
+        return f"""def reset(s: values, w: values):
+    for x in range({vector_size(self.layout)}):
+        w[x] = s[x]"""
 
     def _acts(self) -> list[str]:
         return [self._act(number, action) for number, action in enumerate(self._model.actions)]
 
     def _act(self, number: int, action: Action[Any, Any]) -> str:
-        """A function that takes an action with every index and makes a row of each successor."""
+        """A function that takes an action with every index and leaves each successor in a vector of its own."""
         step = self._steps.function(action.step).name
         lines = ["@apart", f"def act{number}({ACT_PARAMETERS}, n: int) -> int:"]
-        pad = "    "
+        pad, after = "    ", f"w[n * {vector_size(self.layout)}:]"
         names: list[str] = []
         for domain in action.over:
             names.append(f"i{len(names)}")
             lines.append(f"{pad}for {names[-1]} in range({self._model.sizes[domain]}):")
             pad += "    "
-        lines.append(f"{pad}if {step}(m, w{''.join(f', {name}' for name in names)}):")
+        lines.append(f"{pad}if {step}(m, {after}{''.join(f', {name}' for name in names)}):")
         inner = pad + "    "
         for index, invariant in enumerate(self._model.step_invariants):
             if invariant.covers(action.name):
                 holds = self._sentences.function(invariant.holds).name
-                lines.append(f"{inner}if log[{LOG_STEPS + index}] < 0 and not {holds}(m, s, w):")
+                lines.append(f"{inner}if log[{LOG_STEPS + index}] < 0 and not {holds}(m, s, {after}):")
                 lines.append(f"{inner}    log[{LOG_STEPS + index}] = me")
-        keep = inner
-        if self._model.normalize is not None:
-            normalize = self._sentences.function(self._model.normalize).name
-            lines += [f"{inner}if not {normalize}(m, w):", f"{inner}    log[{LOG_OUTSIDE}] += 1", f"{inner}else:"]
-            keep = inner + "    "
         lane = f"i{action.over.index(action.fair_over)}" if action.fair_over else "0"
         lines += [
-            f"{keep}note(w, rows, n, log, symmetry, {number}, {lane}, me)",
-            f"{keep}n += 1",
-            f"{inner}for x in range({self.layout.slots}):",
-            f"{inner}    w[x] = s[x]",
+            f"{inner}log[{LOG_ROWS} + 2 * n] = {number}",
+            f"{inner}log[{LOG_ROWS + 1} + 2 * n] = {lane}",
+            f"{inner}n += 1",
+            f"{inner}reset(s, {after})",
         ]
         return "\n".join([*lines, "    return n"])
 
@@ -329,31 +341,40 @@ def note(w: values, rows: words, n: int, log: ints, symmetry: int, action: int, 
         return "\n".join([*lines, "    return"])
 
     def _successors(self) -> str:
-        """The function that makes all successors of a state."""
-        lines = [
-            f"def successors({ACT_PARAMETERS}) -> int:",
-            '    """All successors of a state, as packed rows; returns how many."""',
-            f"    for x in range({self.layout.slots}):",
-            "        w[x] = s[x]",
-            "    n = 0",
-        ]
-        lines += [
-            f"    n = act{number}(m, s, w, rows, log, symmetry, me, n)" for number in range(len(self._model.actions))
-        ]
-        return "\n".join([*lines, "    return n"])
+        """Return the function that packs all successors of a state into rows, and returns their number.
+
+        Packing comes after all actions: reading a word right after writing part of it would stall the processor.
+        """
+        acts = (f"n = act{it}(m, s, w, rows, log, symmetry, me, n)" for it in range(len(self._model.actions)))
+        after, normalize = f"w[j * {vector_size(self.layout)}:]", self._model.normalize
+        within_bounds = "True" if normalize is None else f"{self._sentences.function(normalize).name}(m, {after})"
+        return f"""def successors({ACT_PARAMETERS}) -> int:
+    reset(s, w)
+    n = 0
+    {"; ".join(acts)}
+    kept = 0
+    for j in range(n):
+        if not {within_bounds}:
+            log[{LOG_OUTSIDE}] += 1
+            continue
+        if not pack({after}, symmetry, rows, kept * {self.layout.words}) and log[{LOG_OVERFLOW}] < 0:
+            log[{LOG_OVERFLOW}] = me
+            log[{LOG_CULPRIT}] = log[{LOG_ROWS} + 2 * j]
+        log[{LOG_ROWS} + 2 * kept] = log[{LOG_ROWS} + 2 * j]
+        log[{LOG_ROWS + 1} + 2 * kept] = log[{LOG_ROWS + 1} + 2 * j]
+        kept += 1
+    return kept"""
 
     def _expand(self) -> str:
         words = self.layout.words
-        move = "\n".join(f"            outs[at * {words} + {x}] = rows[j * {words} + {x}]" for x in range(words))
         return f'''@entry
 def expand(m: ints, store: words, first: int, last: int, stride: int, worker: int, symmetry: int, limit: int,
-           s: values, w: values, rows: words, log: ints, outs: words, hashes: words, sources: links, filled: ints,
+           s: values, w: values, rows: words, log: ints, recent: words, outs: words, sources: links, filled: ints,
            counts: ints, broken: ints, reached: ints) -> int:
-    """Expand the states first..last, as far as there is room in the buffers; returns where it stopped."""
-    n0 = filled[0]
-    n1 = filled[1]
+    """Expand the states first..last, as far as there is room in the buffer; returns where it stopped."""
+    at = 0
     for k in range(first, last):
-        if n0 + {self.instances} > limit or n1 + {self.instances} > limit:
+        if at + {self.instances} > limit:
             last = k
             break
         unpack(store, k * {words}, s)
@@ -362,19 +383,13 @@ def expand(m: ints, store: words, first: int, last: int, stride: int, worker: in
         n = successors(m, s, w, rows, log, symmetry, me)
         for j in range(n):
             counts[log[{LOG_ROWS} + 2 * j]] += 1
-            h = mix(rows, j * {words})
-            # To the buffer of the worker that owns it.
-            if stride == 2 and h >> 63 != 0:
-                at = limit + n1
-                n1 += 1
-            else:
-                at = n0
-                n0 += 1
-{move}
-            hashes[at] = h
-            sources[at] = me
-    filled[0] = n0
-    filled[1] = n1
+            # Most duplicates are recent ones. They are dropped here, compared in full and without a branch.
+            place = int(mix(rows, j * {words})) & {recent_size(self.layout) - 1}
+            {_copy("outs", "at", "rows", "j", words)}
+            sources[at] = k
+            at += int(({_difference("recent", "place", "rows", "j", words)}) != 0)
+            {_copy("recent", "place", "rows", "j", words)}
+    filled[0] = at
     return last'''
 
     def _edges(self) -> str:
@@ -382,7 +397,7 @@ def expand(m: ints, store: words, first: int, last: int, stride: int, worker: in
         words = self.layout.words
         goal = "False" if self._model.goal is None else f"{self._sentences.function(self._model.goal).name}(m, s)"
         return f'''@entry
-def edges(m: ints, table: words, size: int, store: words, first: int, last: int, symmetry: int, s: values, w: values,
+def edges(m: ints, table: links, size: int, store: words, first: int, last: int, symmetry: int, s: values, w: values,
           rows: words, log: ints, starts: ints, targets: links, labels: marks, label_of: ints, goals: marks,
           room: int) -> int:
     """Note the edges of the states first..last; returns where it stopped because the room was used up."""
@@ -397,7 +412,7 @@ def edges(m: ints, table: words, size: int, store: words, first: int, last: int,
             label = label_of[log[{LOG_ROWS} + 2 * j]]
             if label == -2:
                 continue
-            target = find(table, size, store, rows, j, mix(rows, j * {words}))
+            target = (table[probe(table, size - 1, store, rows, j, mix(rows, j * {words}))] & size - 1) - 1
             if target >= 0:
                 targets[at] = target
                 if label >= 0:

@@ -13,8 +13,9 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from hammer2_proofs.explorer.graph import LABELS, Graph
+from hammer2_proofs.explorer.partition import Notes
 from hammer2_proofs.explorer.report import steps_of, violation
-from hammer2_proofs.explorer.search import Found, Notes
+from hammer2_proofs.explorer.search import Found
 from hammer2_proofs.explorer.trace import Trace, follow, trace_to
 from hammer2_spec.transition_system import sentence
 

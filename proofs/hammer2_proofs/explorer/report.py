@@ -39,6 +39,8 @@ def as_object(found: Found, broken: dict[str, Trace]) -> dict[str, Any]:
         "stopped": found.stopped,
         "outside": found.outside,
         "seconds": round(found.seconds, 3),
+        "stored_bytes": found.stored_bytes,
+        "exchanged_bytes": found.exchanged_bytes,
         "actions": found.actions,
         "never": found.never,
         "violations": [violation(name, trace) for name, trace in broken.items()],

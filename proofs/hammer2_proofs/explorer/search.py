@@ -1,31 +1,26 @@
-"""Breadth-first search: level by level, in rounds of expand and insert, on one core or two.
+"""Breadth-first search, level by level, over states that are partitioned by hash among any number of workers.
 
-Each worker owns the states whose hash begins with its bit: it alone expands and inserts them. In a round all workers
-expand, then all insert what was sent to them, so that counts and hash do not depend on how many they are.
+No worker starts a level before all have finished the previous one, so counts, depth and the length of a shortest
+counterexample do not depend on the number of workers.
 """
 
 import time
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import numpy.typing as npt
 
 from hammer2_proofs.explorer.dialect.signatures import setup_vector
 from hammer2_proofs.explorer.generate import (
     LOG_CULPRIT,
     LOG_OUTSIDE,
     LOG_OVERFLOW,
-    LOG_ROWS,
-    LOG_STEPS,
-    MOST_STEP_INVARIANTS,
     Kernels,
-    contribution,
-    mix,
 )
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
+from hammer2_proofs.explorer.partition import FULLEST, Notes, Numbers, Plan, Pool, Tally
+from hammer2_proofs.explorer.workers import Threads, Workers
 from hammer2_spec.transition_system import Action, Model, sentence
 
 if TYPE_CHECKING:
@@ -34,16 +29,14 @@ if TYPE_CHECKING:
 
 MEBIBYTE = 2**20
 BUFFER = 2**14
-FIRST_TABLE = 2**16
-FULLEST = 0.8
+"""Successors per round of a single worker. Several workers use larger rounds, because they wait for each other."""
 FEW = 20_000
 """States that are visited before fast machine code has been made."""
 WORD = 2**64
-INDEX_LIMIT = 2**31
-
-Words = npt.NDArray[np.uint64]
-Numbers = npt.NDArray[np.int64]
-Values = npt.NDArray[np.int16]
+INDEX_LIMIT = int(FULLEST * 2**32)
+"""States per worker: a table entry has 32 bits."""
+MOST_WORKERS = 256
+"""More workers than this share that many partitions: a parent's owner is stored in one byte."""
 
 
 @dataclass(frozen=True)
@@ -77,7 +70,8 @@ class Found:
     workers: int
     symmetry: bool
     setup: Numbers
-    pools: list["Pool"] = field(default_factory=list)
+    pools: list[Pool] = field(default_factory=list)
+    """Empty if the states are on other machines."""
     states: int = 0
     transitions: int = 0
     depth: int = 0
@@ -91,6 +85,9 @@ class Found:
     broken: dict[str, int] = field(default_factory=dict)
     stepped: dict[str, int] = field(default_factory=dict)
     reached: dict[str, int | None] = field(default_factory=dict)
+    stored_bytes: int = 0
+    exchanged_bytes: int = 0
+    group: Workers = field(init=False)
 
     @property
     def complete(self) -> bool:
@@ -109,81 +106,21 @@ class Found:
     def words(self, state: int) -> tuple[int, ...]:
         """The packed form of a numbered state."""
         index, worker = divmod(state, self.workers)
-        at = index * self.layout.words
-        return tuple(int(word) for word in self.pools[worker].store[at : at + self.layout.words])
+        return self.group.row(worker, index)[0]
 
     def parent(self, state: int) -> int:
         """The state from which a numbered state was first reached, -1 for an initial one."""
         index, worker = divmod(state, self.workers)
-        number = int(self.pools[worker].parents[index])
-        return -1 if number == INDEX_LIMIT * 2 - 1 else number
-
-
-class Pool:
-    """The states that one worker owns, its table, and the buffers it fills while expanding."""
-
-    def __init__(self, layout: Layout, most: int, instances: int) -> None:
-        words = layout.words
-        self.words = words
-        self.most = most
-        # Memory is only taken as it is written to.
-        self.store: Words = np.empty(most * words, dtype=np.uint64)
-        self.parents: npt.NDArray[np.uint32] = np.empty(most, dtype=np.uint32)
-        self.table: Words = np.zeros(FIRST_TABLE, dtype=np.uint64)
-        self.known = 0
-        self.total: Words = np.zeros(1, dtype=np.uint64)
-        self.done = 0
-        self.level = 0
-        self.outs: Words = np.empty(2 * BUFFER * words, dtype=np.uint64)
-        self.hashes: Words = np.empty(2 * BUFFER, dtype=np.uint64)
-        self.sources: npt.NDArray[np.uint32] = np.empty(2 * BUFFER, dtype=np.uint32)
-        self.filled: Numbers = np.zeros(2, dtype=np.int64)
-        # Packed and unpacked four values at a time.
-        self.vector: Values = np.zeros(layout.slots + 3, dtype=np.int16)
-        self.next: Values = np.zeros(layout.slots + 3, dtype=np.int16)
-        self.rows: Words = np.zeros(instances * words, dtype=np.uint64)
-
-    def bytes(self) -> int:
-        """Memory in use."""
-        return self.known * (8 * self.words + 4) + 8 * len(self.table)
-
-    def make_room(self, machine: "Machine", coming: int) -> None:
-        """Double the table until that many more states fit in."""
-        size = len(self.table)
-        while self.known + coming > FULLEST * size:
-            size *= 2
-        if size > len(self.table):
-            self.table = np.zeros(1, dtype=np.uint64)
-            self.table = np.zeros(size, dtype=np.uint64)
-            machine.refill(self.table, size, self.store, self.known)
-
-
-class Notes:
-    """What a worker notes while it expands."""
-
-    def __init__(self, model: Model[Any, Any], instances: int) -> None:
-        self.counts: Numbers = np.zeros(len(model.actions), dtype=np.int64)
-        self.broken: Numbers = np.full(len(model.invariants) + 1, -1, dtype=np.int64)
-        self.reached: Numbers = np.full(len(model.witnesses) + 1, -1, dtype=np.int64)
-        self.log: Numbers = np.full(LOG_ROWS + 2 * (instances + 1), -1, dtype=np.int64)
-        self.log[LOG_OUTSIDE] = 0
-        if len(model.step_invariants) > MOST_STEP_INVARIANTS:
-            raise ValueError(f"{len(model.step_invariants)} step invariants: expected at most {MOST_STEP_INVARIANTS}")
-
-    @property
-    def stepped(self) -> Numbers:
-        """For each step invariant the first state from which a step breaks it, or -1."""
-        return self.log[LOG_STEPS:LOG_ROWS]
+        return self.group.row(worker, index)[1]
 
 
 def most_states(layout: Layout, workers: int, memory: int) -> int:
-    """How many states each worker may own within so many bytes."""
-    # Worst case of the table: just doubled (8 bytes at 40% full).
-    each = 8 * layout.words + 4 + 8 / (FULLEST / 2)
-    return min(int(memory / each / workers), INDEX_LIMIT // workers - 1)
+    """Return how many states each worker may own within so many bytes, even if its table has just doubled."""
+    each = 8 * layout.words + 4 + (workers > 1) + 4 / (FULLEST / 2)
+    return min(int(memory / each / workers), INDEX_LIMIT)
 
 
-def search(
+def search(  # noqa: PLR0913 - keyword options
     model: Model[Any, Any],
     *,
     symmetry: bool = False,
@@ -194,43 +131,45 @@ def search(
     kernels: Kernels | None = None,
     keep_going: bool = False,
     few: int = FEW,
+    remote: Callable[[Plan], Workers] | None = None,
 ) -> Found:
     """Visit every reachable state, breadth first.
 
     Args:
         model: the model, with its bounds.
         symmetry: whether states that differ by a permutation of like nodes count as one.
-        workers: 1 or 2 cores.
+        workers: the number of partitions, each with a thread.
         memory: bytes for states, links and table; when they are used up the search ends undecided.
         depth: the deepest level to expand, None for all.
         progress: called about ten times a second.
         kernels: kernels made before, for a mutant.
         keep_going: whether to go on beyond the depth at which an invariant is first broken.
         few: from so many states on it pays to make fast machine code.
+        remote: starts the partitions elsewhere instead.
 
     Raises:
-        ValueError: so much memory cannot be had, or workers is neither 1 nor 2.
+        ValueError: so much memory cannot be had, or workers is not positive.
         FieldOverflow: a field left its declared range.
         NotInDialect: the model cannot be compiled.
     """
-    if workers not in (1, 2):
-        raise ValueError(f"workers is 1 or 2, not {workers}")
+    if workers < 1:
+        raise ValueError(f"workers is {workers}: expected a positive number")
+    workers = min(workers, MOST_WORKERS)
     kernels = kernels or Kernels(model)
-    layout = kernels.layout
-    machine = kernels.begin() if few else kernels.load()
     setup = np.array([*setup_vector(model.setup)[1], 0], dtype=np.int64)
-    found = Found(model, layout, kernels, machine, workers, symmetry, setup)
-    most = most_states(layout, workers, memory)
+    found = Found(model, kernels.layout, kernels, kernels.begin() if few else kernels.load(), workers, symmetry, setup)
+    most = most_states(kernels.layout, workers, memory)
+    batch = min(BUFFER * (64 if remote else 16 if workers > 1 else 1), most // 16)
+    plan = Plan(model, symmetry, workers, most, max(batch, kernels.instances), few)
     try:
-        found.pools = [Pool(layout, most, kernels.instances) for _ in range(workers)]
+        found.group = remote(plan) if remote else Threads(plan, kernels)
     except MemoryError:
         raise ValueError(f"{memory // MEBIBYTE} MiB cannot be had here: give a smaller limit of memory") from None
-    notes = [Notes(model, kernels.instances) for _ in range(workers)]
-    _insert_initial(found)
-    began = time.perf_counter()
-    run = _Run(found, notes, began, progress, few)
+    if isinstance(found.group, Threads):
+        found.pools = [it.pool for it in found.group.partitions]
+    run = _Run(found, progress)
     try:
-        while run.frontier() and not found.stopped:
+        while found.frontier and not found.stopped:
             if depth is not None and found.depth >= depth:
                 found.stopped = f"depth {depth} reached"
                 break
@@ -240,133 +179,53 @@ def search(
     except KeyboardInterrupt:
         found.stopped = "interrupted"
     finally:
-        run.close()
-    _conclude(found, notes, began)
+        found.group.close()
+    found.machine = kernels.begin()
+    _conclude(found, run.tallies, run.began)
     return found
-
-
-def _insert_initial(found: Found) -> None:
-    layout, model = found.layout, found.model
-    alike = found.kernels.alike if found.symmetry else ()
-    seen = set()
-    for state in model.initial:
-        normal = state if model.normalize is None else model.normalize(model.setup, state)
-        words = layout.pack(normal, alike)
-        if words in seen:
-            continue
-        seen.add(words)
-        h = mix(words)
-        pool = found.pools[h >> 63 if found.workers == 2 else 0]
-        pool.store[pool.known * layout.words : (pool.known + 1) * layout.words] = words
-        pool.parents[pool.known] = INDEX_LIMIT * 2 - 1
-        pool.known += 1
-        pool.total[0] = (int(pool.total[0]) + contribution(h)) % WORD
-        pool.table[:] = 0
-        found.machine.refill(pool.table, len(pool.table), pool.store, pool.known)
-    for pool in found.pools:
-        pool.level = pool.known
 
 
 class _Run:
     """The rounds of one search."""
 
-    def __init__(
-        self,
-        found: Found,
-        notes: list[Notes],
-        began: float,
-        progress: Callable[[Progress], None] | None,
-        few: int,
-    ) -> None:
-        self.found = found
-        self.notes = notes
-        self.began = began
-        self.progress = progress
-        self.few = few
-        self.shown = began
-        self.threads = ThreadPoolExecutor(found.workers) if found.workers > 1 else None
-
-    def close(self) -> None:
-        """Wait for the threads."""
-        if self.threads:
-            self.threads.shutdown(wait=True)
-
-    def frontier(self) -> int:
-        """How many states wait to be expanded."""
-        return sum(pool.known - pool.done for pool in self.found.pools)
+    def __init__(self, found: Found, progress: Callable[[Progress], None] | None) -> None:
+        self.found, self.progress = found, progress
+        self.began = self.shown = time.perf_counter()
+        self._round(next_level=False)
 
     def broken(self) -> bool:
-        """Whether any invariant is broken so far."""
-        return any((n.broken >= 0).any() or (n.stepped >= 0).any() for n in self.notes)
+        """Return whether any invariant is violated so far."""
+        return any((it.notes.broken >= 0).any() or (it.notes.stepped >= 0).any() for it in self.tallies)
 
     def level(self) -> None:
         """Expand one level."""
-        found = self.found
-        while any(pool.done < pool.level for pool in found.pools):
-            self._all(self._expand)
-            for worker, note in enumerate(self.notes):
-                if note.log[LOG_OVERFLOW] >= 0:
-                    raise FieldOverflow(_overflow(found, worker, note))
-            if any(
-                pool.known + sum(int(other.filled[w]) for other in found.pools) > pool.most
-                for w, pool in enumerate(found.pools)
-            ):
-                found.stopped = "out of memory"
-                return
-            self._all(self._insert)
-            for pool in found.pools:
-                pool.filled[:] = 0
-            if sum(pool.known for pool in found.pools) > self.few:
-                found.machine = found.kernels.load()
+        self._round(next_level=True)
+        while any(it.busy for it in self.tallies) and not self.found.stopped:
+            self._round(next_level=False)
             self._show()
-        if self.frontier():
-            found.depth += 1
-        for pool in found.pools:
-            pool.level = pool.known
+        if self.found.frontier and not self.found.stopped:
+            self.found.depth += 1
 
-    def _all(self, work: Callable[[int], None]) -> None:
-        if self.threads is None:
-            work(0)
-        else:
-            for future in [self.threads.submit(work, worker) for worker in range(self.found.workers)]:
-                future.result()
-
-    def _expand(self, worker: int) -> None:
-        found, note = self.found, self.notes[worker]
-        pool = found.pools[worker]
-        pool.done = found.machine.expand(
-            found.setup, pool.store, pool.done, pool.level, found.workers, worker, found.symmetry, BUFFER,
-            pool.vector, pool.next, pool.rows, note.log, pool.outs, pool.hashes, pool.sources, pool.filled,
-            note.counts, note.broken, note.reached,
-        )  # fmt: skip
-
-    def _insert(self, worker: int) -> None:
+    def _round(self, *, next_level: bool) -> None:
         found = self.found
-        pool = found.pools[worker]
-        for other in found.pools:
-            many = int(other.filled[worker])
-            pool.make_room(found.machine, many)
-            pool.known = found.machine.insert(
-                pool.table, len(pool.table), pool.store, pool.parents, pool.known,
-                other.outs, other.hashes, other.sources, worker * BUFFER, many, pool.total,
-            )  # fmt: skip
+        self.tallies: Sequence[Tally] = found.group.step(next_level)
+        for worker, tally in enumerate(self.tallies):
+            if tally.notes.log[LOG_OVERFLOW] >= 0:
+                raise FieldOverflow(_overflow(found, worker, tally.notes))
+            if tally.full:
+                found.stopped = "out of memory"
+        found.states = sum(it.known for it in self.tallies)
+        found.frontier = sum(it.known - it.done for it in self.tallies)
+        found.stored_bytes = sum(it.bytes for it in self.tallies)
 
     def _show(self) -> None:
-        now = time.perf_counter()
-        if self.progress is None or now - self.shown < 0.1:
-            return
-        self.shown = now
-        pools = self.found.pools
-        self.progress(
-            Progress(
-                sum(pool.known for pool in pools),
-                sum(int(note.counts.sum()) for note in self.notes),
-                self.found.depth,
-                self.frontier(),
-                now - self.began,
-                sum(pool.bytes() for pool in pools),
+        found, now = self.found, time.perf_counter()
+        if self.progress and now - self.shown >= 0.1:
+            self.shown = now
+            transitions = sum(int(it.notes.counts.sum()) for it in self.tallies)
+            self.progress(
+                Progress(found.states, transitions, found.depth, found.frontier, now - self.began, found.stored_bytes)
             )
-        )
 
 
 def _overflow(found: Found, worker: int, note: Notes) -> str:
@@ -401,13 +260,12 @@ def successors(model: Model[Any, Any], action: Action[Any, Any], state: Any) -> 
     return result
 
 
-def _conclude(found: Found, notes: list[Notes], began: float) -> None:
-    model = found.model
+def _conclude(found: Found, tallies: Sequence[Tally], began: float) -> None:
+    model, notes = found.model, [it.notes for it in tallies]
     found.seconds = time.perf_counter() - began
-    found.states = sum(pool.known for pool in found.pools)
-    found.frontier = sum(pool.known - pool.done for pool in found.pools)
+    found.exchanged_bytes = sum(it.exchanged for it in tallies)
     found.transitions = sum(int(note.counts.sum()) for note in notes)
-    found.hash = sum(int(pool.total[0]) for pool in found.pools) % WORD
+    found.hash = sum(it.hash for it in tallies) % WORD
     found.outside = sum(int(note.log[LOG_OUTSIDE]) for note in notes)
     for number, action in enumerate(model.actions):
         found.actions[action.name] = sum(int(note.counts[number]) for note in notes)

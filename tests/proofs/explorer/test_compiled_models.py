@@ -18,6 +18,7 @@ from hammer2_proofs.explorer import search as searching
 from hammer2_proofs.explorer.generate import FIRST, SECOND, SEED, Kernels, mix, pack_text
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.explorer.machine_code import emitting, expressions, language, statements
+from hammer2_proofs.explorer.partition import FIRST_TABLE
 from hammer2_proofs.explorer.reference import Reference
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search
@@ -498,8 +499,8 @@ def state_of(word: int) -> Word:
 
 @pytest.mark.parametrize("h", [0x0123_4567_89AB_CDEF, 0xFEDC_BA98_7654_3210])
 def test_two_states_with_one_tag_in_one_place_of_the_table_are_told_apart(h: int) -> None:
-    words = [word_of(h), word_of(h ^ searching.FIRST_TABLE)]
-    assert [mix((word,)) for word in words] == [h, h ^ searching.FIRST_TABLE]
+    words = [word_of(h), word_of(h ^ FIRST_TABLE)]
+    assert [mix((word,)) for word in words] == [h, h ^ FIRST_TABLE]
     first, second = map(state_of, words)
     model: Model[Target, Word] = Model(
         name="word",

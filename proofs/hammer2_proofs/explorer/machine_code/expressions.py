@@ -183,14 +183,17 @@ class Expressions(Emitting):
         if len(node.args) != len(signature.parameters):
             raise self._refusal(node, "not as many arguments as it takes")
         arguments: list[str] = []
+        given: set[str] = set()
         for argument, (_, kind) in zip(node.args, signature.parameters, strict=True):
             if kind in ELEMENTS:
                 fitting = {kind, "values"} if kind == "words" else {kind}
-                if not isinstance(argument, ast.Name) or self.vectors.get(argument.id) not in fitting:
+                vector, address = self._vector(argument)
+                if self.vectors.get(vector) not in fitting:
                     raise self._refusal(argument, f"{kind} are wanted")
-                if f"ptr %p.{argument.id}" in arguments:
+                if vector in given:
                     raise self._refusal(argument, "a vector given twice")
-                arguments.append(f"ptr %p.{argument.id}")
+                given.add(vector)
+                arguments.append(f"ptr {address}")
             else:
                 value = self._as(self._value(argument), kind)
                 arguments.append(f"{MACHINE[kind]} {value.text}")
@@ -207,6 +210,15 @@ class Expressions(Emitting):
         ]
 
     # ------------------------------------------------------------------ vectors
+
+    def _vector(self, node: ast.expr) -> tuple[str, str]:
+        """Return the name and address of an argument ``v`` or ``v[start:]``; empty strings for anything else."""
+        match node:
+            case ast.Name(id=name):
+                return name, f"%p.{name}"
+            case ast.Subscript(ast.Name() as vector, ast.Slice(ast.expr() as start, None, None)):
+                return vector.id, self._place(ast.Subscript(vector, start, ast.Load()))[0]
+        return "", ""
 
     def _place(self, node: ast.Subscript) -> tuple[str, str]:
         """The address of an element, and what vector it is of."""

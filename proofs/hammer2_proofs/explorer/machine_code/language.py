@@ -11,6 +11,8 @@ into ``values`` becomes the largest or smallest that does, so that it stays out 
 
 ``gather(x, mask)`` gives the bits of x that are in a mask, side by side; ``spread(x, mask)`` puts them back.
 
+An argument ``v[start:]`` is the rest of a vector, not a copy.
+
 Two vectors of one call never overlap. Nothing checks an index. ``@entry`` marks what Python calls, ``@apart`` what is
 called and never copied into its callers.
 """
