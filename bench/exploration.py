@@ -23,6 +23,10 @@ from bench import ROOT, Figure
 
 PEERS = ROOT / "bench" / "peers"
 STATES, TRANSITIONS = 6_449_116, 48_684_868
+LARGE = {
+    "calibration": "--tids 8",
+    "protocol": "--slaves 1 --writes 3 --elections 2 --faults 2 --symmetry",
+}
 COMPILER = ("gcc", "-O3", "-march=native", "-w")
 TLC_WANTED = (
     "name tla2tools.jar in $TLA2TOOLS; it is at https://github.com/tlaplus/tlaplus/releases, an older one in the "
@@ -138,13 +142,29 @@ def figures() -> list[Figure]:
         Figure("explore 3,1,5, states per CPU-second", own.rate, "states/s"),
         Figure("explore 3,1,5, CPU time", own.cpu_seconds, "s"),
         Figure("explore 3,1,5, peak memory", own.mebibytes, "MiB"),
-        Figure("explore 3,1,5, two workers, wall-clock time", ours("--workers", "2").seconds, "s"),
+        *scaling(own),
         Figure("explore 3,1,5 with symmetry, CPU time", reduced.cpu_seconds, "s"),
         Figure("explore, a warm start", small.seconds, "s", at_most=1.5),
     ]
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
         return [*result, *beside_spin(own, directory), *beside_rumur(own, directory), *beside_tlc(own, directory)]
+
+
+def scaling(own: Run) -> Iterator[Figure]:
+    """Measure two workers against one, the bytes per state, and the cost per state of a larger model."""
+    for model, options in LARGE.items():
+        command = [EXPLORE[0], "explore", model, *options.split(), "--json"]
+        subprocess.run([*command, "--depth", "20"], capture_output=True, check=False)  # compiles the kernels
+        one, two = (run([*command, "--workers", workers], ROOT) for workers in "12")
+        first, second = json.loads(one.output), json.loads(two.output)
+        states = first["states"]
+        demand("two workers", (second["states"], second["transitions"]), (states, first["transitions"]))
+        name = f"explore {model}, {states:,} states"
+        yield Figure(f"{name}: two workers beside one, wall time", one.seconds / two.seconds, "times", at_least=1.7)
+        yield Figure(f"{name}: CPU time per state beside 3,1,5", one.cpu_seconds / states * own.rate, "times")
+        yield Figure(f"{name}: stored per state", second["stored_bytes"] / states, "bytes")
+        yield Figure(f"{name}: exchanged per state, two workers", second["exchanged_bytes"] / states, "bytes")
 
 
 def installed(*programs: str) -> bool:
@@ -160,8 +180,8 @@ def beside_spin(own: Run, directory: Path) -> Iterator[Figure]:
     if installed("spin", "gcc"):
         depth_first, breadth_first = spin(directory, "dfs"), spin(directory, "bfs", "-DBFS")
         memory = own.mebibytes / breadth_first.mebibytes
-        yield Figure("explore beside SPIN depth first, rate", own.rate / depth_first.rate, "times", at_least=2)
-        yield Figure("explore beside SPIN breadth first, rate", own.rate / breadth_first.rate, "times", at_least=3)
+        yield Figure("explore beside SPIN depth first, rate", own.rate / depth_first.rate, "times", at_least=5)
+        yield Figure("explore beside SPIN breadth first, rate", own.rate / breadth_first.rate, "times", at_least=8)
         yield Figure("explore beside SPIN breadth first, peak memory", memory, "times", at_most=0.5)
 
 

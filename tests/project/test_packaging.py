@@ -34,6 +34,7 @@ IMPORT_NAMES = {
     "edn-format": "edn_format",
 }
 DECLARED = {IMPORT_NAMES.get(it.name, it.name) for it in map(Requirement, PYPROJECT["project"]["dependencies"])}
+DECLARED |= {Requirement(it).name for extra in PYPROJECT["project"]["optional-dependencies"].values() for it in extra}
 MAY_IMPORT = {
     "hammer2_spec": set[str](),
     "hammer2_cluster": {"hammer2_spec", "fastcrc", "icontract"},

@@ -10,7 +10,9 @@ import pytest
 PACKAGES: Final = {
     "a C compiler with json-c": "gcc libc6-dev pkg-config libjson-c-dev",
     "perl with JSON::PP": "perl",
+    "a C compiler": "gcc libc6-dev",
     "chromium": "chromium",
+    "etcd": "etcd-server",
 }
 """What is needed, and the packages of Debian that bring it; .ci/run installs them."""
 
@@ -29,8 +31,10 @@ def here(what: str) -> bool:
             return _works("cc", "--version") and _works("pkg-config", "--exists", "json-c >= 0.14")
         case "perl with JSON::PP":
             return _works("perl", "-MJSON::PP", "-e", "1")
-        case "chromium":
-            return shutil.which("chromium") is not None
+        case "a C compiler":
+            return _works("cc", "--version")
+        case "chromium" | "etcd":
+            return shutil.which(what) is not None
     raise ValueError(f"nobody knows how to look for {what}")
 
 

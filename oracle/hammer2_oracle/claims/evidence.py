@@ -18,8 +18,7 @@ from hammer2_proofs.support.source_hash import Syntax, module_name, source_hash,
 ROOT: Final = paths.ROOT
 HOMES: Final = ("spec", "impl", "proofs", "oracle", "tools")
 """Import roots of a checkout."""
-PACKAGES: Final = ("hammer2_spec", "hammer2_cluster", "hammer2_proofs", "hammer2_oracle")
-SOURCES: Final = PACKAGES if paths.INSTALLED else (*HOMES, "tests", "data")
+SOURCES: Final = paths.PACKAGES if paths.INSTALLED else (*HOMES, "tests", "data")
 LAST: Final = paths.cache_home().absolute() / "evidence" if paths.INSTALLED else Path("build/evidence")
 KEPT: Final = paths.DATA.relative_to(ROOT) / "evidence"
 DYNAMIC: Final = frozenset({"import_module", "walk_packages"})

@@ -3,6 +3,7 @@
 import json
 import sys
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -10,8 +11,11 @@ import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.reports import exploration as exploration_report
+from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.options import complain, json_option
 from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support.dask_cluster import DaskCluster, WorkerLost, connected
+from hammer2_proofs.support.options import scheduler_option, worker_count
 from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.transition_system import Model
 
@@ -61,7 +65,8 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
 )
 @click.option("--with", "plus", multiple=True, metavar="NAME", help="Turn a switch of the model on.")
 @click.option("--symmetry", is_flag=True, help="Count states that differ by a permutation of like nodes as one.")
-@click.option("--workers", type=click.IntRange(1, 2), default=1, show_default=True, help="Cores.")
+@click.option("--workers", type=worker_count, default="1", metavar="N|auto", show_default=True, help="Threads.")
+@scheduler_option
 @click.option("--depth", type=click.IntRange(0), default=None, help="Stop at this depth.")
 @click.option(
     "--memory",
@@ -69,7 +74,7 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
     default=DEFAULT_MEMORY_MIB,
     show_default=True,
     help="Stop when the states and their table fill so many MiB; the interpreter, some 100 MiB, comes on top, and so "
-    "does the graph of --progress-property.",
+    "does the graph of --progress-property. With --scheduler the limit is per worker.",
 )
 @click.option("--keep-going", is_flag=True, help="Look for every broken sentence, not only those of the first level.")
 @click.option("--progress-property", "live", is_flag=True, help="Check progress as well: it is slower.")
@@ -85,6 +90,18 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
     if options["listing"]:
         exploration_report.listing()
         return
+    if options["scheduler"] is not None and (options["live"] or options["workers"] != 1):
+        raise click.UsageError("--scheduler uses every Dask worker: leave out --workers and --progress-property")
+    try:
+        with connected(options["scheduler"]) as cluster:
+            status = _explore(model, options, cluster)
+    except WorkerLost as error:
+        raise Ending(Status.UNDECIDED, f"undecided: {error}") from None
+    sys.exit(status)
+
+
+def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -> Status:
+    from hammer2_proofs.explorer.dask_workers import DaskWorkers
     from hammer2_proofs.explorer.report import as_object, traces
     from hammer2_proofs.explorer.search import search
     from hammer2_proofs.protocol.models import build, switches_of
@@ -110,8 +127,9 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
             found = search(
                 built,
                 symmetry=symmetry,
-                workers=options["workers"],
-                memory=options["memory"] * MEBIBYTE,
+                workers=len(cluster.threads) if cluster else options["workers"],
+                remote=partial(DaskWorkers, cluster) if cluster else None,
+                memory=options["memory"] * MEBIBYTE * (len(cluster.threads) if cluster else 1),
                 depth=options["depth"],
                 keep_going=options["keep_going"],
                 progress=lambda so_far: update(text=_described(so_far)),
@@ -142,7 +160,7 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
             click.echo(f"undecided: {unjudged}")
         if broken or result["never"] or result["progress"]:
             click.echo(again)
-    sys.exit(_status(broken, result))
+    return _status(broken, result)
 
 
 def _status(broken: dict[str, "Trace"], result: dict[str, Any]) -> Status:

@@ -15,7 +15,8 @@ from hammer2_oracle.terminal.files import require_writable
 from hammer2_oracle.terminal.options import FiniteRange, json_option
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support import paths
-from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.dask_cluster import connected
+from hammer2_proofs.support.options import scheduler_option, seed_option
 
 
 @click.command("fuzz", context_settings={"ignore_unknown_options": not paths.INSTALLED})
@@ -36,6 +37,7 @@ from hammer2_proofs.support.options import seed_option
     show_default=True,
     help="Where campaigns and their failures are recorded.",
 )
+@scheduler_option
 @json_option
 @click.argument("arguments", metavar="[PYTEST_ARGUMENT]...", nargs=-1)
 def fuzz(
@@ -44,6 +46,7 @@ def fuzz(
     names: tuple[str, ...],
     replay: str | None,
     kept: Path,
+    scheduler: str | None,
     as_json: bool,
     arguments: tuple[str, ...],
 ) -> Status:
@@ -52,8 +55,8 @@ def fuzz(
     Failures are kept and replayed first until they are fixed. In a checkout, pytest arguments select property-based
     tests to run instead of the machines.
     """
-    if arguments and (paths.INSTALLED or names):
-        raise click.UsageError(f"unexpected {arguments[0]!r}: pytest arguments need a checkout, and no --machine")
+    if arguments and (paths.INSTALLED or names or scheduler):
+        raise click.UsageError(f"{arguments[0]!r}: pytest arguments need a checkout, and no --machine or --scheduler")
     if replay is not None and (len(names) != 1 or as_json):
         raise click.UsageError("--replay needs exactly one --machine, and no --json")
     os.environ["ICONTRACT_SLOW"] = "1"  # icontract reads it when it is first imported
@@ -73,8 +76,8 @@ def fuzz(
     kept.parent.mkdir(parents=True, exist_ok=True)
     require_writable(kept)
     this = record.Campaign(secrets.randbelow(2**32) if seed is None else seed, [*arguments], datetime.now(UTC))
-    with redirect_stdout(sys.stderr if as_json else sys.stdout):
-        status = campaign.fuzz(minutes, this, before, names)
+    with connected(scheduler) as cluster, redirect_stdout(sys.stderr if as_json else sys.stdout):
+        status = campaign.fuzz(minutes, this, before, names, cluster)
     record.append(kept, this)
     if as_json:
         click.echo(msgspec.json.encode({"command": "fuzz", "status": status, **msgspec.structs.asdict(this)}))

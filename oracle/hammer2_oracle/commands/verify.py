@@ -12,6 +12,8 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.verify.step import Step
 from hammer2_oracle.verify.steps import level, present_name, selected
 from hammer2_proofs.support import paths
+from hammer2_proofs.support.dask_cluster import connected
+from hammer2_proofs.support.options import scheduler_option
 
 FILE = click.Path(dir_okay=False, path_type=Path)
 
@@ -35,6 +37,7 @@ FILE = click.Path(dir_okay=False, path_type=Path)
 @click.option("--junit", type=FILE, help="Write JUnit XML.")
 @click.option("--html", type=FILE, help="Write a self-contained page with the properties and counterexamples.")
 @click.option("--keep", is_flag=True, help="Store the results in data/evidence of the checkout.")
+@scheduler_option
 def verify(  # noqa: PLR0913 - one parameter per option
     names: tuple[str, ...],
     quick: bool,
@@ -47,6 +50,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
     junit: Path | None,
     html: Path | None,
     keep: bool,
+    scheduler: str | None,
 ) -> Status:
     """Run the proofs and model checkers, or only the named steps, and summarize the results.
 
@@ -78,7 +82,9 @@ def verify(  # noqa: PLR0913 - one parameter per option
             print(f"{step.name}| {line}", end="", file=sys.stderr if report == "-" else sys.stdout, flush=True)
 
     fit_in_memory = 2 if set(steps) <= set(level(deep=False, nightly=False)) else 1
-    run = runner.run_steps(steps, jobs or fit_in_memory, say, keep=keep)
+    with connected(scheduler) as cluster:
+        jobs = jobs or (sum(cluster.threads.values()) if cluster else fit_in_memory)
+        run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster)
     run = replace(run, left_out=[step for step in asked if step not in steps])
     if report == "-":
         click.echo(outputs.as_json(run), nl=False)

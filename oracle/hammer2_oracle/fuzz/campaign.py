@@ -7,11 +7,12 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.fuzz import machines, pytest_rounds
+from hammer2_oracle.fuzz import machines, pytest_rounds, remote
 from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
 from hammer2_oracle.fuzz.registry import MACHINES
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.terminal.words import counted, escaped
+from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 
 TURN_SECONDS: Final = 30
@@ -19,9 +20,15 @@ TURN_SECONDS: Final = 30
 STATUS: Final = {"passed": Status.AGREE, "failed": Status.DIFFER}
 
 
-def fuzz(minutes: float, campaign: Campaign, before: Sequence[str] = (), names: Sequence[str] = ()) -> Status:
+def fuzz(
+    minutes: float,
+    campaign: Campaign,
+    before: Sequence[str] = (),
+    names: Sequence[str] = (),
+    cluster: DaskCluster | None = None,
+) -> Status:
     """Run a campaign over the named machines, or over the tests that its arguments select, and fill in its record."""
-    started = time.monotonic()
+    started, names = time.monotonic(), names or [*MACHINES]
 
     def left() -> float:
         return max(0, 60 * minutes - (time.monotonic() - started))
@@ -38,9 +45,11 @@ def fuzz(minutes: float, campaign: Campaign, before: Sequence[str] = (), names: 
             print(f"round {campaign.rounds + 1}, seed {seed}", flush=True)
             if campaign.arguments:
                 pytest_rounds.run_round(seed, campaign, left())
+            elif cluster:
+                remote.run_rounds(cluster, names, seed, campaign, min(left(), TURN_SECONDS * len(names)))
             else:
-                _run_round(names or [*MACHINES], seed, campaign, left)
-            if not left():
+                _run_round(names, seed, campaign, left)
+            if not left() or campaign.outcome != "passed":
                 break
         if campaign.passed == repeated or UNFINISHED in campaign.repeated.values():
             campaign.outcome = "undecided"
@@ -101,7 +110,7 @@ def _conclusion(campaign: Campaign) -> Iterator[str]:
     for command, result in campaign.repeated.items():
         yield f"fuzz: {'fixed' if result == FIXED else result}: {command}"
     if campaign.outcome == "undecided":
-        yield "fuzz: a kept failure or the first test did not finish; allow more --minutes"
+        yield "fuzz: a round or the replay of a kept failure did not finish"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
     yield (
         f"fuzz: {counts}, seeds from {campaign.seed}"

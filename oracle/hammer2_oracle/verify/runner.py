@@ -7,13 +7,16 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 
 import click
 
 from hammer2_oracle.claims import evidence
 from hammer2_oracle.terminal.status import Status, worst
 from hammer2_oracle.verify import process
+from hammer2_oracle.verify.remote import run_on
 from hammer2_oracle.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
+from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 
 
@@ -45,7 +48,12 @@ class Run:
 
 
 def run_steps(
-    steps: Sequence[Step], jobs: int = 1, say: Callable[[Step, str], object] = lambda *_: None, *, keep: bool = False
+    steps: Sequence[Step],
+    jobs: int = 1,
+    say: Callable[[Step, str], object] = lambda *_: None,
+    *,
+    keep: bool = False,
+    cluster: DaskCluster | None = None,
 ) -> Run:
     """Run the steps until Ctrl-C, passing each line of their output to ``say``. ``keep`` stores results for git."""
     started, stopper = time.monotonic(), process.Stopper()
@@ -57,7 +65,8 @@ def run_steps(
         if stopper.interrupted:
             return None
         sources = evidence.sources_of(step.command)
-        result = process.run(step, stopper, lambda line: say(step, line))
+        run = partial(run_on, cluster) if cluster and not step.needs_checkout else process.run
+        result = run(step, stopper, lambda line: say(step, line))
         if evidence.sources_of(step.command) == sources and not stopper.interrupted:
             _store(result, sources, keep=keep)
         return result

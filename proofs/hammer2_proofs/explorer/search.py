@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_proofs.explorer.dialect.signatures import setup_vector
 from hammer2_proofs.explorer.generate import (
     LOG_CULPRIT,
@@ -87,7 +88,7 @@ class Found:
     reached: dict[str, int | None] = field(default_factory=dict)
     stored_bytes: int = 0
     exchanged_bytes: int = 0
-    group: Workers = field(init=False)
+    group: Workers | None = None
 
     @property
     def complete(self) -> bool:
@@ -106,12 +107,12 @@ class Found:
     def words(self, state: int) -> tuple[int, ...]:
         """The packed form of a numbered state."""
         index, worker = divmod(state, self.workers)
-        return self.group.row(worker, index)[0]
+        return deref(self.group).row(worker, index)[0]
 
     def parent(self, state: int) -> int:
         """The state from which a numbered state was first reached, -1 for an initial one."""
         index, worker = divmod(state, self.workers)
-        return self.group.row(worker, index)[1]
+        return deref(self.group).row(worker, index)[1]
 
 
 def most_states(layout: Layout, workers: int, memory: int) -> int:
@@ -208,7 +209,7 @@ class _Run:
 
     def _round(self, *, next_level: bool) -> None:
         found = self.found
-        self.tallies: Sequence[Tally] = found.group.step(next_level)
+        self.tallies: Sequence[Tally] = deref(found.group).step(next_level)
         for worker, tally in enumerate(self.tallies):
             if tally.notes.log[LOG_OVERFLOW] >= 0:
                 raise FieldOverflow(_overflow(found, worker, tally.notes))

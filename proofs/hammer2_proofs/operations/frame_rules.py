@@ -10,13 +10,11 @@ from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ChainFlag
 ISOLATED: Final = "A member with an error is not changed and does not influence a result"
 KEPT: Final = "Lock, unlock and copy keep the PFS, the number of slots and the kind of element"
 CLEARED: Final = "After unlock and copy no flag of a decision is set, and only unlock keeps the error"
-UNLOCKING: Final = ("lookup", "next", "parent")
-"""Operations that release locks on the way, so that another client can delete a member."""
 QUERIES: Final = ("need_resize", "type", "modified", "bref", "isunlinked", "rdata", "wdata")
 """Operations without effects, which can be repeated. The others are compared with the error-free members' state."""
 
 
-def _state(chain: Chain) -> tuple[object, ...]:
+def _state(chain: Chain) -> tuple[object, int, int]:
     """Return a chain's state without what references and locks change: their counts, and whether data is loaded."""
     return copy(chain.bref), chain.bytes, chain.flags
 
@@ -34,7 +32,7 @@ class Frame:
         """Yield the frame conditions that the operation has violated."""
         name = self._operation.__name__
         for chain, state in self._errored.items():
-            by_another_client = name in UNLOCKING and chain.flags & ChainFlag.DELETED
+            by_another_client = name != "delete" and chain.flags & ~state[-1] & ChainFlag.DELETED
             if chain.error and _state(chain) != state and not by_another_client:
                 yield ISOLATED
         if self._errored and name in QUERIES and result != self._without_errored_members():

@@ -1,5 +1,6 @@
 """Options that the commands, verification steps and tools share."""
 
+import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -33,3 +34,17 @@ def report_option(function: F) -> F:
     """Add ``--json FILE``."""
     file = click.Path(dir_okay=False, path_type=Path)
     return click.option("--json", "report", type=file, help="Write all results to this file.")(function)
+
+
+def scheduler_option(function: F) -> F:
+    """Add ``--scheduler``."""
+    return click.option("--scheduler", metavar="ADDRESS", help="Run on the workers of this Dask scheduler.")(function)
+
+
+def worker_count(text: str) -> int:
+    """Read a positive number, or ``auto`` for the cores that this process may use."""
+    if text == "auto":
+        return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    if not str(text).isdecimal() or int(text) < 1:
+        raise click.BadParameter(f"expected a positive number or auto, not {text!r}")
+    return int(text)

@@ -8,6 +8,7 @@ import platformdirs
 
 _PACKAGE: Final = Path(__file__).resolve().parents[1]
 
+PACKAGES: Final = ("hammer2_spec", "hammer2_cluster", "hammer2_proofs", "hammer2_oracle")
 INSTALLED: Final = (_PACKAGE / "data").is_dir()
 """Whether this code runs from a wheel, which has a copy of data/ and no tests/ or tools/."""
 ROOT: Final = _PACKAGE.parent if INSTALLED else _PACKAGE.parents[1]

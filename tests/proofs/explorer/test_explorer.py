@@ -57,12 +57,13 @@ def test_the_calibration_model_has_the_counts_that_other_model_checkers_agree_on
 
 
 @pytest.mark.parametrize("symmetry", [False, True])
-def test_two_workers_find_the_same_as_one(symmetry: bool) -> None:
+@pytest.mark.parametrize("workers", [2, 3, 17])
+def test_any_number_of_workers_finds_the_same_as_one(symmetry: bool, workers: int) -> None:
     model = calibration.model(3, 1, 2)
-    assert counts(search(model, symmetry=symmetry)) == counts(search(model, symmetry=symmetry, workers=2))
+    assert counts(search(model, symmetry=symmetry)) == counts(search(model, symmetry=symmetry, workers=workers))
 
 
-@pytest.mark.parametrize("workers", [1, 2])
+@pytest.mark.parametrize("workers", [1, 2, 5, 1000])
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_the_planted_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> None:
     broken = traces(search(calibration.model(3, 1, 3, bug=True), symmetry=symmetry, workers=workers))

@@ -1,0 +1,41 @@
+"""Run a verification step on a Dask worker."""
+
+import threading
+from collections.abc import Callable
+from functools import partial
+
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.verify import process
+from hammer2_oracle.verify.step import Result, Step
+from hammer2_proofs.support.dask_cluster import POLL_SECONDS, DaskCluster, WorkerLost
+
+
+def run_on(cluster: DaskCluster, step: Step, stopper: process.Stopper, say: Callable[[str], object]) -> Result:
+    """Run a step as process.run does, but remotely. The result is undecided if no worker delivers one."""
+    try:
+        result: Result = cluster.call(partial(_on_worker, step), cancelled=lambda: stopper.interrupted)
+    except WorkerLost as error:
+        return Result(step, Status.UNDECIDED, str(error), "", 0, 0, 0, {})
+    for line in result.output.splitlines(keepends=True):
+        say(line)
+    return result
+
+
+def _on_worker(step: Step) -> Result:
+    from distributed import get_worker
+
+    if step.obstacle:
+        return Result(step, Status.UNDECIDED, f"on the Dask worker: {step.obstacle}", "", 0, 0, 0, {})
+    worker, stopper, finished = get_worker(), process.Stopper(), threading.Event()
+    task = worker.state.tasks[worker.get_current_task()]
+
+    def stop_when_abandoned() -> None:  # Dask cannot stop a running task itself
+        while not finished.wait(POLL_SECONDS):
+            if task.state == "cancelled":
+                stopper.interrupt(0, None)
+
+    threading.Thread(target=stop_when_abandoned, daemon=True).start()
+    try:
+        return process.run(step, stopper, lambda _: None)
+    finally:
+        finished.set()

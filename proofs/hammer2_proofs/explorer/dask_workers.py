@@ -1,0 +1,71 @@
+"""The partitions of a search as Dask actors, one per worker, so that the workers' memory adds up."""
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from hammer2_proofs.explorer.generate import Kernels
+from hammer2_proofs.explorer.partition import Batch, Partition, Plan, Tally
+from hammer2_proofs.support.dask_cluster import DaskCluster, WorkerLost
+
+DELIVERY_SECONDS: Final = 300
+
+
+class _Actor:
+    """A partition that sends its batches directly to the other workers."""
+
+    def start(self, plan: Plan, number: int, peers: Sequence[Any]) -> None:
+        # Not in __init__: an actor that Dask recreates after a loss must fail, not continue empty.
+        self._partition, self._peers = Partition(plan, number, Kernels(plan.model)), peers
+
+    def step(self, next_level: bool) -> Tally:
+        sent: list[Any] = []
+        tally = self._partition.step(next_level, lambda owner, batch: sent.append(self._peers[owner].receive(*batch)))
+        for delivery in sent:
+            delivery.result(DELIVERY_SECONDS)
+        return tally
+
+    async def receive(self, *batch: Any) -> None:  # noqa: ANN401 - the fields of a Batch
+        """Queue a batch. A coroutine runs on the worker's event loop, so it does not wait for ``step``."""
+        received = Batch(*batch)
+        # A network buffer may be unaligned, or shared with the sender's next round.
+        self._partition.receive(received._replace(rows=received.rows.copy(), parents=received.parents.copy()))
+
+    def row(self, index: int) -> tuple[tuple[int, ...], int]:
+        return self._partition.row(index)
+
+    def forget_peers(self) -> None:
+        self._peers = ()
+
+
+class DaskWorkers:
+    """Implements Workers. The states of a lost worker are gone, so every method may raise WorkerLost."""
+
+    def __init__(self, cluster: DaskCluster, plan: Plan) -> None:
+        self._cluster = cluster
+        addresses = [*cluster.threads][: plan.workers]
+        self._futures = [cluster.client.submit(_Actor, actor=True, workers=[it], pure=False) for it in addresses]
+        self._actors = self._all(self._futures)
+        self._all(it.start(plan, number, self._actors) for number, it in enumerate(self._actors))
+
+    def _all(self, calls: Iterable[Any]) -> list[Any]:
+        try:
+            futures = [*calls]
+        except RuntimeError as error:  # a call on an actor that is known to be lost
+            raise WorkerLost("a Dask worker was lost") from error
+        return [self._cluster.result(it, all) for it in futures]
+
+    def step(self, next_level: bool) -> Sequence[Tally]:
+        """Run one round on every partition."""
+        return self._all(it.step(next_level) for it in self._actors)
+
+    def row(self, worker: int, index: int) -> tuple[tuple[int, ...], int]:
+        """Return Partition.row of one partition."""
+        [(words, parent)] = self._all(it.row(index) for it in self._actors[worker : worker + 1])
+        return tuple(words), parent
+
+    def close(self) -> None:
+        """Drop the actors' references to each other, so that Dask frees them when the client disconnects."""
+        for actor in self._actors:
+            with suppress(RuntimeError):
+                actor.forget_peers()
