@@ -47,6 +47,12 @@ def figures() -> Iterator[Figure]:
     yield Figure("check, whole process", ROWS / check, "rows/CPU-s")
     yield Figure("check, beside a process that only parses the JSON", check / parse, "x")
 
+    for name, call in (("check", b"\n"), ("collect", b'"collect"')):
+        recording = f"data/golden/{name}-public.jsonl.xz"
+        calls = lzma.decompress((ROOT / recording).read_bytes()).count(call)
+        seconds = cost_of([COMMAND, "check", recording], runs=3).cpu_seconds
+        yield Figure(f"time per recorded {name}, beside resolve", seconds / calls / (check / ROWS), "x", at_most=2)
+
     with lzma.open(ROOT / GOLDEN) as file:
         configurations: list[Configuration] = [KIND.decode(line).configuration for line in islice(file, SAMPLE)]
     interpreted = SAMPLE / cpu_seconds(lambda: [resolve(*one, SEED) for one in configurations])

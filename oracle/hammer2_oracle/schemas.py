@@ -11,12 +11,13 @@ from typing import Any, Final
 
 import msgspec
 
-from hammer2_oracle.conform.divergence import Divergence, OperationDivergence, ScenarioDivergence
+from hammer2_oracle.conform.divergence import Divergence, OperationDivergence, ScenarioDivergence, VoteDivergence
 from hammer2_oracle.conform.messages import MESSAGES
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations import record
 from hammer2_oracle.protocol import record as protocol_record
 from hammer2_oracle.vectors.manifest import Manifest, Receipt
+from hammer2_oracle.vote.records import CheckRecord, CollectRecord
 
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 
@@ -29,11 +30,12 @@ def any_of(types: Sequence[type]) -> dict[str, Any]:
 
 SCHEMAS: Final[dict[str, tuple[str, Callable[[], dict[str, Any]]]]] = {
     "resolve-vector": ("resolve vector", lambda: msgspec.json.schema(Vector)),
+    "vote-record": ("check or collect record", lambda: any_of([CheckRecord, CollectRecord])),
     "operation-trace": ("operation trace", record.schema),
     "protocol-trace": ("protocol trace", protocol_record.schema),
     "manifest": ("manifest", lambda: msgspec.json.schema(Manifest)),
     "receipt": ("receipt", lambda: msgspec.json.schema(Receipt)),
-    "divergence": ("divergence", lambda: any_of([Divergence, OperationDivergence, ScenarioDivergence])),
+    "divergence": ("divergence", lambda: any_of([Divergence, OperationDivergence, ScenarioDivergence, VoteDivergence])),
     "conform": ("message of conform", lambda: any_of(MESSAGES)),
 }
 """For each file its title and its content."""

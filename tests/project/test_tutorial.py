@@ -11,6 +11,7 @@ from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
 TUTORIAL = ROOT / "docs" / "tutorial" / "test-your-implementation.md"
+TUTORIALS = {TUTORIAL.name: "a C compiler with json-c", "test-cluster-check.md": "a C compiler with json-c"}
 BLOCK = re.compile(r"(?:`([\w.]+)`:\n)?\n((?: {4}.*\n)(?: {4}.*\n|\n(?= {4}))*)")
 COUNT = re.compile(r"\b\d{1,3}(?:,\d{3})*(?= (?:decisions|agreed|differed)\b)")
 """How many questions there are depends on how many mistakes are known."""
@@ -34,9 +35,10 @@ def script(text: str) -> tuple[str, str]:
 
 
 @pytest.mark.slow
-def test_what_the_tutorial_prints_is_what_happens(tmp_path: Path) -> None:
-    needs("a C compiler with json-c")
-    commands, expected = script(TUTORIAL.read_text())
+@pytest.mark.parametrize("name", TUTORIALS)
+def test_what_the_tutorial_prints_is_what_happens(name: str, tmp_path: Path) -> None:
+    needs(TUTORIALS[name])
+    commands, expected = script(TUTORIAL.with_name(name).read_text())
     environment = {**os.environ, "CLONE": str(ROOT)}
     finished = subprocess.run(
         ["/bin/bash", "-c", commands], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False

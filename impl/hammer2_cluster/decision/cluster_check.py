@@ -5,7 +5,18 @@ to 0; ``elect`` and ``move_focus`` compute the result of those rounds directly. 
 """
 
 from hammer2_spec.vote.calls import NO_CHAIN, Call, Chain, Result, Slot
-from hammer2_spec.vote.check import finished, holds, pending, same_version, sound
+from hammer2_spec.vote.check import (
+    count,
+    failed,
+    finished,
+    holds,
+    masters,
+    pending,
+    same_version,
+    sound,
+    voters,
+    votes_of,
+)
 from hammer2_spec.vote.constants import (
     EDEADLK,
     EINPROGRESS,
@@ -38,7 +49,7 @@ def check(call: Call, repairs: Repairs) -> Result:
     """Hold the vote. The arguments are not validated."""
     if call.nmasters is None and len(call.slots) > 0:
         return Result(None, 0, None, call.focus_index, tuple(s.flags for s in call.slots), call.flags, call.ddflag)
-    quorum = 0 if call.nmasters is None else call.nmasters // 2 + 1
+    quorum = 0 if call.nmasters is None else (masters(call) if repairs.counted_masters else call.nmasters) // 2 + 1
 
     error = 0
     focus = None
@@ -70,21 +81,16 @@ def check(call: Call, repairs: Repairs) -> Result:
 
 def vote_on_end(call: Call, quorum: int, root_error: int, repairs: Repairs) -> tuple[int, int]:
     """Return the code and the cluster's error for CHECK_NULL."""
-    votes = 0
-    waiting = 0
+    ended = tuple(finished(s) or (not repairs.failed_masters and failed(s)) for s in call.slots)
     error = 0 if repairs.failed_masters else root_error
-    for slot in call.slots:
-        if slot.type not in VOTERS or slot.chain.key is not None:
-            continue
-        waiting += 1 if pending(slot) else 0
-        votes += 1 if (finished(slot) if repairs.failed_masters else not pending(slot)) else 0
-        if error == 0 and not pending(slot) and not (repairs.failed_masters and finished(slot)):
+    for i, slot in enumerate(call.slots):
+        if error == 0 and slot.type in VOTERS and (failed(slot) if repairs.failed_masters else ended[i]):
             error = slot.error
-    if votes >= quorum:
+    if votes_of(call, ended) >= quorum:
         if error == 0 or repairs.failed_masters:
             error = ENOENT
         return error, error
-    if votes + waiting >= quorum:
+    if votes_of(call, tuple(ended[j] or pending(s) for j, s in enumerate(call.slots))) >= quorum:
         return EINPROGRESS, error
     if repairs.failed_masters and error != 0:
         return error, error
@@ -111,10 +117,10 @@ def elect(call: Call, voting: tuple[bool, ...], quorum: int, repairs: Repairs) -
     votes = 0
     for i, slot in enumerate(call.slots):
         if voting[i] and (winner.key is None or slot.chain.tid > winner.tid):
-            count = sum(1 for j, s in enumerate(call.slots) if voting[j] and agree(s.chain, slot.chain, repairs))
-            if count >= quorum:
+            support = count(tuple(voting[j] and agree(s.chain, slot.chain, repairs) for j, s in enumerate(call.slots)))
+            if support >= quorum:
                 winner = slot.chain
-                votes = count
+                votes = support
     return winner, votes
 
 
@@ -145,35 +151,25 @@ def move_focus(call: Call, voting: tuple[bool, ...], winner: Chain, repairs: Rep
 
 def refuse(call: Call, quorum: int, error: int, repairs: Repairs) -> tuple[int, int]:
     """Return the code and the cluster's error for a key on which no quorum agrees."""
-    holders = 0
-    last_votes = 0  # the last round is always that of tid 0
-    waiting = 0
-    unknown = 0
-    failure = 0
-    if repairs.missing_masters and call.nmasters is not None:
-        unknown = max(0, call.nmasters - sum(1 for s in call.slots if s.type in VOTERS))
-    for slot in call.slots:
-        if slot.type not in VOTERS:
-            continue
-        if holds(call, slot):
-            holders += 1
-            if slot.chain.tid == 0 and may_vote(call, slot, repairs):
-                last_votes += 1
-            if repairs.sound_copies and failure == 0 and not sound(slot):
-                failure = EIO if slot.error == 0 else slot.error
-        elif pending(slot):
-            waiting += 1
-        elif repairs.failed_masters and slot.chain.key is None and not finished(slot):
-            unknown += 1
-    if waiting > 0 and (holders if repairs.wait_for_pending else last_votes) + waiting + unknown >= quorum:
-        return EINPROGRESS, error
-    if holders + unknown < quorum:
+    needed = quorum - (masters(call) - voters(call) if repairs.missing_masters else 0)
+    if any(s.type in VOTERS and pending(s) for s in call.slots):
+        if votes_of(call, tuple(may_win(call, s, repairs) for s in call.slots)) >= needed:
+            return EINPROGRESS, error
+    if votes_of(call, tuple(holds(call, s) or (repairs.failed_masters and failed(s)) for s in call.slots)) < needed:
         return ESRCH, error
-    if failure != 0:
-        return failure, failure
-    if holders < quorum:
+    for slot in call.slots:
+        if repairs.sound_copies and slot.type in VOTERS and holds(call, slot) and not sound(slot):
+            return (EIO, EIO) if slot.error == 0 else (slot.error, slot.error)
+    if votes_of(call, tuple(holds(call, s) for s in call.slots)) < quorum:
         return EIO, EIO
     return EDEADLK, error
+
+
+def may_win(call: Call, slot: Slot, repairs: Repairs) -> bool:
+    """Test whether a voter counts towards a quorum that is worth waiting for."""
+    if holds(call, slot):
+        return repairs.wait_for_pending or slot.chain.tid == 0  # upstream counts its last round, that of tid 0
+    return pending(slot) or (repairs.failed_masters and failed(slot))
 
 
 def accept(call: Call, winner: Chain, votes: int, focus: int, repairs: Repairs) -> Result:
@@ -201,7 +197,7 @@ def accept(call: Call, winner: Chain, votes: int, focus: int, repairs: Repairs) 
         slot_flags += (marks,)
     if not any(s.type == SLAVE for s in call.slots):
         flags |= NOSOFT
-    if votes == sum(1 for s in call.slots if s.type in VOTERS):
+    if votes == voters(call):
         flags |= MSYNCED
     return Result(error, error, focus, focus, slot_flags, flags, 1 if model.type == INODE else 0)
 

@@ -29,3 +29,13 @@ SEED_DECISION: Final = "resolve"
 DECISIONS: Final = {
     "resolve": Decision("resolve", "hammer2_cluster_resolve", "L379-554", resolve.resolve, specification.resolve)
 }
+
+
+class Vote(NamedTuple):
+    """A function that replaces resolve in current HAMMER2. ``decision.vote`` implements both."""
+
+    name: str
+    function: str
+
+
+VOTES: Final = {"check": Vote("check", "hammer2_cluster_check"), "collect": Vote("collect", "hammer2_xop_collect")}

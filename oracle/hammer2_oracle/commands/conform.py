@@ -1,13 +1,23 @@
 """``hammer2-cluster conform``: examine an implementation that speaks JSON lines on its standard input and output."""
 
+from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
 import click
-from click.core import ParameterSource
 
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.decision.registry import SEED_DECISION, VOTES
 from hammer2_oracle.conform import DIRECTORY
-from hammer2_oracle.terminal.options import json_option, silence_option
+from hammer2_oracle.terminal.options import (
+    KNOWN,
+    given_options,
+    json_option,
+    profile_option,
+    reject_options,
+    silence_option,
+)
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support.options import seed_option
 from hammer2_spec.semantics import parse
@@ -16,22 +26,20 @@ FILE: Final = click.Path(path_type=Path, dir_okay=False)
 
 
 OF_CAMPAIGNS: Final = ("semantics", "slots", "lives", "programs", "seed", "directory", "junit", "html", "as_json")
+OF_VOTES: Final = ("profile", "properties_only", "baseline", "update_baseline")
 
 
 def _refuse_besides_vectors() -> None:
     """Vectors say themselves what is asked and what is right, and the receipt is what is written."""
-    context = click.get_current_context()
-    for parameter in context.command.params:
-        source = context.get_parameter_source(parameter.name or "")
-        if parameter.name in OF_CAMPAIGNS and source is ParameterSource.COMMANDLINE:
-            raise click.UsageError(f"{parameter.opts[0]} and --vectors exclude each other")
+    for option in given_options("decision", *OF_CAMPAIGNS, *OF_VOTES):
+        raise click.UsageError(f"{option.opts[0]} and --vectors exclude each other")
 
 
 @click.command("conform", context_settings={"ignore_unknown_options": True})
 @click.argument("command", metavar="-- COMMAND...", nargs=-1, required=True, type=click.UNPROCESSED)
 @click.option(
     "--semantics",
-    metavar="claimed|auto|seed|repaired|+NAME,..|-NAME,..",
+    metavar="claimed|auto|seed|repaired|repaired-2|+NAME,..|-NAME,..",
     default="claimed",
     show_default=True,
     help="Judge it by what it claims to have mended, by what its own answers say, or by these semantics.",
@@ -80,6 +88,13 @@ def _refuse_besides_vectors() -> None:
 )
 @click.option("--junit", type=FILE, metavar="FILE", help="Write JUnit XML for a CI server, too.")
 @click.option("--html", type=FILE, metavar="FILE", help="Write a page that draws each divergence, too.")
+@click.option("--decision", type=click.Choice(list(KNOWN)), help="The function to test.  [default: those it offers]")
+@profile_option
+@click.option(
+    "--properties-only", is_flag=True, help="Judge check and collect by the properties, not by exact answers."
+)
+@click.option("--baseline", type=FILE, metavar="FILE", help="Judge by the properties; fail on violations not in FILE.")
+@click.option("--update-baseline", is_flag=True, help="Write the violations found to the baseline.")
 @json_option
 def conform(  # noqa: PLR0913 - one for each option
     command: tuple[str, ...],
@@ -95,6 +110,11 @@ def conform(  # noqa: PLR0913 - one for each option
     junit: Path | None,
     html: Path | None,
     as_json: bool,
+    decision: str | None = None,
+    profile: str = "cluster",
+    properties_only: bool = False,
+    baseline: Path | None = None,
+    update_baseline: bool = False,
 ) -> Status:
     """Examine the implementation that COMMAND starts. docs/reference/conform.md describes what the two say.
 
@@ -105,16 +125,43 @@ def conform(  # noqa: PLR0913 - one for each option
         from hammer2_oracle.vectors import over_vectors
 
         return over_vectors.run(command, vectors, receipt, timeout)
-    from hammer2_oracle.commands.conform_run import Outputs, run
+    if update_baseline and not baseline:
+        raise click.UsageError("--update-baseline needs --baseline FILE")
+    if baseline and not update_baseline and not baseline.exists():
+        raise click.UsageError(f"{baseline} does not exist; create it with --update-baseline")
+    from hammer2_oracle.commands import conform_run, conform_votes
     from hammer2_oracle.conform.run import Plan
 
-    try:
-        given = None if semantics in ("claimed", "auto") else parse(semantics)
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--semantics") from None
-    return run(
-        command,
-        Plan(given, semantics == "auto", slots, lives, programs, seed, timeout),
-        Outputs(directory, junit, html),
-        as_json,
-    )
+    plan = Plan(None, semantics == "auto", slots, lives, programs, seed, timeout)
+    outputs = conform_run.Outputs(directory, junit, html)
+    with closing(conform_run.start(command, timeout)) as examination:
+        if votes := _selected_votes(decision, examination.introduction.parts):
+            reject_options(votes[0], "programs", "html")
+            by_properties = properties_only or baseline is not None
+            options = conform_votes.VoteOptions(
+                votes, semantics, profile == "one-node", by_properties, baseline, update_baseline, _as_typed(command)
+            )
+            return conform_votes.run(examination, plan, options, outputs, as_json)
+        reject_options(SEED_DECISION, *OF_VOTES)
+        try:
+            given = None if semantics in ("claimed", "auto") else parse(semantics)
+        except ValueError as error:
+            raise click.BadParameter(str(error), param_hint="--semantics") from None
+        return conform_run.run(command, plan._replace(semantics=given), outputs, as_json, examination)
+
+
+def _selected_votes(decision: str | None, parts: Sequence[str]) -> list[str]:
+    """List the functions of current HAMMER2 to test. An empty list selects the parts of 2015."""
+    offered = sorted({part if part in VOTES else SEED_DECISION for part in parts})
+    if (decision not in offered) if decision else (SEED_DECISION in offered and len(offered) > 1):
+        raise click.UsageError(f"the implementation offers {' and '.join(offered)}; select one with --decision")
+    return [name for name in offered if name in VOTES and decision in (None, name)]
+
+
+def _as_typed(command: Sequence[str]) -> str:
+    """Rebuild the command line from the options that affect the verdict."""
+    words = []
+    for option in given_options("decision", "semantics", "slots", "lives", "seed", "timeout", *OF_VOTES):
+        value = click.get_current_context().params[option.name]
+        words += [option.opts[0]] if value is True else [option.opts[0], str(value)]
+    return pasted("conform", *words, "--", *command)

@@ -12,6 +12,7 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform import report as reports
 from hammer2_oracle.conform.divergence import AnyDivergence, save
+from hammer2_oracle.conform.examination import Examination
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.report import Report
 from hammer2_oracle.conform.run import Plan, examine
@@ -32,7 +33,18 @@ class Outputs(NamedTuple):
     html: Path | None = None
 
 
-def run(command: Sequence[str], plan: Plan, outputs: Outputs, as_json: bool) -> Status:
+def start(command: Sequence[str], timeout: float) -> Examination:
+    """Start an implementation. Raise click.ClickException if it does not introduce itself."""
+    try:
+        with progress_display("starting the implementation"):
+            return Examination(command, timeout)
+    except Misbehaved as misbehaved:
+        raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
+
+
+def run(
+    command: Sequence[str], plan: Plan, outputs: Outputs, as_json: bool, started: Examination | None = None
+) -> Status:
     """Examine an implementation, keep and print what was found.
 
     Args:
@@ -40,12 +52,13 @@ def run(command: Sequence[str], plan: Plan, outputs: Outputs, as_json: bool) -> 
         plan: what is asked.
         outputs: what is written.
         as_json: print one object.
+        started: the implementation, if it is running already.
 
     Raises click.ClickException where it cannot be examined.
     """
     try:
         with progress_display("starting the implementation") as update:
-            report = examine(command, plan, lambda so_far: update(text=so_far.sentence))
+            report = examine(command, plan, lambda so_far: update(text=so_far.sentence), started)
     except Misbehaved as misbehaved:
         raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
     except ValueError as error:

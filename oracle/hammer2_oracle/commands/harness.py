@@ -10,6 +10,8 @@ from hammer2_oracle.terminal.status import Status
 FILES: Final = {
     "c": "hammer2_conform.h",
     "c-cluster": "hammer2_conform_cluster.h",
+    "c-vote": "hammer2_vote.h",
+    "c-vote-example": "vote_example.c",
     "perl": "Hammer2Conform.pm",
     "python": "hammer2_conform.py",
 }
@@ -20,7 +22,10 @@ DIRECTORY: Final = Path(__file__).parents[1] / "harnesses"
 @click.argument("language", type=click.Choice(list(FILES)))
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True), default=".")
 def harness(language: str, directory: Path) -> Status:
-    """Write the file that lets conform examine a port in LANGUAGE to DIRECTORY (here, unless you name one)."""
+    """Write the file that lets conform examine a port in LANGUAGE to DIRECTORY (here, unless you name one).
+
+    c-vote is for check and collect of current HAMMER2, and needs only libc. c-vote-example is a port that uses it.
+    """
     file = directory / FILES[language]
     text = (DIRECTORY / file.name).read_text()
     if file.exists() and file.read_text() != text:

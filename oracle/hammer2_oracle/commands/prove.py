@@ -4,10 +4,11 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.decision.registry import Decision
-from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, semantics_option
+from hammer2_cluster.decision.registry import Decision, Vote
+from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, reject_options, semantics_option
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.vote.repairs import Repairs
 
 
 @click.command("prove")
@@ -32,7 +33,7 @@ from hammer2_spec.semantics import REPAIRED, Semantics
     metavar="DIR",
     help="Write each obligation as an SMT-LIB script instead.",
 )
-@click.option("--teeth", is_flag=True, help="Judge all mutants of the decision instead.")
+@click.option("--mutation", "--teeth", "teeth", is_flag=True, help="Run mutation testing of resolve instead.")
 @semantics_option(default="repaired")
 @decision_option
 @json_option
@@ -43,8 +44,8 @@ def prove(
     listing: bool,
     smt2: Path | None,
     teeth: bool,
-    semantics: Semantics,
-    decision: Decision,
+    semantics: Semantics | Repairs,
+    decision: Decision | Vote,
     as_json: bool,
 ) -> Status:
     """Prove the obligations whose names contain a NAME, or all.
@@ -52,7 +53,16 @@ def prove(
     The properties are proved for the decision with all repairs, unless --semantics says otherwise; the other families
     speak of every semantics, or name those that they speak of. Each answer is proved, refuted (with a counterexample
     that was run), vacuous (what it assumes cannot be), or undecided.
+
+    --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
     """
+    if isinstance(decision, Vote) and isinstance(semantics, Repairs):
+        reject_options(decision.name, "teeth")
+        if decision.name == "collect":
+            from hammer2_oracle.reports.vote import exploration
+
+            reject_options(decision.name, "solver", "timeout", "smt2")
+            return exploration(decision, names, semantics, listing, as_json)
     if teeth:
         from hammer2_oracle.reports.mutation import prove_teeth
 
@@ -69,10 +79,14 @@ def prove(
     from hammer2_proofs.proving import obligations
     from hammer2_proofs.smt.obligations import SOLVERS, TIMEOUT_SECONDS
     from hammer2_proofs.smt.source import Refused
+    from hammer2_proofs.vote.obligations import named
 
     try:
         with prove_report.lifting():
-            asked = obligations(names, semantics, lift=not listing)
+            if isinstance(semantics, Repairs):
+                asked = named(names, semantics, lift=not listing)
+            else:
+                asked = obligations(names, semantics, lift=not listing)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     except Refused as refused:

@@ -17,10 +17,12 @@ from hammer2_oracle.conform.operations import OperationJudgement
 from hammer2_oracle.conform.replaying import Fate, Replayed, replay
 from hammer2_oracle.conform.report import AnyJudgement, drawn
 from hammer2_oracle.conform.scenarios import ScenarioJudgement
+from hammer2_oracle.conform.votes import Counterexample
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
 from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.vote.records import output_of
 
 
 def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> Status:
@@ -48,7 +50,8 @@ def _show(replayed: Sequence[Replayed], status: Status, reproduce: str) -> None:
         style = {Fate.FIXED: "green", Fate.FAILS: "red", Fate.OPEN: "yellow"}[fate]
         screen.line(f"{from_here(str(path))}: {fate.value}{': ' if why else ''}{why}", style)
         if fate is Fate.FAILS and judgement is not None:
-            for line in drawn(judgement, divergence.judged_by):
+            lines = judgement.lines if isinstance(judgement, Counterexample) else drawn(judgement, divergence.judged_by)
+            for line in lines:
                 screen.line(f"    {line}")
     counts = Counter(it.fate for it in replayed)
     parts = ", ".join(f"{counts[fate]} {fate.value}" for fate in Fate if counts[fate])
@@ -78,7 +81,9 @@ def _as_json(replayed: Sequence[Replayed], command: Sequence[str], status: Statu
     }
 
 
-def _got(judgement: AnyJudgement | None) -> object:
+def _got(judgement: AnyJudgement | Counterexample | None) -> object:
+    if isinstance(judgement, Counterexample):
+        return None if judgement.got is None else list(map(output_of, judgement.got))
     if isinstance(judgement, OperationJudgement):
         return judgement.got
     if isinstance(judgement, ScenarioJudgement):

@@ -2,16 +2,23 @@
 
 import re
 from collections.abc import Sequence
+from typing import cast
 
 import click
 
-from hammer2_cluster.decision.registry import Decision
-from hammer2_oracle.terminal.options import decision_option, json_option, semantics_option
+from hammer2_cluster.decision.registry import Decision, Vote
+from hammer2_oracle.terminal.options import (
+    decision_option,
+    json_option,
+    reject_options,
+    semantics_option,
+)
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.configuration import FOREIGN, Configuration, validate
 from hammer2_spec.notation import parse_slot, read_integer
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import ClusterFlag
+from hammer2_spec.vote.repairs import Repairs
 
 
 class Number(click.ParamType[int]):
@@ -47,25 +54,49 @@ def resolve(
     no_pfs: bool,
     prior: str | None,
     flags: int,
-    semantics: Semantics,
-    decision: Decision,
+    semantics: Semantics | Repairs,
+    decision: Decision | Vote,
     as_json: bool,
 ) -> Status:
     """Decide one configuration, and say who was counted, who was left out, and why.
 
     A SLOT is TYPE:TID or TYPE:TID/ERROR, like master:6 or slave:5/1, or - for one that is absent. TYPE is a PFS type's
     name or number. A * before a slot marks the focus before (quote it for the shell).
-    """
-    from hammer2_oracle.reports.resolve import report
 
+    With --decision check, TID may also be pending or ended. With --decision collect, give the nodes' types and then
+    the events. docs/reference/current.md has the full notation.
+
+    \b
+      resolve --decision check --nmasters 2 master:5 master:pending
+      resolve --decision collect --nmasters 2 master master 0:5 collect 1:5 0:ended 1:ended collect
+    """  # noqa: D301 - click needs the backspace character
     if (pfs_nmasters is None) != no_pfs:
         raise click.UsageError("expected either --nmasters N or --no-pfs")
+    if isinstance(decision, Vote) or isinstance(semantics, Repairs):
+        _explain_vote(decision.name, words, pfs_nmasters, flags, cast("Repairs", semantics), as_json)
+        return Status.AGREE
+    from hammer2_oracle.reports.resolve import report
+
     try:
         configuration = read_configuration(words, pfs_nmasters, prior, flags)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     report(configuration, decision, semantics, as_json)
     return Status.AGREE
+
+
+def _explain_vote(
+    decision: str, words: Sequence[str], nmasters: int | None, flags: int, repairs: Repairs, as_json: bool
+) -> None:
+    from hammer2_oracle.reports.vote import explanation
+    from hammer2_spec.vote.notation import parse_call, parse_run
+
+    reject_options(decision, "prior", *(["flags"] if decision == "collect" else []))
+    try:
+        case = parse_call([f"flags={flags}", *words], nmasters) if decision == "check" else parse_run(words, nmasters)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    explanation(case, repairs, as_json)
 
 
 def read_configuration(words: Sequence[str], pfs_nmasters: int | None, prior: str | None, flags: int) -> Configuration:

@@ -8,10 +8,19 @@ from typing import Literal
 
 import click
 
-from hammer2_oracle.terminal.options import json_option, semantics_option
+from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, Decision, Vote
+from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.options import (
+    decision_option,
+    json_option,
+    profile_option,
+    reject_options,
+    semantics_option,
+)
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support.options import seed_option
 from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.repairs import Repairs
 
 
 @click.command("vectors")
@@ -44,10 +53,12 @@ from hammer2_spec.semantics import Semantics
     help="With --strength: fail if fewer mutants of any kind are killed.",
 )
 @click.option("--itf", is_flag=True, help="Also write each legal scenario as ITF, for Apalache's and Quint's tools.")
+@decision_option
+@profile_option
 @json_option
-def vectors(
+def vectors(  # noqa: PLR0913 - one for each option
     out: Path,
-    semantics: Semantics,
+    semantics: Semantics | Repairs,
     size: Literal["quick", "full"],
     seed: int,
     measured: bool,
@@ -55,11 +66,24 @@ def vectors(
     least: int,
     itf: bool,
     as_json: bool,
+    decision: Decision | Vote = DECISIONS[SEED_DECISION],
+    profile: str = "cluster",
 ) -> Status:
     """Write vectors of decisions and traces of operations and of clusters: right ones, and wrong ones to be rejected.
 
-    docs/reference/vectors.md describes the files, the manifest, and the receipt of a run over them.
+    docs/reference/vectors.md describes the files, the manifest, and the receipt of a run over them. With --decision
+    check or collect, the output is a file of records and the same vectors as a C table.
     """
+    if isinstance(semantics, Repairs):
+        from hammer2_oracle.vote.profile import Profile
+        from hammer2_oracle.vote.vectors import files
+
+        reject_options(decision.name, "measured", "every", "least", "itf")
+        _write_files(
+            out, files(decision.name, Profile(semantics, profile == "one-node"), size == "full", seed), as_json
+        )
+        return Status.AGREE
+    reject_options(decision.name, "profile")
     from hammer2_oracle.vectors.manifest import FILE, manifest, text_of
     from hammer2_oracle.vectors.sets import parts
 
@@ -87,6 +111,14 @@ def vectors(
         weak = any(100 * it.killed < least * (it.mutants - len(it.inconclusive)) for it in found.values())
     click.echo(text.decode() if as_json else f"{out / FILE}: what they hold, with their hashes", nl=not as_json)
     return Status.DIFFER if weak else Status.AGREE
+
+
+def _write_files(directory: Path, files: dict[str, bytes], as_json: bool) -> None:
+    directory.mkdir(parents=True, exist_ok=True)
+    for name, content in files.items():
+        write_whole(directory / name, content)
+    paths = [str(directory / name) for name in files]
+    click.echo(json.dumps({"command": "vectors", "files": paths}) if as_json else "\n".join(paths))
 
 
 def _write_itf(directory: Path, lines: Sequence[bytes]) -> None:

@@ -48,6 +48,7 @@ def smoke() -> list[Configuration]:
     """The plainest clusters, and the smallest example of everything known to go wrong somewhere; small ones first."""
     healthy = Slot(True, PfsType.MASTER, 7, 0)
     plain = [Configuration((healthy,) * masters, masters, None, ClusterFlag.LOCKED) for masters in range(1, 4)]
+    plain.append(Configuration((healthy, healthy._replace(tid=6)), 1, None, ClusterFlag.LOCKED))  # counted_masters
     assertions = [  # each of them: an implementation that dies of one is spared it from then on
         Configuration((Slot(True, kind, 7, 0),) * 2, 1, None, ClusterFlag.LOCKED)
         for kind in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE)

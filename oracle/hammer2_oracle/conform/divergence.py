@@ -24,7 +24,10 @@ from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.vote.records import CheckInput, CollectInput
+from hammer2_proofs.vote.evaluation import PROPERTIES, Case, decision_of
 from hammer2_spec.semantics import Semantics, parse
+from hammer2_spec.vote import repairs
 
 ENDING: Final = ".divergence.json"
 
@@ -102,17 +105,41 @@ class ScenarioDivergence(Kept, tag="scenarios", kw_only=True):
     rules: Annotated[list[str], Meta(description="the sentences that it breaks; the first one decides")]
 
 
+class VoteDivergence(Kept, tag="vote", kw_only=True):
+    """A call of check or a run of collect that a port gets wrong."""
+
+    question: Annotated[dict[str, Any], Meta(description="a CheckInput or CollectInput of the protocol")]
+    expected: list[dict[str, Any]]
+    got: list[dict[str, Any]] | None
+    violates: Annotated[str | None, Meta(description="the violated property; null: compared with the reference")]
+    only_here: Annotated[bool, Meta(description="upstream has the property on this input")]
+    one_node: bool
+
+    def __post_init__(self) -> None:
+        """Validate the semantics, the question and the property. Raise ValueError."""
+        repairs.parse(self.semantics)
+        if self.violates not in (None, *PROPERTIES[decision_of(self.case())]):
+            raise ValueError("Expected the name of a property in `violates`")
+
+    def case(self) -> Case:
+        """Decode the question."""
+        if "ev" in self.question:
+            return msgspec.convert(self.question, CollectInput).case()
+        return msgspec.convert(self.question, CheckInput).case()
+
+
 AnyDivergence: TypeAlias = Divergence | OperationDivergence | ScenarioDivergence
+Stored: TypeAlias = AnyDivergence | VoteDivergence
 
 
-def file_name(divergence: AnyDivergence) -> str:
+def file_name(divergence: Stored) -> str:
     """The same for the same question, whoever was asked: a directory keeps one divergence once."""
     about = msgspec.json.encode([divergence.semantics, divergence.question])
     part = divergence.__struct_config__.tag
     return f"{part}-{hashlib.sha256(about).hexdigest()[:12]}{ENDING}"
 
 
-def save(divergences: Sequence[AnyDivergence], directory: Path) -> list[Path]:
+def save(divergences: Sequence[Stored], directory: Path) -> list[Path]:
     """Write each to a file, which are returned: whole, or not at all. Raises OSError, which names the file."""
     if divergences:
         directory.mkdir(parents=True, exist_ok=True)
@@ -123,7 +150,7 @@ def save(divergences: Sequence[AnyDivergence], directory: Path) -> list[Path]:
     return paths
 
 
-def read(place: Path) -> Iterator[tuple[Path, AnyDivergence]]:
+def read(place: Path) -> Iterator[tuple[Path, Stored]]:
     """Read a file, or all divergences in a directory, in the order of their names. Raises Unreadable, OSError."""
     paths = sorted(place.glob(f"*{ENDING}")) if place.is_dir() else [place]
     if not paths:
@@ -132,6 +159,6 @@ def read(place: Path) -> Iterator[tuple[Path, AnyDivergence]]:
         try:
             with Lines(str(path)) as lines:
                 for _, text in json_texts(lines):
-                    yield path, msgspec.convert(json.loads(text), AnyDivergence, str_keys=True)
+                    yield path, msgspec.convert(json.loads(text), Stored, str_keys=True)
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise Unreadable(str(path), None, None, f"is no divergence: {error}") from None

@@ -20,6 +20,8 @@ from hammer2_oracle.conform.messages import (
     Effects,
     Introduction,
     OperationQuestion,
+    RunCheck,
+    RunCollect,
     RunOperation,
     RunResolve,
     RunScenario,
@@ -28,10 +30,13 @@ from hammer2_oracle.conform.messages import (
     Status,
     Step,
     Stepped,
+    Voted,
     question,
 )
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.records.reading import key_twice
+from hammer2_oracle.vote.records import answers_of, input_of
+from hammer2_proofs.vote.evaluation import Answers, Case, decision_of
 from hammer2_spec.configuration import Configuration
 
 BATCH: Final = 256
@@ -47,6 +52,7 @@ TIMEOUTS: Final = 3
 
 DECODER: Final = msgspec.json.Decoder(Answered)
 STEP_DECODER: Final = msgspec.json.Decoder(Stepped)
+VOTE_DECODER: Final = msgspec.json.Decoder(Voted)
 
 
 class Skipped(NamedTuple):
@@ -63,7 +69,7 @@ class Failed(NamedTuple):
 
 Reply: TypeAlias = Answer | Skipped | Failed | Misbehaved
 Batch: TypeAlias = Sequence[Configuration]
-A = TypeVar("A", Answered, Stepped)
+A = TypeVar("A", Answered, Stepped, Voted)
 Below: TypeAlias = Callable[[AskedCall], dict[str, Any]]
 """The layer below: what a call changes and returns. Raises Diverged where that call should not be made."""
 
@@ -175,6 +181,29 @@ class Examination:
         if answered.run != number:
             raise misbehaved(Misbehaviour.WRONG_NUMBER, f"run {answered.run}, expected {number}")
         return answered
+
+    # ---- check and collect
+
+    def vote(self, cases: Sequence[Case]) -> list[Answers] | Skipped | Failed | Misbehaved:
+        """Send one batch of calls or runs. Raise GivenUp after too many timeouts."""
+        self._count_on()
+        request = RunCheck if decision_of(cases[0]) == "check" else RunCollect
+        inputs: list[Any] = list(map(input_of, cases))
+        try:
+            self._implementation.send(request(self._number, inputs))
+            voted = self._decoded(VOTE_DECODER, self._number)
+        except Misbehaved as reply:
+            self._timeouts += self._implementation.timed_out
+            self.renew()  # not limited, because shrinking a crash needs many restarts
+            return reply
+        if voted.result is UNSET:
+            return Failed(str(voted.error)) if voted.skipped is UNSET else Skipped(voted.skipped)
+        if len(voted.result) != len(cases):
+            return Misbehaved(Misbehaviour.WRONG_ANSWER, f"{len(voted.result)} results for {len(cases)} questions")
+        try:
+            return list(map(answers_of, cases, voted.result))
+        except ValueError as error:
+            return Misbehaved(Misbehaviour.WRONG_ANSWER, str(error))
 
     # ---- operations
 

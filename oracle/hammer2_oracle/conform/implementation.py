@@ -252,6 +252,8 @@ class Implementation:
 
     def end(self) -> None:
         """End the process and whatever it has started, at once."""
+        if self._pipes[1].closed:  # ended before, so its id may belong to another process by now
+            return
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.killpg(self.process.pid, signal.SIGKILL)
         with self._watchdog:

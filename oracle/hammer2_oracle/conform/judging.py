@@ -14,7 +14,9 @@ from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.messages import Answer, answer
 from hammer2_oracle.decision.rules import broken, rules
 from hammer2_spec.configuration import Configuration, Outcome, Verdict
-from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.semantics import BASES, REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
+
+DECISION_REPAIRS: Final = (*RESOLVE_REPAIRS, "counted_masters")
 
 
 class Standing(Enum):
@@ -217,8 +219,8 @@ def inferred(asked: Sequence[tuple[Configuration, Reply]]) -> tuple[Semantics, i
     Of several that fit alike the one with the fewest repairs.
     """
     answers = [(configuration, reply.verdict) for configuration, reply in asked if isinstance(reply, Answer)]
-    choices = sorted(product([False, True], repeat=len(RESOLVE_REPAIRS)), key=sum)
-    candidates = [SEED._replace(**dict(zip(RESOLVE_REPAIRS, choice, strict=True))) for choice in choices]
+    choices = sorted(product([False, True], repeat=len(DECISION_REPAIRS)), key=sum)
+    candidates = [SEED._replace(**dict(zip(DECISION_REPAIRS, choice, strict=True))) for choice in choices]
 
     def unexplained(semantics: Semantics) -> int:
         return sum(resolve(*configuration, semantics) != verdict for configuration, verdict in answers)
@@ -229,6 +231,6 @@ def inferred(asked: Sequence[tuple[Configuration, Reply]]) -> tuple[Semantics, i
 
 def described(semantics: Semantics) -> str:
     """Semantics of the decision in words: what the operations' repairs are plays no part."""
-    rest = Semantics._fields[len(RESOLVE_REPAIRS) :]
-    alike = [semantics._replace(**dict.fromkeys(rest, on)) for on in (False, True)]
+    own = {name: getattr(semantics, name) for name in DECISION_REPAIRS}
+    alike = [base._replace(**own) for base in BASES.values()]
     return min(map(describe, alike), key=len)

@@ -8,8 +8,10 @@ from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from hammer2_oracle.conform.divergence import AnyDivergence, Divergence, OperationDivergence
 from hammer2_oracle.conform.judging import Standing, bad
+from hammer2_oracle.conform.messages import Introduction
 from hammer2_oracle.conform.page import title
 from hammer2_oracle.conform.report import Report, drawn, in_counts
+from hammer2_oracle.conform.votes import HOLDS, VoteReport
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.words import escaped
 
@@ -27,6 +29,28 @@ def write(path: Path, report: Report, divergences: Sequence[AnyDivergence]) -> N
         failure.text = printable("\n".join(drawn(judgement, report.semantics)))
         case.result = [failure]
         suite.add_testcase(case)
+    _write_suite(path, suite)
+
+
+def write_votes(path: Path, who: Introduction, reports: Sequence[VoteReport]) -> None:
+    """Write a test case for each function and each property. A known violation is skipped. Raise OSError."""
+    suite = TestSuite(printable(f"conform {who.name} {who.version}"))
+    for report in reports:
+        for name in (None, *report.properties):
+            case = TestCase(name or "answers", f"conform.{report.decision}")
+            if found := next((it for it in report.counterexamples if it.violates == name), None):
+                failure = Failure(printable(found.title))
+                failure.text = printable("\n".join(found.lines))
+                case.result = [failure]
+            elif name and report.properties[name] != HOLDS:
+                case.result = [Skipped(report.properties[name])]
+            elif report.stopped and not name:
+                case.result = [Error(printable(report.stopped), "stopped")]
+            suite.add_testcase(case)
+    _write_suite(path, suite)
+
+
+def _write_suite(path: Path, suite: TestSuite) -> None:
     xml = JUnitXml("hammer2-cluster conform")
     xml.add_testsuite(suite)
     xml.update_statistics()

@@ -24,6 +24,7 @@ from hammer2_oracle.decision.record import (
     focus_written,
 )
 from hammer2_oracle.operations import record as records
+from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectOutput
 from hammer2_spec.configuration import ABSENT, Configuration, Slot, Verdict
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 
@@ -75,6 +76,20 @@ class RunResolve(Message):
 
     run: Number
     resolve: list[Question]
+
+
+class RunCheck(Message):
+    """Call hammer2_cluster_check on each of these clusters: answered by Voted."""
+
+    run: Number
+    check: list[CheckInput]
+
+
+class RunCollect(Message):
+    """Play each of these operations from its start: answered by Voted."""
+
+    run: Number
+    collect: list[CollectInput]
 
 
 class GivenWorld(Message):
@@ -241,7 +256,7 @@ class Introduction(Message):
     name: Text
     language: Text
     version: Text
-    parts: Annotated[list[Literal["resolve", "operations", "scenarios"]], Meta(min_length=1)]
+    parts: Annotated[list[Literal["resolve", "operations", "scenarios", "check", "collect"]], Meta(min_length=1)]
     semantics: Annotated[Text, Meta(description="seed, repaired, +NAME,.. or -NAME,..: what of the original is mended")]
     capabilities: Annotated[
         list[Capability],
@@ -371,14 +386,32 @@ class Stepped(Message):
     error: Annotated[Reason | UnsetType, Meta(description="why the implementation could not do this")] = UNSET
 
     def __post_init__(self) -> None:
-        """Look at what single fields cannot say. Raises ValueError."""
-        if sum(part is not UNSET for part in (self.result, self.skipped, self.error)) != 1:
-            raise ValueError("Expected exactly one of `result`, `skipped` and `error`")
+        _require_one_outcome(self)
+
+
+class Voted(Message):
+    """The answer to RunCheck or RunCollect: exactly one of the last three."""
+
+    run: Number
+    result: Annotated[
+        list[CheckOutput | list[CollectOutput]] | UnsetType,
+        Meta(description="for each call its result; for each operation the answers to its collects"),
+    ] = UNSET
+    skipped: Reason | UnsetType = UNSET
+    error: Reason | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        _require_one_outcome(self)
+
+
+def _require_one_outcome(reply: Stepped | Voted) -> None:
+    if sum(part is not UNSET for part in (reply.result, reply.skipped, reply.error)) != 1:
+        raise ValueError("Expected exactly one of `result`, `skipped` and `error`")
 
 
 MESSAGES: Final = (
-    *(Start, RunResolve, RunOperation, Effects, RunScenario, RunStep, Stop),
-    *(Started, Answered, Stepped),
+    *(Start, RunResolve, RunOperation, Effects, RunScenario, RunStep, RunCheck, RunCollect, Stop),
+    *(Started, Answered, Stepped, Voted),
 )
 """All that is ever said."""
 

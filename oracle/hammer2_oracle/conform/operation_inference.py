@@ -19,7 +19,7 @@ from hammer2_oracle.operations.counterexamples import STORED
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.configuration import FOREIGN, Configuration
-from hammer2_spec.semantics import REPAIRED, SEED, Semantics
+from hammer2_spec.semantics import BASES, REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, ClusterFlag, Resolve
 
 PROGRAMS: Final = 400
@@ -194,12 +194,12 @@ def infer(heard: Sequence[Heard], claimed: Semantics, known: Sequence[str] = ())
     beside = _Beside(heard)
     fixed = {name: getattr(claimed, name) for name in known}
     best = None
-    for start in (claimed, SEED._replace(**fixed), REPAIRED._replace(**fixed)):
+    for start in (claimed, *(base._replace(**fixed) for base in BASES.values())):
         fit = _climbed(Fit(start, [beside.look(start, n) for n in range(len(heard))]), beside, switches)
         best = fit if best is None or fit.score > best.score else best
         if best.score == len(heard):
             break
-    assert best is not None  # noqa: S101 - there are three starts
+    assert best is not None  # noqa: S101 - there is always a start
     untold = []
     for name in switches:
         other = _other(best, name, beside)

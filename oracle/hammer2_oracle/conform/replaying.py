@@ -6,7 +6,13 @@ from enum import Enum
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hammer2_oracle.conform.divergence import AnyDivergence, OperationDivergence, ScenarioDivergence
+from hammer2_oracle.conform.divergence import (
+    AnyDivergence,
+    OperationDivergence,
+    ScenarioDivergence,
+    Stored,
+    VoteDivergence,
+)
 from hammer2_oracle.conform.examination import Examination, Skipped
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import GOOD, judge
@@ -14,7 +20,11 @@ from hammer2_oracle.conform.operation_case import Performance
 from hammer2_oracle.conform.operations import OperationJudgement, judge_performance
 from hammer2_oracle.conform.report import AnyJudgement
 from hammer2_oracle.conform.scenarios import Program, ScenarioJudgement, judge_program
+from hammer2_oracle.conform.votes import Counterexample, NoAnswer, Port
 from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.vote.profile import Profile
+from hammer2_proofs.vote.evaluation import decision_of
+from hammer2_spec.vote import repairs
 
 TRIES: Final = 20
 """How often something is asked again that went wrong only now and then."""
@@ -38,14 +48,14 @@ class Replayed(NamedTuple):
     """A divergence, asked again."""
 
     path: Path
-    divergence: AnyDivergence
+    divergence: Stored
     fate: Fate
-    judgement: AnyJudgement | None
+    judgement: AnyJudgement | Counterexample | None
     """None: it does not start any more."""
     why: str
 
 
-def replay(found: Iterator[tuple[Path, AnyDivergence]], command: Sequence[str], timeout: float) -> Iterator[Replayed]:
+def replay(found: Iterator[tuple[Path, Stored]], command: Sequence[str], timeout: float) -> Iterator[Replayed]:
     """Ask for each divergence again, in a process of its own.
 
     Args:
@@ -58,7 +68,32 @@ def replay(found: Iterator[tuple[Path, AnyDivergence]], command: Sequence[str], 
     """
     for path, divergence in found:
         with closing(Examination(command or divergence.implementation, timeout)) as examination:
-            yield Replayed(path, divergence, *_again(divergence, examination))
+            if isinstance(divergence, VoteDivergence):
+                yield Replayed(path, divergence, *_vote_again(divergence, examination))
+            else:
+                yield Replayed(path, divergence, *_again(divergence, examination))
+
+
+def _vote_again(divergence: VoteDivergence, examination: Examination) -> tuple[Fate, Counterexample | None, str]:
+    case = divergence.case()
+    if decision_of(case) not in examination.introduction.parts:
+        return Fate.OPEN, None, f"it does not implement {decision_of(case)}"
+    for _ in range(1 if divergence.stable else TRIES):
+        port = Port(examination, Profile(repairs.parse(divergence.semantics), divergence.one_node))
+        try:
+            port.ask(case)
+            if divergence.got is not None and port.fails(case, divergence.violates, divergence.only_here):
+                found = port.counterexample(case, divergence.violates, divergence.only_here)
+                return Fate.FAILS, found, found.title
+        except NoAnswer as error:
+            return (
+                Fate.OPEN if isinstance(error.reply, Skipped) else Fate.FAILS,
+                port.unanswered(case, error),
+                str(error),
+            )
+    if not divergence.stable:
+        return Fate.OPEN, None, f"it failed intermittently, and passed {TRIES} tries"
+    return Fate.FIXED, None, ""
 
 
 def _again(divergence: AnyDivergence, examination: Examination) -> tuple[Fate, AnyJudgement | None, str]:

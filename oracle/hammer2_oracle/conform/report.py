@@ -63,6 +63,14 @@ class Report:
         return Status.UNDECIDED if self.stopped or not self.tally.counts[Standing.AGREES] else Status.AGREE
 
     @property
+    def matches(self) -> bool | None:
+        """Tell whether the inferred semantics explains all answers, including later ones. None without inference."""
+        if self.unexplained is None:
+            return None
+        compared = (counts for name, counts in self.tally.campaigns.items() if not name.startswith("scenarios"))
+        return not self.unexplained and not any(counts[Standing.DIFFERS] for counts in compared)
+
+    @property
     def described(self) -> str:
         """What it is judged by, in words."""
         return (describe if "operations" in self.introduction.parts else described)(self.semantics)
@@ -93,9 +101,10 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
     """
     who = report.introduction
     yield f"{who.name} {who.version} ({who.language}), which claims to be {who.semantics}"
-    if report.unexplained is not None:
-        but = f", but for {report.unexplained:,} of them" if report.unexplained else ""
-        yield f"its answers are those of {report.described}{but}"
+    if report.matches:
+        yield f"its answers are those of {report.described}"
+    elif report.matches is not None:
+        yield f"it matches none of the known semantics; the closest is {report.described}"
     if report.untold:
         yield f"none of them tells, and its own word is taken for: {', '.join(report.untold)}"
     yield f"judged by {report.described}"
@@ -182,6 +191,7 @@ def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str,
         "semantics": report.described,
         "inferred": report.unexplained is not None,
         "unexplained": report.unexplained,
+        "matches": report.matches,
         "untold": [*report.untold],
         "status": report.status,
         "decisions": counts.total(),

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from hammer2_oracle.conform import campaigns
 from hammer2_oracle.conform.examination import Examination, GivenUp
 from hammer2_oracle.conform.implementation import Misbehaved
-from hammer2_oracle.conform.judging import Judgement, Standing, asserts, inferred, judge
+from hammer2_oracle.conform.judging import DECISION_REPAIRS, Judgement, Standing, asserts, inferred, judge
 from hammer2_oracle.conform.messages import Answer
 from hammer2_oracle.conform.operations import OperationJudgement, judge_performance
 from hammer2_oracle.conform.report import AnyJudgement, Report
@@ -15,7 +15,7 @@ from hammer2_oracle.conform.scenarios import ScenarioJudgement, alike, judge_pro
 from hammer2_oracle.conform.shrinking import smallest as smallest_decision
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.configuration import Configuration
-from hammer2_spec.semantics import RESOLVE_REPAIRS, Semantics, parse
+from hammer2_spec.semantics import Semantics, parse
 
 AGAIN: Final = 3
 """How often a bad reply is asked for again, to see whether it is stable."""
@@ -43,13 +43,19 @@ class Plan(NamedTuple):
     """Seconds of silence."""
 
 
-def examine(command: Sequence[str], plan: Plan, tell: Callable[[Report], None] = lambda _: None) -> Report:
+def examine(
+    command: Sequence[str],
+    plan: Plan,
+    tell: Callable[[Report], None] = lambda _: None,
+    started: Examination | None = None,
+) -> Report:
     """Ask an implementation everything that is planned.
 
     Args:
         command: the program and its arguments.
         plan: what is asked.
         tell: is called with what is known so far, now and then.
+        started: the implementation, if it is running already.
 
     Raises:
         Misbehaved: the implementation cannot be started, or does not introduce itself.
@@ -57,7 +63,7 @@ def examine(command: Sequence[str], plan: Plan, tell: Callable[[Report], None] =
 
     Ctrl-C, and an implementation that is given up, stop it; the report says so.
     """
-    examination = Examination(command, plan.timeout)
+    examination = started or Examination(command, plan.timeout)
     try:
         if plan.infer and {"resolve", "operations"}.isdisjoint(examination.introduction.parts):
             raise ValueError("scenarios alone, and only decisions and operations tell what is mended")
@@ -147,7 +153,7 @@ def _infer_from_operations(examination: Examination, report: Report) -> None:
 
     report.tally.begin("operations that tell repairs apart")
     claimed = parse(report.introduction.semantics)
-    known = RESOLVE_REPAIRS if "resolve" in report.introduction.parts else ()
+    known = DECISION_REPAIRS if "resolve" in report.introduction.parts else ()
     claimed = claimed._replace(**{name: getattr(report.semantics, name) for name in known})
     inquiry = Inquiry(claimed, known)
     try:

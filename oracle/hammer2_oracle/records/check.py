@@ -7,11 +7,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, Protocol
 
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decision.registry import VOTES, Decision, Vote
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read_records
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.status import Status, worst
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.semantics import SEED, Semantics, is_repaired
+from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 BATCH_BYTES: Final = 2**20
 """Text of the records that are judged together."""
@@ -64,6 +65,8 @@ class Tally:
     unreadable_places: Counter[str] = field(default_factory=Counter)
     """How many there are in each file."""
     interrupted: bool = False
+    decisions: set[str] = field(default_factory=set)
+    """The functions that the records belong to."""
 
     @property
     def skipped(self) -> int:
@@ -95,8 +98,8 @@ class Watcher(Protocol):
 
 def check(
     files: Sequence[str],
-    decision: Decision,
-    semantics: Semantics,
+    decision: Decision | Vote,
+    semantics: Semantics | Repairs,
     max_divergences: int,
     watcher: Watcher,
     divert: Callable[[Lines], bool] | None = None,
@@ -119,9 +122,16 @@ def check(
     try:
         with _few_collections():
             for batch, bytes_read in _batches(files, tally, divert):
+                try:
+                    applied = _semantics_for(batch[0].kind, decision, semantics)
+                except ValueError as error:
+                    for row in batch:
+                        tally.note(Unreadable(row.file, row.line, None, str(error)))
+                    continue
+                tally.decisions.add(batch[0].kind.decision)
                 tally.records += len(batch)
                 judged = 0
-                for i, differences in batch[0].kind.judge([row.record for row in batch], decision, semantics):
+                for i, differences in batch[0].kind.judge([row.record for row in batch], decision, applied):
                     tally.agreed += i - judged
                     judged = i + 1
                     if not differences:
@@ -139,6 +149,17 @@ def check(
     except KeyboardInterrupt:
         tally.interrupted = True
     return tally
+
+
+def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Semantics | Repairs) -> Semantics | Repairs:
+    """Return the semantics that apply to a kind of record. Raise ValueError if the options exclude that kind."""
+    if isinstance(decision, Vote) and kind.decision != decision.name:
+        raise ValueError(f"is a record of {kind.decision}, not of {decision.name}; leave out --decision")
+    if kind.decision not in VOTES or isinstance(semantics, Repairs):
+        return semantics
+    if semantics != SEED and not is_repaired(semantics):
+        raise ValueError(f"is a {kind.name}, which has other repairs; select them with --decision {kind.decision}")
+    return UPSTREAM if semantics == SEED else REPAIRED
 
 
 @contextmanager

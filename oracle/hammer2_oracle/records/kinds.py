@@ -12,10 +12,9 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decision.registry import SEED_DECISION
 from hammer2_oracle.records.framing import LOG_LINE, json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable, key_twice
-from hammer2_spec.semantics import Semantics
 
 
 class Difference(NamedTuple):
@@ -51,13 +50,15 @@ class RecordKind(NamedTuple):
     """Raises msgspec.DecodeError, or UnicodeDecodeError."""
     path_name: Callable[[str], str]
     """A field's path as msgspec gives it, as people read it."""
-    judge: Callable[[Sequence[Any], Decision, Semantics], Iterator[tuple[int, list[Difference] | Undecided]]]
+    judge: Callable[[Sequence[Any], Any, Any], Iterator[tuple[int, list[Difference] | Undecided]]]
     """In what records differ from the reference, by index and in order; one that is passed over agrees. Raises
     Contradiction."""
     draw: Callable[[Any, list[Difference]], list[str]]
     """The record and its differences, for people."""
     identify: Callable[[Any], str | None]
     """The record's own id."""
+    decision: str = SEED_DECISION
+    """The function that the records belong to. ``judge`` takes Semantics for resolve, and Repairs otherwise."""
 
 
 class Contradiction(AssertionError):
@@ -70,6 +71,8 @@ KINDS: Final = {
     "operation trace": (frozenset({"id", "kind", "world", "steps"}), "hammer2_oracle.operations.kind"),
     "protocol trace": (frozenset({"cluster", "events", "start"}), "hammer2_oracle.protocol.kind"),
     "ITF trace": (frozenset({"#meta", "params", "vars", "states"}), "hammer2_oracle.protocol.itf"),
+    "check record": (frozenset("kmfdxqwsrceFXigD"), "hammer2_oracle.vote.kind:CHECK"),
+    "collect record": (frozenset({"id", "k", "m", "t", "ev"}), "hammer2_oracle.vote.kind:COLLECT"),
     "receipt": (frozenset({"implementation", "manifest", "sha256", "executed"}), "hammer2_oracle.vectors.manifest"),
 }
 
@@ -77,7 +80,8 @@ KINDS: Final = {
 @cache
 def kind_named(name: str) -> RecordKind:
     """Load one kind."""
-    kind: RecordKind = import_module(KINDS[name][1]).KIND
+    module, _, attribute = KINDS[name][1].partition(":")
+    kind: RecordKind = getattr(import_module(module), attribute or "KIND")
     return kind
 
 

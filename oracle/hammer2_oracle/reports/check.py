@@ -8,19 +8,20 @@ from typing import Any
 import click
 
 from hammer2_cluster.core.program import quoted
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decision.registry import Decision, Vote
 from hammer2_oracle.records.check import Tally
-from hammer2_oracle.terminal.options import complain, reproduce
+from hammer2_oracle.terminal.options import complain, reproduce, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.semantics import Semantics, describe
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.repairs import Repairs
 
 
 def report(
     tally: Tally,
     files: Sequence[str],
-    decision: Decision,
-    semantics: Semantics,
+    decision: Decision | Vote,
+    semantics: Semantics | Repairs,
     max_divergences: int,
     records: int | None,
     as_json: bool,
@@ -72,7 +73,7 @@ def _arguments(files: Sequence[str], records: int | None) -> list[str]:
 
 
 def reproduction(
-    tally: Tally, files: Sequence[str], decision: Decision, semantics: Semantics, again: str
+    tally: Tally, files: Sequence[str], decision: Decision | Vote, semantics: Semantics | Repairs, again: str
 ) -> str | None:
     """The command that shows a failure again, None where there is none, or where nobody has the records any more.
 
@@ -92,13 +93,15 @@ def reproduction(
     return f"printf '%s\\n' {line} | {reproduce('check', decision, semantics, ['-'])}"
 
 
-def summary(tally: Tally, decision: Decision, semantics: Semantics, max_divergences: int) -> dict[str, Any]:
+def summary(
+    tally: Tally, decision: Decision | Vote, semantics: Semantics | Repairs, max_divergences: int
+) -> dict[str, Any]:
     """The object that ``--json`` prints."""
     entries = (entry for divergence in tally.divergences for entry in divergence.entries())
     return {
         "command": "check",
-        "decision": decision.name,
-        "semantics": describe(semantics),
+        "decision": min(tally.decisions) if len(tally.decisions) == 1 else decision.name,
+        "semantics": semantics_name(semantics),
         "records": tally.records,
         "agreed": tally.agreed,
         "diverged": tally.diverged,

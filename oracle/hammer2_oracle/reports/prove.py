@@ -10,8 +10,8 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.core.program import pasted
-from hammer2_cluster.decision.registry import SEED_DECISION, Decision
-from hammer2_oracle.terminal.options import complain
+from hammer2_cluster.decision.registry import SEED_DECISION, Decision, Vote
+from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
 from hammer2_proofs.proving import NOT_PROVED, Tally, questions
@@ -19,7 +19,8 @@ from hammer2_proofs.smt.obligations import Obligation, Result, Solver, script
 from hammer2_proofs.smt.obligations import Status as Answer
 from hammer2_proofs.smt.values import negation
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.semantics import REPAIRED, Semantics, describe
+from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.vote.repairs import Repairs
 
 STATUS: Final = {
     Answer.PROVED: Status.AGREE,
@@ -37,8 +38,8 @@ def prove(
     names: Sequence[str],
     solvers: Sequence[Solver],
     timeout: float,
-    semantics: Semantics,
-    decision: Decision,
+    semantics: Semantics | Repairs,
+    decision: Decision | Vote,
     as_json: bool,
 ) -> Status:
     """Ask for the obligations of these names and print answers as they come; Ctrl-C sums up what is known by then."""
@@ -102,11 +103,11 @@ def _show(result: Result, screen: Screen, before: str) -> None:
         screen.line(f"    {detail}")
 
 
-def _as_json(tally: Tally, semantics: Semantics, decision: Decision, status: Status) -> dict[str, Any]:
+def _as_json(tally: Tally, semantics: Semantics | Repairs, decision: Decision | Vote, status: Status) -> dict[str, Any]:
     return {
         "command": "prove",
         "decision": decision.name,
-        "semantics": describe(semantics),
+        "semantics": semantics_name(semantics),
         "status": status,
         "questions": tally.total,
         "complete": tally.complete,
@@ -130,12 +131,12 @@ def _reproduction(
     names: Sequence[str],
     solvers: Sequence[Solver],
     timeout: float,
-    semantics: Semantics,
-    decision: Decision,
+    semantics: Semantics | Repairs,
+    decision: Decision | Vote,
 ) -> str:
     words = ["prove"]
     if semantics != REPAIRED:
-        words += ["--semantics", describe(semantics)]
+        words += ["--semantics", semantics_name(semantics)]
     if decision.name != SEED_DECISION:
         words += ["--decision", decision.name]
     if solvers:

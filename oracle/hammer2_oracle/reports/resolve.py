@@ -17,7 +17,7 @@ from hammer2_oracle.decision.explanation import (
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_spec.configuration import FOREIGN, Configuration
 from hammer2_spec.notation import draw, format_flags, format_focus
-from hammer2_spec.semantics import Semantics, describe
+from hammer2_spec.semantics import REPAIRED, REPAIRED_2, Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 
 
@@ -50,6 +50,8 @@ def show(configuration: Configuration, explanation: Explanation, decision: Decis
     screen.line(f"flags     {format_flags(verdict.flags)}")
     if not verdict.outcome:
         screen.line(f"access    {access_in_words(explanation)}")
+    if semantics == REPAIRED and decision.implementation(*configuration, REPAIRED_2) != verdict:
+        screen.line("note      pfs_nmasters is below the number of masters (F44); repaired-2 decides differently")
 
 
 def summary(

@@ -8,22 +8,31 @@ from typing import Any, Final, TypeVar
 import click
 
 from hammer2_cluster.core.program import NAME, pasted
-from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, Decision
+from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, VOTES, Decision, Vote
 from hammer2_oracle.terminal.words import escaped, shortened
 from hammer2_spec.semantics import Semantics, describe, parse
+from hammer2_spec.vote import repairs
+from hammer2_spec.vote.repairs import Repairs
 
 F = TypeVar("F", bound=Callable[..., Any])
 
+KNOWN: Final[dict[str, Decision | Vote]] = {**DECISIONS, **VOTES}
 
-class SemanticsType(click.ParamType[Semantics]):
-    """``seed``, ``repaired``, or switches: see ``hammer2_spec.semantics.parse``."""
+
+class SemanticsType(click.ParamType[Semantics | Repairs]):
+    """``seed``, ``repaired``, or switches, of the function that ``--decision`` selects."""
 
     name = "semantics"
 
-    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Semantics:
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Semantics | Repairs:
         """Read the text."""
+        if ctx and isinstance(vote := ctx.params.get("decision"), Vote):
+            try:
+                return repairs.parse(str(value))
+            except ValueError as error:
+                self.fail(f"{error}; {pasted('findings', '--decision', vote.name)} names them all", param, ctx)
         try:
-            return value if isinstance(value, Semantics) else parse(str(value))
+            return value if isinstance(value, Semantics) else parse("seed" if value == "upstream" else str(value))
         except ValueError as error:
             self.fail(f"{error}; {pasted('findings')} names them all", param, ctx)
 
@@ -43,18 +52,18 @@ SECONDS: Final = FiniteRange(min=0, max=1_000_000, min_open=True)
 """How long something may take; the solvers count milliseconds in 32 bits."""
 
 
-class DecisionType(click.ParamType[Decision]):
+class DecisionType(click.ParamType[Decision | Vote]):
     """The name of a decision."""
 
     name = "decision"
 
-    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Decision:
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Decision | Vote:
         """Look the decision up."""
-        if isinstance(value, Decision):
+        if isinstance(value, Decision | Vote):
             return value
-        if value not in DECISIONS:
-            self.fail(f"no decision is called {value!r}, expected {' or '.join(DECISIONS)}", param, ctx)
-        return DECISIONS[str(value)]
+        if value not in KNOWN:
+            self.fail(f"no decision is called {value!r}, expected {' or '.join(KNOWN)}", param, ctx)
+        return KNOWN[str(value)]
 
 
 def semantics_option(default: str) -> Callable[[F], F]:
@@ -62,10 +71,11 @@ def semantics_option(default: str) -> Callable[[F], F]:
     return click.option(
         "--semantics",
         type=SemanticsType(),
-        metavar="seed|repaired|+NAME,..|-NAME,..",
+        metavar="seed|repaired|repaired-2|+NAME,..|-NAME,..",
         default=default,
         show_default=True,
-        help="Which mistakes of the original are mended: none, all, those named, or all but those named.",
+        help="Repairs to apply: none (seed or upstream), a complete set (repaired; repaired-2 adds three to the code "
+        "of 2015), those named, or all but those named.",
     )
 
 
@@ -74,11 +84,40 @@ def decision_option(function: F) -> F:
     return click.option(
         "--decision",
         type=DecisionType(),
-        metavar="|".join(DECISIONS),
+        metavar="|".join(KNOWN),
         default=SEED_DECISION,
         show_default=True,
-        help="Which decision of the original is meant.",
+        is_eager=True,  # --semantics depends on it
+        help="The function: resolve of 2015, or check or collect of current HAMMER2.",
     )(function)
+
+
+def profile_option(function: F) -> F:
+    """Add ``--profile``."""
+    return click.option(
+        "--profile",
+        type=click.Choice(["cluster", "one-node"]),
+        default="cluster",
+        show_default=True,
+        help="For check and collect. one-node: a single master and no flags, as in FreeBSD, NetBSD and OpenBSD.",
+    )(function)
+
+
+def given_options(*names: str) -> list[click.Parameter]:
+    """List those of the named options that are on the command line."""
+    context, typed = click.get_current_context(), click.core.ParameterSource.COMMANDLINE
+    return [it for it in context.command.params if it.name in names and context.get_parameter_source(it.name) is typed]
+
+
+def reject_options(decision: str, *names: str) -> None:
+    """Raise click.UsageError if one of the named options, which a decision does not support, is given."""
+    for option in given_options(*names):
+        raise click.UsageError(f"{option.opts[0]} does not apply to --decision {decision}; leave it out")
+
+
+def semantics_name(semantics: Semantics | Repairs) -> str:
+    """Write semantics as ``--semantics`` reads them."""
+    return repairs.describe(semantics) if isinstance(semantics, Repairs) else describe(semantics)
 
 
 def silence_option(function: F) -> F:
@@ -98,9 +137,9 @@ def json_option(function: F) -> F:
     return click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")(function)
 
 
-def reproduce(command: str, decision: Decision, semantics: Semantics, arguments: Sequence[str]) -> str:
+def reproduce(command: str, decision: Decision | Vote, semantics: Semantics | Repairs, arguments: Sequence[str]) -> str:
     """The command line that does the same again, to be pasted into a shell."""
-    words = [command, "--semantics", describe(semantics)]
+    words = [command, "--semantics", semantics_name(semantics)]
     if decision.name != SEED_DECISION:
         words += ["--decision", decision.name]
     return pasted(*words, *arguments)

@@ -43,7 +43,7 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
     (("no_pfs_root", True), ("ranked_soft", True)): {
         ("locking", "if verdict.outcome is not Outcome.OK:", True): "the decision asserts nothing with these repairs",
     },
-    tuple(REPAIRED._asdict().items()): {
+    tuple((name, on) for name, on in REPAIRED._asdict().items() if on): {
         ("locking", "if cluster.flags & ClusterFlag.LOCKED:", True): "by its contract nobody locks what is locked",
         ("locking", "if not cluster.flags & ClusterFlag.LOCKED:", True): "by its contract nobody unlocks what is not",
     },

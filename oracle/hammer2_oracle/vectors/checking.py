@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from hammer2_cluster.core.program import NAME, from_here, pasted
-from hammer2_cluster.decision.registry import Decision
+from hammer2_cluster.decision.registry import Decision, Vote
 from hammer2_oracle.records.check import check
 from hammer2_oracle.terminal.progress import Silent
 from hammer2_oracle.terminal.status import Status
@@ -17,11 +17,13 @@ from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.semantics import Semantics, parse
 
 
-def run(directory: Path, receipt_file: Path, decision: Decision) -> Status:
+def run(directory: Path, receipt_file: Path, decision: Decision | Vote) -> Status:
     """Judge the files of a manifest under its semantics, write the receipt and print it.
 
     Raises click.ClickException where something cannot be read, or is not what the manifest speaks of.
     """
+    if isinstance(decision, Vote):
+        raise click.UsageError(f"--vectors does not apply to --decision {decision.name}; name the .jsonl file instead")
     try:
         text = (directory / FILE).read_bytes()
         made = msgspec.json.decode(text, type=Manifest)

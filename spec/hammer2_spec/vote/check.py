@@ -31,20 +31,37 @@ from hammer2_spec.vote.constants import (
 
 
 def assumed(call: Call) -> bool:
-    """Accept a call if nmasters covers all voters, CHECK_NULL is truthful, and no node imitates the vote's codes."""
+    """Accept a call if it has a PFS, CHECK_NULL is truthful, and no node imitates the vote's codes."""
     return (
         call.nmasters is not None
-        and sum(1 for s in call.slots if s.type in VOTERS) <= call.nmasters
-        and call.nmasters > 0
         and call.end == all(s.chain.key is None for s in call.slots)
         and all(s.error not in NO_AGREEMENT and (s.chain.key is None or s.error != ENOENT) for s in call.slots)
     )
 
 
+def count(members: tuple[bool, ...]) -> int:
+    """Count a set of slots."""
+    return sum(1 for member in members if member)
+
+
+def votes_of(call: Call, members: tuple[bool, ...]) -> int:
+    """Count the voters in a set of slots."""
+    return count(tuple(s.type in VOTERS and members[i] for i, s in enumerate(call.slots)))
+
+
+def voters(call: Call) -> int:
+    """Count all voters."""
+    return count(tuple(s.type in VOTERS for s in call.slots))
+
+
+def masters(call: Call) -> int:
+    """Count the masters of the PFS, including those that have no slot."""
+    return max(voters(call), 0 if call.nmasters is None else call.nmasters)
+
+
 def is_quorum(call: Call, members: tuple[bool, ...]) -> bool:
-    """Test whether the voters among these slots are more than half of the configured masters."""
-    count = sum(1 for s, member in zip(call.slots, members, strict=True) if s.type in VOTERS and member)
-    return call.nmasters is not None and count > call.nmasters // 2
+    """Test whether the voters in a set of slots are more than half of the masters."""
+    return votes_of(call, members) > masters(call) // 2
 
 
 def holds(call: Call, slot: Slot) -> bool:
@@ -67,6 +84,11 @@ def finished(slot: Slot) -> bool:
     return slot.chain.key is None and not pending(slot) and slot.error in (OK, ENOENT)
 
 
+def failed(slot: Slot) -> bool:
+    """Test whether a node's scan has ended with a failure."""
+    return slot.chain.key is None and not pending(slot) and not finished(slot)
+
+
 def same_version(a: Chain, b: Chain) -> bool:
     """Test whether two copies are interchangeable. The roots of a PFS may differ in layout."""
     if a.tid != b.tid or a.key != b.key or a.flags & PFSBOUNDARY != b.flags & PFSBOUNDARY:
@@ -74,9 +96,14 @@ def same_version(a: Chain, b: Chain) -> bool:
     return a.flags & PFSBOUNDARY != 0 or (a.type == b.type and a.keybits == b.keybits and a.bytes == b.bytes)
 
 
+def at_tid(call: Call, tid: int) -> tuple[bool, ...]:
+    """Select the slots that hold the key at a tid."""
+    return tuple(holds(call, s) and s.chain.tid == tid for s in call.slots)
+
+
 def has_quorum(call: Call, tid: int) -> bool:
-    """Test whether a quorum reports the key at this tid, without node errors."""
-    return is_quorum(call, tuple(holds(call, s) and s.error == 0 and s.chain.tid == tid for s in call.slots))
+    """Test whether more than half of nmasters hold the key at a tid."""
+    return call.nmasters is not None and votes_of(call, at_tid(call, tid)) > call.nmasters // 2
 
 
 def outcome(code: int | None) -> int | None:
@@ -90,6 +117,16 @@ def outcome(code: int | None) -> int | None:
 def success_needs_a_quorum(call: Call, result: Result) -> bool:
     """Success means that a quorum holds the key at one tid (C28)."""
     return result.code != OK or any(has_quorum(call, s.chain.tid) for s in call.slots)
+
+
+def quorums_overlap(call: Call, result: Result) -> bool:
+    """Success needs a majority of the voters, even if nmasters is lower than their number (C28)."""
+    return result.code != OK or any(is_quorum(call, at_tid(call, s.chain.tid)) for s in call.slots)
+
+
+def a_failed_node_is_no_vote(call: Call, result: Result) -> bool:
+    """Success means that a quorum holds the key without node errors (C5)."""
+    return result.code != OK or is_quorum(call, tuple(holds(call, s) and s.error == 0 for s in call.slots))
 
 
 def valid_slots_are_current(call: Call, result: Result) -> bool:
@@ -146,11 +183,9 @@ def a_finished_quorum_ends_the_scan(call: Call, result: Result) -> bool:
 
 
 def a_skipped_key_has_no_quorum(call: Call, result: Result) -> bool:
-    """ESRCH means that so many masters are known to lack the key that the rest are no quorum (C4)."""
-    lacking = sum(
-        1 for s in call.slots if s.type in VOTERS and (finished(s) or (s.chain.key is not None and not holds(call, s)))
-    )
-    return result.code != ESRCH or (call.nmasters is not None and call.nmasters - lacking <= call.nmasters // 2)
+    """ESRCH means that the key has no quorum even if all pending, failed and missing masters hold it (C4)."""
+    possible = votes_of(call, tuple(holds(call, s) or pending(s) or failed(s) for s in call.slots))
+    return result.code != ESRCH or possible + masters(call) - voters(call) <= masters(call) // 2
 
 
 def a_conflict_is_final(call: Call, result: Result) -> bool:
@@ -221,6 +256,8 @@ FLAG_PROPERTIES: Final = (
 )
 PROPERTIES: Final = (
     success_needs_a_quorum,
+    quorums_overlap,
+    a_failed_node_is_no_vote,
     the_focus_is_the_agreed_copy,
     the_focus_is_a_voter,
     a_sound_quorum_succeeds,

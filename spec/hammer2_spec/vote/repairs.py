@@ -13,6 +13,7 @@ class Repairs(NamedTuple):
     failed_masters: bool = False
     sound_copies: bool = False
     whole_version: bool = False
+    counted_masters: bool = False
     clear_flags: bool = False
     wildcard_match: bool = False
     top_tid: bool = False

@@ -292,7 +292,7 @@ def test_an_answer_that_no_repairs_explain_is_a_divergence() -> None:
     report = examined("repaired", "repaired", "wrong-outcome", plan=QUICK._replace(infer=True, programs=1, lives=0))
     assert (report.status, report.described) == (Status.DIFFER, "repaired")
     assert report.unexplained == report.tally.campaigns["operations that tell repairs apart"][Standing.DIFFERS] > 0
-    assert "its answers are those of repaired, but for" in "\n".join(lines(report, []))
+    assert "it matches none of the known semantics; the closest is repaired" in "\n".join(lines(report, []))
 
 
 EVERY_FLIP = [(base, name) for base in (SEED, REPAIRED) for name in Semantics._fields]

@@ -1,0 +1,119 @@
+"""Explain calls, runs, differences and findings in lines of text."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.decision.cluster_check import may_vote
+from hammer2_oracle.records.kinds import Difference
+from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed, decision_of, violated
+from hammer2_spec.notation import format_focus, type_name
+from hammer2_spec.vote.calls import Call, Collected, Run, Slot
+from hammer2_spec.vote.check import finished, holds, pending
+from hammer2_spec.vote.constants import EDEADLK, EINPROGRESS, ENOENT, ESRCH, FEMOD, INVALID, OK, TOP, VOTERS
+from hammer2_spec.vote.findings import FINDINGS
+from hammer2_spec.vote.notation import arguments, code_name, format_event, format_slot
+from hammer2_spec.vote.repairs import UPSTREAM, Repairs, describe
+
+MEANINGS: Final = {
+    OK: "agreed",
+    ENOENT: "end of the scan",
+    EINPROGRESS: "wait",
+    ESRCH: "skip",
+    EDEADLK: "conflict",
+    None: "slots without a PFS",
+}
+
+
+def command_line(case: Case, repairs: Repairs) -> str:
+    """Return the command that explains a case."""
+    return pasted("resolve", *([] if repairs == UPSTREAM else ["--semantics", describe(repairs)]), *arguments(case))
+
+
+def _code(code: int | None) -> str:
+    return f"{code_name(code)} ({MEANINGS.get(code, 'failure')})"
+
+
+def _role(call: Call, slot: Slot, repairs: Repairs) -> str:
+    if slot.type not in VOTERS:
+        return "is not a voter"
+    if slot.chain.key is None:
+        return "has not answered" if pending(slot) else "has finished" if finished(slot) else "has failed"
+    if call.end or not holds(call, slot):
+        return "is at another key"
+    if may_vote(call, slot, repairs):
+        return f"votes for tid {slot.chain.tid}"
+    return "is ignored: largest tid" if slot.chain.tid == TOP and not repairs.top_tid else "is ignored: error"
+
+
+def draw(case: Case, answers: Answers, repairs: Repairs) -> Iterator[str]:
+    """Draw the slots or events of a case with the given answers."""
+    quorum = "no PFS" if case.nmasters is None else f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
+    if isinstance(case, Run):
+        yield f"scan on {', '.join(map(type_name, case.types)) or 'no nodes'}; {quorum}"
+        yield from _draw_events(case, [it for it in answers if isinstance(it, Collected)])
+        return
+    [result] = answers
+    yield f"vote on {'the end of the scan' if case.end else f'key {case.key}'}; {quorum}"
+    words = [format_slot(slot, case.key) for slot in case.slots]
+    for i, (slot, flags) in enumerate(zip(case.slots, result.slot_flags, strict=True)):
+        marks = ("INVALID" if flags & INVALID else "valid") + (" FEMOD" if flags & FEMOD else "")
+        yield f"slot {i}  {words[i]:{max(map(len, words))}}  {_role(case, slot, repairs)} -> {marks}"
+    yield (
+        f"returns {_code(result.code)}; focus {format_focus(result.focus)}, error {code_name(result.error)}, "
+        f"flags {result.flags:#x}"
+    )
+
+
+def _draw_events(run: Run, answers: list[Collected]) -> Iterator[str]:
+    width = max((len(format_event(event)) for event in run.events), default=0)
+    for event in run.events:
+        chain = event.entry.chain
+        if event.kind == "collect":
+            it = answers.pop(0)
+            entry = f", key {it.key} from slot {it.focus}" if it.code == OK else ""
+            text = f"-> {_code(it.code)}{entry}, cursor {'max' if it.cursor == TOP else it.cursor}"
+        elif chain.key is None:
+            text = f"node {event.slot} {'leaves' if event.kind == 'done' else 'ends its feed'}"
+        else:
+            text = f"node {event.slot} feeds key {chain.key} at tid {chain.tid}"
+        yield f"{format_event(event):{width}}  {text}"
+
+
+def explain(case: Case, repairs: Repairs) -> Iterator[str]:
+    """Draw the reference's answers, with each property that they violate and the single repairs that restore it."""
+    yield from draw(case, answer(case, repairs), repairs)
+    if not assumed(case):
+        yield "the properties do not apply: this input is outside the assumptions of the specification"
+    for name in sorted(violated(case, repairs)):
+        fixes = [f"+{it}" for it in Repairs._fields if name not in violated(case, repairs._replace(**{it: True}))]
+        yield f"violates {name}" + (f" (repair: {' or '.join(fixes)})" if fixes else "")
+
+
+def statement(case: Case, name: str) -> str:
+    """Return a property in words."""
+    return PROPERTIES[decision_of(case)][name].__doc__ or name
+
+
+def drawn_findings() -> dict[str, tuple[str, list[str]]]:
+    """Return the title and the drawn first counterexample of each finding."""
+    return {key: (it.title, [*explain(next(iter(it.examples.values())), UPSTREAM)]) for key, it in FINDINGS.items()}
+
+
+def differences(case: Case, expected: Answers, got: Answers) -> list[Difference]:
+    """List the fields of the first answer that differs. The step is the index of its event."""
+    steps: Sequence[int | None] = [None]
+    if isinstance(case, Run):
+        steps = [i for i, event in enumerate(case.events) if event.kind == "collect"]
+    for step, one, other in zip(steps, expected, got, strict=True):
+        if one != other:
+            return [Difference(name, a, b, step) for name, a, b in zip(one._fields, one, other, strict=True) if a != b]
+    return []
+
+
+def draw_differences(found: Sequence[Difference]) -> Iterator[str]:
+    """Write one line for each differing field."""
+    formats: dict[str, Any] = {"code": code_name, "error": code_name, "flags": hex, "slot_flags": list}
+    for field, expected, got, step in found:
+        show = formats.get(field, str)
+        yield f"{'' if step is None else f'event {step}: '}{field}: expected {show(expected)}, got {show(got)}"

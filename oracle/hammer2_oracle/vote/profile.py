@@ -1,0 +1,76 @@
+"""The standard that a port is held to: the full vote, or the one-node form of FreeBSD, NetBSD and OpenBSD."""
+
+from collections.abc import Iterator
+from random import Random
+from typing import Final, NamedTuple
+
+from hammer2_oracle.records.kinds import Difference
+from hammer2_oracle.vote.explanation import differences
+from hammer2_proofs.vote.cases import cases, random_call, random_run
+from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed
+from hammer2_spec.vote.calls import Call, Entry, Run
+from hammer2_spec.vote.check import FLAG_PROPERTIES
+from hammer2_spec.vote.collect import in_one_batch
+from hammer2_spec.vote.constants import MASTER, NULL
+from hammer2_spec.vote.repairs import UPSTREAM, Repairs
+
+ONE_NODE_FIELDS: Final = ("code", "error", "focus", "key")
+
+
+class Profile(NamedTuple):
+    """The expected repairs, and whether the port supports one node only."""
+
+    repairs: Repairs = UPSTREAM
+    one_node: bool = False
+
+    def admits(self, case: Case) -> bool:
+        """Test whether a port may be sent a case. A one-node port runs its backend to the end before it collects."""
+        if not self.one_node:
+            return True
+        if case.nmasters != 1 or not assumed(case):
+            return False
+        if isinstance(case, Call):
+            return [(s.type, s.chain.key in (None, case.key)) for s in case.slots] == [(MASTER, True)]
+        ended = any(it.kind == "feed" and it.entry.chain.key is None for it in case.events)
+        return case.types == (MASTER,) and ended and list(case.events) == sorted(case.events, key=_is_collect)
+
+    def cases(self, decision: str, slots: int, count: int, seed: int) -> Iterator[Case]:
+        """Yield the test cases."""
+        yield from filter(self.admits, cases(decision, slots, 0 if self.one_node else count, seed))
+        random = Random(seed)  # noqa: S311 - not a secret
+        for _ in range(count if self.one_node else 0):
+            node = (random, (MASTER,), 1)
+            case = random_call(*node) if decision == "check" else in_one_batch(random_run(*node))
+            if self.admits(case):
+                yield case
+
+    def properties(self, decision: str) -> list[str]:
+        """Name the properties that apply. One-node ports set no flags."""
+        return [name for name, it in PROPERTIES[decision].items() if not (self.one_node and it in FLAG_PROPERTIES)]
+
+    def accepted(self, case: Case) -> list[Answers]:
+        """List the right answers: the reference's, and for one node also those of the BSD ports."""
+        return [answer(it, self.repairs) for it in ([case, _as_one_node_sees(case)] if self.one_node else [case])]
+
+    def compared(self, answers: Answers) -> Answers:
+        """Clear the fields that are not compared."""
+        if not self.one_node:
+            return answers
+        return [type(it)._make(v if k in ONE_NODE_FIELDS else None for k, v in it._asdict().items()) for it in answers]
+
+    def differences(self, case: Case, got: Answers) -> list[Difference]:
+        """Compare a port's answers with the closest right ones."""
+        return min((differences(case, self.compared(it), self.compared(got)) for it in self.accepted(case)), key=len)
+
+
+def _is_collect(event: tuple[object, ...]) -> bool:
+    return event[0] == "collect"
+
+
+def _as_one_node_sees(case: Case) -> Case:
+    """Remove what the one-node check ignores: tids, chain errors, and the difference between pending and ended."""
+    if isinstance(case, Run):
+        entries = (Entry(it.chain._replace(tid=1, error=0), it.error or it.chain.error) for _, _, it, _ in case.events)
+        return case._replace(events=tuple(a._replace(entry=b) for a, b in zip(case.events, entries, strict=True)))
+    slots = (slot._replace(flags=NULL, chain=slot.chain._replace(tid=1, error=0)) for slot in case.slots)
+    return case._replace(slots=tuple(slots))

@@ -1,0 +1,1 @@
+"""Verification of check and collect: proofs, exploration, random testing and mutation testing."""

@@ -1,0 +1,73 @@
+"""A Hypothesis state machine for scans beyond the explored bounds: 8 nodes of any type, 64-bit numbers, WAITALL."""
+
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
+
+from hammer2_cluster.decision import vote
+from hammer2_proofs.vote.cases import EDGES, TYPES
+from hammer2_proofs.vote.evaluation import assumed, violated
+from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.calls import Chain, Entry, Event, Run
+from hammer2_spec.vote.constants import ECHECK, EIO, ENOENT, NOWAIT, TOP, VOTERS, WAITALL
+from hammer2_spec.vote.findings import findings_of
+from hammer2_spec.vote.notation import arguments
+from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM
+
+NUMBERS = st.sampled_from(EDGES) | st.integers(0, TOP)
+NODES = st.integers(0, MAXCLUSTER - 1)
+
+
+class VoteMachine(RuleBasedStateMachine):
+    """Nodes scan a common directory at their own pace, with faults, while the caller collects."""
+
+    @initialize(
+        types=st.lists(st.sampled_from(TYPES), min_size=1, max_size=MAXCLUSTER),
+        missing=st.sampled_from((0, 0, 0, 1, 2)),
+        directory=st.dictionaries(NUMBERS, NUMBERS, max_size=6),
+    )
+    def start(self, types: list[int], missing: int, directory: dict[int, int]) -> None:
+        """Start an operation."""
+        self.run = Run(tuple(types), max(1, missing + sum(kind in VOTERS for kind in types)))
+        self.state = vote.start(types, self.run.nmasters)
+        entries = [Entry(Chain(key, tid=tid)) for key, tid in sorted(directory.items())]
+        self.ahead = [[*entries, Entry(error=ENOENT)] for _ in types]
+
+    def _record(self, event: Event) -> None:
+        self.run = self.run._replace(events=(*self.run.events, event))
+
+    @rule(nodes=st.lists(NODES, min_size=1, max_size=MAXCLUSTER))
+    def advance(self, nodes: list[int]) -> None:
+        """Let each of some nodes feed its next entry, or leave."""
+        for slot in (node % len(self.ahead) for node in nodes):
+            if self.ahead[slot]:
+                entry = self.ahead[slot].pop(0)
+                self.state = vote.feed(self.state, slot, entry)
+                self._record(Event("feed", slot, entry))
+            elif self.state.running[slot]:
+                self.state = vote.done(self.state, slot)
+                self._record(Event("done", slot))
+
+    @rule(node=NODES, tid=NUMBERS, fault=st.integers(0, 6))
+    def inject_fault(self, node: int, tid: int, fault: int) -> None:
+        """Change or drop a node's next entry, or cut its scan short."""
+        ahead = self.ahead[node % len(self.ahead)]
+        options: list[list[Entry]] = [ahead[1:], []]
+        if ahead:
+            options.append([Entry(error=EIO)])
+            if (chain := ahead[0].chain).key is not None:
+                copies = (chain._replace(tid=tid), chain._replace(error=ECHECK), chain._replace(bytes=2048))
+                options += [[entry, *ahead[1:]] for entry in (*map(Entry, copies), Entry(chain, EIO))]
+        ahead[:] = options[fault % len(options)]
+
+    @rule(mode=st.sampled_from((NOWAIT, NOWAIT, NOWAIT | WAITALL)))
+    def collect(self, mode: int) -> None:
+        """Collect once, with the contracts."""
+        self.state = vote.collect(self.state, mode, REPAIRED)
+        self._record(Event("collect", mode=mode))
+
+    @invariant()
+    def the_property_table_holds(self) -> None:
+        """Require all properties of the repaired code, and those without a finding of upstream."""
+        broken = violated(self.run, REPAIRED) | {it for it in violated(self.run, UPSTREAM) if not findings_of(it)}
+        if broken or not assumed(self.run):
+            raise AssertionError(f"{sorted(broken)}: hammer2-cluster resolve {' '.join(arguments(self.run))}")

@@ -1,0 +1,56 @@
+"""Mutation testing of check and collect, against the properties and the cases that conform sends to a port."""
+
+from collections import Counter
+from functools import cache, partial
+from typing import Final
+
+from hammer2_cluster.decision import cluster_check, xop
+from hammer2_proofs.mutation.mutants import Mutant, load, mutate
+from hammer2_proofs.mutation.runner import draw_sample, exit_status, print_result, run_mutants
+from hammer2_proofs.support.cpu_timer import cpu_limit
+from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_proofs.support.status import Status
+from hammer2_proofs.vote.cases import cases
+from hammer2_proofs.vote.evaluation import Answers, Case, answer, violated_by
+from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
+
+COMPARISON: Final = "comparison"
+CRASH: Final = "a crash or timeout"
+
+
+@cache
+def _expected(decision: str, repairs: Repairs) -> list[tuple[Case, Answers]]:
+    count = 4000 if decision == "check" else 200
+    return [(case, answer(case, repairs)) for case in cases(decision, 2, count, DEFAULT_SEED)]
+
+
+def killer(mutant: Mutant) -> str:
+    """Name the property that a mutant violates, or another check that detects it. Return "" for a survivor."""
+    decision = "collect" if mutant.module == xop.__name__ else "check"
+    module, repaired, upstream = load(mutant), _expected(decision, REPAIRED), _expected(decision, UPSTREAM)
+
+    def ask(repairs: Repairs, case: Case) -> Answers:
+        return tuple(module.play(case, repairs) if decision == "collect" else [module.check(case, repairs)])
+
+    differs = False
+    try:
+        with cpu_limit(5):
+            for case, right in repaired:
+                if ask(REPAIRED, case) != right:
+                    differs = True
+                    if names := violated_by(case, partial(ask, REPAIRED)):
+                        return min(names)
+            return COMPARISON if differs or any(ask(UPSTREAM, case) != right for case, right in upstream) else ""
+    except Exception:  # noqa: BLE001 - a mutant can raise anything
+        return CRASH
+
+
+def run(sample: int | None, seed: int, least: int) -> Status:
+    """Test the mutants, and require that ``least`` percent are killed."""
+    mutants = draw_sample([*mutate(cluster_check).mutants, *mutate(xop).mutants], sample, seed)
+    results = run_mutants(((killer(it), it.description) for it in mutants), len(mutants), lambda it: print_result(*it))
+    counts = Counter(check for check, _ in results)
+    killed = len(results) - counts[""]
+    by_property = killed - counts[COMPARISON] - counts[CRASH]
+    print(f"{killed} of {len(mutants)} mutants of the vote killed, {by_property} by a property (seed {seed})")
+    return exit_status(len(results), len(mutants), passed=100 * killed >= least * len(mutants))

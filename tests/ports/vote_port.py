@@ -1,0 +1,24 @@
+"""The reference vote as a port. It has the repairs of its argument, but claims to be upstream."""
+
+import json
+import sys
+
+import msgspec
+
+from hammer2_oracle.vote.records import CheckInput, CollectInput, output_of
+from hammer2_proofs.vote.evaluation import answer
+from hammer2_spec.vote.repairs import parse
+
+
+def outputs(question, kind):
+    return [output_of(it) for it in answer(msgspec.convert(question, kind).case(), parse(sys.argv[1]))]
+
+
+for request in map(json.loads, sys.stdin):
+    if "start" in request:
+        who = {"protocol": 1, "name": "reference", "language": "Python", "version": "1", "semantics": "upstream"}
+        print(json.dumps({"started": who | {"parts": ["check", "collect"]}}), flush=True)
+    elif "run" in request:
+        results = [outputs(it, CheckInput)[0] for it in request.get("check", ())]
+        results += [outputs(it, CollectInput) for it in request.get("collect", ())]
+        print(json.dumps({"run": request["run"], "result": results}), flush=True)
