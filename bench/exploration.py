@@ -154,7 +154,7 @@ def figures() -> list[Figure]:
 def scaling(own: Run) -> Iterator[Figure]:
     """Measure two workers against one, the bytes per state, and the cost per state of a larger model."""
     for model, options in LARGE.items():
-        command = [EXPLORE[0], "explore", model, *options.split(), "--json"]
+        command = [str(EXPLORE[0]), "explore", model, *options.split(), "--json"]
         subprocess.run([*command, "--depth", "20"], capture_output=True, check=False)  # compiles the kernels
         one, two = (run([*command, "--workers", workers], ROOT) for workers in "12")
         first, second = json.loads(one.output), json.loads(two.output)

@@ -1,1 +1,1 @@
-"""What must hold: vocabulary, semantics, the declarative specification, properties. Standard library only."""
+"""The specification: constants, decisions, properties and the protocol model. Uses only the standard library."""

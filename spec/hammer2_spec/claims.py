@@ -1,4 +1,4 @@
-"""Every sentence of the seed that promises behaviour, numbered, in our own words.
+"""The behaviour that the original's comments promise, as numbered claims.
 
 Line numbers refer to DragonFly's sys/vfs/hammer2/hammer2_cluster.c of 2015-03-30 (git blob 53cdad1d). A derived claim
 is not stated in a comment, but follows from the code or the ordinary meaning of the interface.
@@ -8,14 +8,14 @@ from typing import NamedTuple
 
 
 class Claim(NamedTuple):
-    """One promise."""
+    """One promise of the original."""
 
     section: str
     lines: str
-    """Where the seed makes it; empty where it is derived from the whole."""
+    """The lines that make the promise; empty if it is derived from the file as a whole."""
     promise: str
     derived: bool = False
-    """The whole of it, or what follows "(Derived:)" in it, is implied, not said."""
+    """The promise, or its part after "(Derived:)", is implied rather than stated."""
 
 
 CLAIMS: dict[str, Claim] = {

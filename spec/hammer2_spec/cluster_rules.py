@@ -1,7 +1,6 @@
-"""What the claims C10-C71 demand of the operations, as sentences about clusters.
+"""Invariants of a cluster that claims C10-C71 require of the operations.
 
-The operations' contracts and the judge of the model runs call these by name. A cluster is anything with the fields of
-hammer2_cluster.
+The operations' contracts and their checker call these by name, and print the docstring of a violated one.
 """
 # ruff: noqa: D102 - the fields mean what they mean in hammer2_cluster.core.objects
 
@@ -12,7 +11,7 @@ from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, ChainFlag, Clust
 
 
 class BlockrefView(Protocol):
-    """The fields of a blockref that the sentences speak of."""
+    """The fields of a blockref that the invariants read."""
 
     @property
     def type(self) -> int: ...
@@ -23,7 +22,7 @@ class BlockrefView(Protocol):
 
 
 class ChainView(Protocol):
-    """The fields of a chain that the sentences speak of."""
+    """The fields of a chain that the invariants read."""
 
     @property
     def bref(self) -> BlockrefView: ...
@@ -51,7 +50,7 @@ class ItemView(Protocol):
 
 
 class ClusterView(Protocol):
-    """The fields of a cluster that the sentences speak of."""
+    """The fields of a cluster that the invariants read."""
 
     @property
     def refs(self) -> int: ...
@@ -68,7 +67,7 @@ class ClusterView(Protocol):
 
 
 def chains_of(cluster: ClusterView) -> list[ChainView]:
-    """The chains that its member slots hold. One that owes an answer counts as absent."""
+    """Return the chains in the member slots. A member whose reply is pending counts as absent."""
     return [item.chain for item in cluster.array[: cluster.nchains] if item.chain is not None and not item.owes]
 
 
@@ -93,7 +92,7 @@ def is_unlocked_before_its_last_reference_is_dropped(cluster: ClusterView) -> bo
 
 
 def is_a_copy(cluster: ClusterView) -> bool:
-    """The cluster is no inode's own template: that one is never locked (L353)."""
+    """The cluster is not an inode's own template, which is never locked (L353)."""
     return cluster.flags & ClusterFlag.INODE == 0
 
 
@@ -123,7 +122,7 @@ def what_is_locked_holds_its_chains_locked(cluster: ClusterView) -> bool:
 
 
 def without_an_error_there_is_a_focus_without_error(cluster: ClusterView) -> bool:
-    """Whoever sees no error may read through the focus (C33, C35)."""
+    """A cluster without an error has an error-free focus (C33, C35)."""
     return cluster.error != 0 or (cluster.focus is not None and cluster.focus.error == 0)
 
 
@@ -143,13 +142,13 @@ def an_error_grants_no_access(cluster: ClusterView) -> bool:
 
 
 def the_focus_is_modified(cluster: ClusterView) -> bool:
-    """The focus is MODIFIED, without error; its data may have gone with its old size (C50)."""
+    """The focus is MODIFIED and error-free; a resize may have discarded its data (C50)."""
     focus = cluster.focus
     return focus is not None and focus.error == 0 and focus.flags & ChainFlag.MODIFIED != 0
 
 
 def the_focus_can_be_written(cluster: ClusterView) -> bool:
-    """The focus is MODIFIED, without error, and its data is there (C52)."""
+    """The focus is MODIFIED and error-free, and its data is loaded (C52)."""
     focus = cluster.focus
     return the_focus_is_modified(cluster) and focus is not None and focus.data is not None
 

@@ -1,4 +1,4 @@
-"""What resolve is given and what it answers."""
+"""The input and output of resolve."""
 
 from collections.abc import Sequence
 from enum import IntEnum
@@ -7,11 +7,11 @@ from typing import Final, NamedTuple, NoReturn
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX, TID_MAX
 
 FOREIGN: Final = -1
-"""A focus on a chain that is no member of the cluster any more."""
+"""A focus on a chain that is no longer a member of the cluster."""
 
 
 class Outcome(IntEnum):
-    """How a call of resolve ends: well, or in the KKASSERT at the line that is the member's number."""
+    """How resolve ends: normally, or in an assertion, whose line number is the value."""
 
     OK = 0
     KKASSERT_L408 = 408
@@ -20,7 +20,7 @@ class Outcome(IntEnum):
 
     @property
     def text(self) -> str:
-        """As the recorded vectors write it: ``ok``, ``kkassert:L408``."""
+        """The spelling in recorded vectors: ``ok``, ``kkassert:L408``."""
         return "ok" if self == Outcome.OK else f"kkassert:L{self.value}"
 
 
@@ -38,23 +38,23 @@ class Slot(NamedTuple):
 
 
 ABSENT: Final = Slot(False, 0, 0, 0)
-"""A slot without a chain, whatever its node's type."""
+"""A slot without a chain and without a known node type."""
 
 
 class Configuration(NamedTuple):
-    """All that resolve looks at."""
+    """The complete input of resolve."""
 
     slots: Sequence[Slot]
     pfs_nmasters: int | None
     """pmp->pfs_nmasters, 0..255: masters that the PFS has, reachable or not. None: pmp is NULL."""
     prior: int | None
-    """The focus before: none, a slot's index, or FOREIGN."""
+    """The previous focus: None, a slot's index, or FOREIGN."""
     flags: int
-    """The cluster's flag word before, 0..2^32-1."""
+    """The cluster's previous flags, 0..2^32-1."""
 
 
 class Quorum(NamedTuple):
-    """What the masters agree on."""
+    """The result of counting the masters' votes."""
 
     tid: int
     """quorum_tid."""
@@ -67,7 +67,7 @@ class Quorum(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """What resolve leaves behind; after an assertion, the state at that moment."""
+    """The output of resolve. After a failed assertion, the state at that moment."""
 
     outcome: Outcome
     focus: int | None
@@ -93,10 +93,10 @@ def _check_bool(field: str, value: object) -> None:
 
 
 def validate(configuration: Configuration) -> None:
-    """Refuse a configuration that the original's types cannot hold.
+    """Reject a configuration that the original's types cannot hold.
 
-    Raises ValueError with the field, its value and what was expected. Booleans are no integers here, nor are floats,
-    and a plain tuple is no Slot.
+    Raises ValueError with the field, its value and the expected range. Booleans and floats are not accepted as
+    integers, nor a plain tuple as a Slot.
     """
     if not isinstance(configuration, Configuration):
         _refuse("configuration", configuration, "a Configuration")

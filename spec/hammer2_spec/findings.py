@@ -1,22 +1,21 @@
-"""What is wrong with the seed, measured against its own comments, and the repair that mends it.
+"""Defects of the original, measured against its own comments, and the repair for each.
 
-A finding names one repair. The properties that it breaks, and the smallest example of each, are not written here: the
-machines that found them say so (``hammer2-cluster findings``).
+The checkers compute the violated properties and the smallest counterexamples; ``hammer2-cluster findings`` shows them.
 """
 
 from typing import NamedTuple
 
 
 class Finding(NamedTuple):
-    """One mistake of the seed."""
+    """One defect of the original."""
 
     repair: str
-    """The switch of Semantics that mends it."""
+    """The switch of Semantics that fixes it."""
     title: str
     lines: str
-    """Where the seed makes the mistake."""
+    """The location of the defect in the original."""
     claims: tuple[str, ...]
-    """What it promises instead."""
+    """The claims that it violates."""
     story: str
     mended: str
 

@@ -1,20 +1,19 @@
-"""What breaks if the seed's comments on failures are read literally, for each sentence of the protocol that they break.
+"""Invariants that fail if the original's comments on failure handling are implemented literally.
 
-The shortest way there, and the repairs that the sentence needs, are not written here: the explorer has found them
-(``hammer2-cluster findings V01``).
+The explorer computes the shortest traces and the repairs needed; ``hammer2-cluster findings V01`` shows them.
 """
 
 from typing import NamedTuple
 
 
 class LiteralFinding(NamedTuple):
-    """A sentence of the protocol that does not hold of the comments alone."""
+    """An invariant of the protocol that the comments alone do not establish."""
 
     title: str
     lines: str
-    """The comments, or the code, that lead there."""
+    """The comments or code that cause the violation."""
     claims: tuple[str, ...]
-    """What the seed promises instead."""
+    """The claims that it violates."""
     story: str
 
 
@@ -124,4 +123,4 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
         ),
     ),
 }
-"""By the sentence that is broken."""
+"""Keyed by the violated invariant."""

@@ -1,7 +1,6 @@
-"""Configurations as people write and draw them: ``*master:6 - slave:5/1`` is a row of three slots.
+"""Text notation for configurations: ``*master:6 - slave:5/1`` is a row of three slots.
 
-A slot is ``-`` when it is absent, else the PFS type's name or number, a colon and the mirror_tid, and, when there is
-one, a slash and the error. ``*`` before a slot marks the focus that is left from before.
+A slot is ``-`` if absent, and otherwise ``TYPE:TID`` or ``TYPE:TID/ERROR``. ``*`` marks the previous focus.
 """
 
 import re
@@ -16,16 +15,16 @@ TYPE_NAMES: Final = {number: name for name, number in TYPE_NUMBERS.items()}
 
 
 INTEGER: Final = re.compile("-?(0|[1-9][0-9]{0,30}|0[xX][0-9a-fA-F]{1,30})")
-"""Longer ones are out of every range."""
+"""Longer numbers are outside every field's range."""
 
 
 def type_name(pfs_type: int) -> str:
-    """The name of a PFS type, or its number when the original has no name for it."""
+    """Return the name of a PFS type, or its number if it has none."""
     return TYPE_NAMES.get(pfs_type, str(pfs_type))
 
 
 def read_integer(text: str) -> int:
-    """Read an integer as everybody writes it, decimal or 0x...: no other digits, no +, no underscores, no 007.
+    """Parse a decimal or hexadecimal integer in ASCII, without a plus sign, underscores or leading zeros.
 
     Raises ValueError.
     """
@@ -43,10 +42,9 @@ def _number(text: str, field: str, word: str) -> int:
 
 
 def parse_slot(word: str) -> tuple[Slot, bool]:
-    """Read one slot; the second result says whether it is marked as the focus from before.
+    """Parse one slot, and return it with whether it is marked as the previous focus.
 
-    Numbers may be decimal or hexadecimal (0x...). Their ranges are not checked here: see configuration.validate.
-    Raises ValueError, naming the field, the word and what was expected, for what is no slot.
+    Ranges are checked by configuration.validate. Raises ValueError, which names the field and the expected form.
     """
     marked = word.startswith("*")
     text = word.removeprefix("*")
@@ -74,14 +72,14 @@ def format_slot(slot: Slot) -> str:
 
 
 def format_focus(focus: int | None) -> str:
-    """Name a focus: none, a slot, or a chain that is no member."""
+    """Describe a focus: none, a slot, or a chain that is not a member."""
     if focus is None:
         return "none"
     return "a chain that is no member" if focus == FOREIGN else f"slot {focus}"
 
 
 def format_nmasters(pfs_nmasters: int | None) -> str:
-    """How many masters the PFS should have, or that there is none."""
+    """Describe the PFS's number of masters, or the absence of a PFS."""
     return "no PFS" if pfs_nmasters is None else f"pfs_nmasters {pfs_nmasters}"
 
 
@@ -91,7 +89,7 @@ def format_flags(flags: int) -> str:
 
 
 def arguments(configuration: Configuration) -> list[str]:
-    """The arguments with which ``hammer2-cluster resolve`` decides this configuration."""
+    """Return the arguments of ``hammer2-cluster resolve`` for this configuration."""
     slots, pfs_nmasters, prior, flags = configuration
     options = ["--no-pfs"] if pfs_nmasters is None else ["--nmasters", str(pfs_nmasters)]
     if prior == FOREIGN:
@@ -101,10 +99,7 @@ def arguments(configuration: Configuration) -> list[str]:
 
 
 def draw(slots: Sequence[Slot], marks: Mapping[str, int | None]) -> list[str]:
-    """The slots in a row, and below them one line for each marked focus: its name, and an arrow at its slot.
-
-    A focus that is no slot of the row is said in words.
-    """
+    """Draw the slots in a row, with a labelled arrow for each focus. A focus outside the row is described in words."""
     members = [format_slot(slot) for slot in slots]
     columns = [max(len(member), 2) for member in members]
     label = max(len(name) for name in ["member", *marks])

@@ -1,8 +1,8 @@
-"""What the claims C33-C43 demand of resolve, as sentences about configurations and verdicts.
+"""The properties that claims C33-C43 require of resolve.
 
-A ``Property`` speaks of one configuration and its verdict. A ``PairProperty`` speaks of two configurations, the second
-built from the first, an arbitrary other one and a case number, and of both verdicts. Both are plain functions in the
-dialect that proofs lifts to z3; the decision itself is never called from here.
+A ``Property`` relates one configuration to its verdict. A ``PairProperty`` relates two configurations and their
+verdicts. Both are plain functions in the dialect that is lifted to z3, and neither calls the decision. The docstring of
+a property or hypothesis is its statement in English, and reports print it.
 """
 
 from collections.abc import Callable, Sequence
@@ -15,20 +15,20 @@ from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, 
 
 @dataclass(frozen=True)
 class Property:
-    """A sentence about one configuration and its verdict, true wherever its hypothesis is."""
+    """A predicate on one configuration and its verdict, which must hold whenever its hypothesis does."""
 
     name: str
     sentence: str
     claims: tuple[str, ...]
     lines: str
-    """Where the seed promises it."""
+    """The lines of the original that promise it."""
     given: Callable[[Configuration, Verdict], bool]
     holds: Callable[[Configuration, Verdict], bool]
 
 
 @dataclass(frozen=True)
 class PairProperty:
-    """A sentence about two configurations and their verdicts, for every case number."""
+    """A predicate on two configurations and their verdicts, which must hold for every case number."""
 
     name: str
     sentence: str
@@ -36,7 +36,7 @@ class PairProperty:
     lines: str
     cases: Sequence[int]
     second: Callable[[Configuration, Verdict, Configuration, int], Configuration]
-    """The second configuration, made of the first, its verdict, another one with as many slots, and the case."""
+    """Builds the second configuration from the first, its verdict, an arbitrary one of equal size, and the case."""
     given: Callable[[Configuration, Verdict, Configuration, Verdict], bool]
     holds: Callable[[Configuration, Verdict, Configuration, Verdict], bool]
 
@@ -46,17 +46,17 @@ PROPERTIES: list[AnyProperty] = []
 
 
 def served(configuration: Configuration, verdict: Verdict) -> bool:
-    """The usual hypothesis: resolve came to an end (that it always does is a property of its own)."""
+    """Resolve returned without a failed assertion. This is the default hypothesis."""
     return verdict.outcome == Outcome.OK
 
 
 def both_served(first: Configuration, verdict: Verdict, second: Configuration, then: Verdict) -> bool:
-    """Resolve came to an end twice."""
+    """Both calls of resolve returned without a failed assertion."""
     return verdict.outcome == Outcome.OK and then.outcome == Outcome.OK
 
 
 def sentence_of(function: Callable[..., object]) -> str:
-    """The first paragraph of a docstring. Raises ValueError where there is none."""
+    """Return the first paragraph of a docstring. Raise ValueError if there is none."""
     text = " ".join((function.__doc__ or "").partition("\n\n")[0].split())
     if not text:
         raise ValueError(f"{function.__name__} has no docstring to say in a sentence what it promises")
@@ -64,7 +64,7 @@ def sentence_of(function: Callable[..., object]) -> str:
 
 
 def hypothesis_of(prop: AnyProperty) -> str | None:
-    """What a property assumes, in a sentence; None where it assumes no more than that resolve comes to an end."""
+    """Return a property's hypothesis in English, or None if it only assumes that resolve returns."""
     return None if prop.given in (served, both_served, always, any_two) else sentence_of(prop.given)
 
 
@@ -107,43 +107,43 @@ def pair_claim(
     return register
 
 
-# What the sentences speak of.
+# Definitions that the properties use.
 
 
 def having(configuration: Configuration, pfs_type: int) -> set[int]:
-    """The present members of one type."""
+    """Return the present members of one type."""
     return members(configuration.slots, configuration.pfs_nmasters, pfs_type)
 
 
 def may_read(verdict: Verdict) -> bool:
-    """hammer2_cluster_rdok()."""
+    """Evaluate hammer2_cluster_rdok()."""
     return verdict.flags & CLUSTER_RDOK != 0
 
 
 def may_write(verdict: Verdict) -> bool:
-    """hammer2_cluster_wrok()."""
+    """Evaluate hammer2_cluster_wrok()."""
     return verdict.flags & CLUSTER_WROK != 0
 
 
 def may_write_hard(verdict: Verdict) -> bool:
-    """Writing goes through a quorum (or is the super-root's)."""
+    """Return whether writes go through a quorum or the super-root."""
     return verdict.flags & ClusterFlag.WRHARD != 0
 
 
 def may_read_hard(verdict: Verdict) -> bool:
-    """Reading goes through a quorum (or is the super-root's)."""
+    """Return whether reads go through a quorum or the super-root."""
     return verdict.flags & ClusterFlag.RDHARD != 0
 
 
 def masters_agree_on(configuration: Configuration, tid: int) -> bool:
-    """More than half of the masters that the PFS has are here, without error, at this tid."""
+    """Return whether a majority of the PFS's masters is present, error-free and at this tid."""
     slots = configuration.slots
     sound = {i for i in having(configuration, PfsType.MASTER) if slots[i].error == 0}
     return votes_at(slots, sound, tid) >= majority(configuration.pfs_nmasters)
 
 
 def at_the_quorum(configuration: Configuration, i: int) -> bool:
-    """Slot i is without error at the highest tid that a majority of masters agrees on."""
+    """Return whether slot i is error-free and at the highest tid that a majority of masters agrees on."""
     slots = configuration.slots
     return (
         slots[i].error == 0
@@ -156,7 +156,7 @@ def at_the_quorum(configuration: Configuration, i: int) -> bool:
 
 
 def plain(configuration: Configuration) -> bool:
-    """A view of a PFS through masters and slaves alone: no super-root, nothing soft."""
+    """Return whether the view has no super-root and no soft member."""
     return not (
         having(configuration, PfsType.SUPROOT)
         or having(configuration, PfsType.SOFT_MASTER)
@@ -165,27 +165,27 @@ def plain(configuration: Configuration) -> bool:
 
 
 def masters_in_existence(configuration: Configuration) -> int:
-    """The masters among the nodes of the PFS, present or not."""
+    """Count the masters among the nodes of the PFS, present or not."""
     return len({i for i, slot in enumerate(configuration.slots) if slot.type == PfsType.MASTER})
 
 
 def no_more_masters_than_promised(configuration: Configuration) -> bool:
-    """The PFS has at most pfs_nmasters masters, so that no two majorities are disjoint."""
+    """Return whether the PFS has at most pfs_nmasters masters, so that any two majorities intersect."""
     return configuration.pfs_nmasters is not None and masters_in_existence(configuration) <= configuration.pfs_nmasters
 
 
 def access_of(verdict: Verdict) -> int:
-    """The four flags that say what the cluster can do."""
+    """Return the four access flags."""
     return verdict.flags & (CLUSTER_RDOK | CLUSTER_WROK)
 
 
 def is_focus(configuration: Configuration, verdict: Verdict, pfs_type: int) -> bool:
-    """The focus is a member of this type."""
+    """Return whether the focus is a member of this type."""
     return any(verdict.focus == i for i in having(configuration, pfs_type))
 
 
 def is_sound_focus(configuration: Configuration, verdict: Verdict, pfs_type: int) -> bool:
-    """The focus is a member of this type, without error."""
+    """Return whether the focus is an error-free member of this type."""
     return any(verdict.focus == i and configuration.slots[i].error == 0 for i in having(configuration, pfs_type))
 
 
@@ -199,7 +199,7 @@ def always(configuration: Configuration, verdict: Verdict) -> bool:
 
 @claim("C37", "C38", "C43", lines="408, 505-526", given=always)
 def no_configuration_ends_in_an_assertion(configuration: Configuration, verdict: Verdict) -> bool:
-    """Whatever the members are, resolve comes to an end."""
+    """No configuration makes an assertion fail."""
     return verdict.outcome == Outcome.OK
 
 
@@ -215,7 +215,7 @@ def a_cluster_without_a_pfs_is_readable_and_writable(configuration: Configuratio
 
 
 def a_majority_agrees(configuration: Configuration) -> bool:
-    """There is a tid that a majority of masters holds without error."""
+    """Return whether a majority of masters is error-free at one tid."""
     return any(
         masters_agree_on(configuration, configuration.slots[i].tid) for i in having(configuration, PfsType.MASTER)
     )
@@ -223,7 +223,7 @@ def a_majority_agrees(configuration: Configuration) -> bool:
 
 @claim("C34", lines="404-430, 463-470")
 def hard_access_needs_a_majority_of_sound_masters_at_one_tid(configuration: Configuration, verdict: Verdict) -> bool:
-    """Reading or writing hard takes more than half of pfs_nmasters, all without error and at one tid."""
+    """Hard access requires more than half of pfs_nmasters to be error-free at one tid."""
     return (
         not (may_read_hard(verdict) or may_write_hard(verdict))
         or bool(having(configuration, PfsType.SUPROOT))
@@ -238,7 +238,7 @@ def a_plain_majority(configuration: Configuration, verdict: Verdict) -> bool:
 
 @claim("C02", "C05", "C34", lines="50-51, 86-88, 463-470", given=a_plain_majority)
 def a_majority_of_sound_masters_at_one_tid_is_enough(configuration: Configuration, verdict: Verdict) -> bool:
-    """What a majority of masters holds can be read and written, whatever the other members show."""
+    """The version on a majority of masters can be read and written, whatever the other members show."""
     return may_read_hard(verdict) and may_write_hard(verdict) and verdict.error == 0
 
 
@@ -267,7 +267,7 @@ def a_focused_master_or_slave_is_at_the_tid_of_the_quorum(configuration: Configu
 
 @claim("C36", lines="477-482, 498-502")
 def a_slave_is_the_focus_only_where_no_master_will_do(configuration: Configuration, verdict: Verdict) -> bool:
-    """No slave is selected while an error-free master is at the same tid, in whatever order they stand."""
+    """No slave is selected while an error-free master is at the same tid, in any slot order."""
     slots = configuration.slots
     return not any(
         verdict.focus == i and slots[j].error == 0 and slots[j].tid == slots[i].tid
@@ -278,13 +278,13 @@ def a_slave_is_the_focus_only_where_no_master_will_do(configuration: Configurati
 
 @claim("C37", lines="505-513")
 def a_soft_master_always_wins(configuration: Configuration, verdict: Verdict) -> bool:
-    """Where a soft master is mounted, the focus is a soft master."""
+    """If a soft master is mounted, the focus is a soft master."""
     return not having(configuration, PfsType.SOFT_MASTER) or is_focus(configuration, verdict, PfsType.SOFT_MASTER)
 
 
 @claim("C38", lines="515-525")
 def a_soft_slave_wins_over_all_but_a_soft_master(configuration: Configuration, verdict: Verdict) -> bool:
-    """Where a soft slave is mounted and no soft master, the focus is a soft slave."""
+    """If a soft slave and no soft master is mounted, the focus is a soft slave."""
     return (
         not having(configuration, PfsType.SOFT_SLAVE)
         or bool(having(configuration, PfsType.SOFT_MASTER))
@@ -305,7 +305,7 @@ def no_like_member_outranks_the_focus(configuration: Configuration, verdict: Ver
 
 
 def a_sound_super_root(configuration: Configuration, verdict: Verdict) -> bool:
-    """A super-root without error, and nothing soft."""
+    """There is an error-free super-root and no soft member."""
     return (
         verdict.outcome == Outcome.OK
         and any(configuration.slots[i].error == 0 for i in having(configuration, PfsType.SUPROOT))
@@ -327,7 +327,7 @@ def the_super_root_is_readable_and_writable(configuration: Configuration, verdic
 
 @claim("C40", lines="532-541")
 def msynced_means_that_all_masters_are_at_the_quorum(configuration: Configuration, verdict: Verdict) -> bool:
-    """MSYNCED is set iff every master here, even if there is none, is without error at the quorum's tid."""
+    """MSYNCED is set iff every present master, if there is any, is error-free at the quorum's tid."""
     return (verdict.flags & ClusterFlag.MSYNCED != 0) == all(
         at_the_quorum(configuration, i) for i in having(configuration, PfsType.MASTER)
     )
@@ -335,7 +335,7 @@ def msynced_means_that_all_masters_are_at_the_quorum(configuration: Configuratio
 
 @claim("C40", lines="532-541")
 def ssynced_means_that_all_slaves_are_at_the_quorum(configuration: Configuration, verdict: Verdict) -> bool:
-    """SSYNCED is set iff every slave here, even if there is none, is without error at the quorum's tid."""
+    """SSYNCED is set iff every present slave, if there is any, is error-free at the quorum's tid."""
     return (verdict.flags & ClusterFlag.SSYNCED != 0) == all(
         at_the_quorum(configuration, i) for i in having(configuration, PfsType.SLAVE)
     )
@@ -343,7 +343,7 @@ def ssynced_means_that_all_slaves_are_at_the_quorum(configuration: Configuration
 
 @claim("C41", lines="548-549")
 def reading_goes_through_a_sound_focus(configuration: Configuration, verdict: Verdict) -> bool:
-    """Where rdok holds, the focus is a member without error."""
+    """If rdok holds, the focus is an error-free member."""
     return not may_read(verdict) or any(
         verdict.focus == i and slot.present and slot.error == 0 for i, slot in enumerate(configuration.slots)
     )
@@ -351,7 +351,7 @@ def reading_goes_through_a_sound_focus(configuration: Configuration, verdict: Ve
 
 @claim("C41", lines="548-550")
 def writing_goes_through_a_focus_that_may_be_written(configuration: Configuration, verdict: Verdict) -> bool:
-    """Where wrok holds, the focus is a master, a soft master or a super-root, without error."""
+    """If wrok holds, the focus is an error-free master, soft master or super-root."""
     return (
         not may_write(verdict)
         or is_sound_focus(configuration, verdict, PfsType.MASTER)
@@ -368,7 +368,7 @@ def what_cannot_be_read_is_an_error(configuration: Configuration, verdict: Verdi
 
 @claim("C33", "C41", lines="543-549")
 def an_error_grants_no_access(configuration: Configuration, verdict: Verdict) -> bool:
-    """Where there is an error code, neither reading nor writing is declared possible."""
+    """A cluster with an error code is neither readable nor writable."""
     return verdict.error == 0 or not (may_read(verdict) or may_write(verdict))
 
 
@@ -407,7 +407,7 @@ def the_focus_has_a_part_in_the_cluster(configuration: Configuration, verdict: V
 
 @claim("C39", lines="440-449")
 def the_super_root_wins_over_all_that_is_not_soft(configuration: Configuration, verdict: Verdict) -> bool:
-    """Where a super-root is mounted and nothing soft, the focus is a super-root."""
+    """If a super-root and no soft member is mounted, the focus is a super-root."""
     return (
         not having(configuration, PfsType.SUPROOT)
         or bool(having(configuration, PfsType.SOFT_MASTER))
@@ -663,7 +663,7 @@ def the_past_plays_no_part(first: Configuration, verdict: Verdict, second: Confi
 
 
 def as_it_was_left(first: Configuration, verdict: Verdict, other: Configuration, case: int) -> Configuration:
-    """The same members, with the focus and the flags that resolve has left."""
+    """Return the same members, with the focus and flags that resolve produced."""
     return Configuration(first.slots, first.pfs_nmasters, verdict.focus, verdict.flags)
 
 

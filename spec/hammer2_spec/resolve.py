@@ -1,7 +1,7 @@
-"""The decision of hammer2_cluster_resolve (L379-554), said without saying how.
+"""The declarative specification of hammer2_cluster_resolve (L379-554).
 
-Sets of slot indices, maxima, all and any: no running state, no order of evaluation. One definition for every
-Semantics; the seed's own ways are the branches taken where a repair is off.
+It uses sets of slot indices and quantifiers, with no mutable state or evaluation order. One definition covers every
+Semantics: the branch taken when a repair is off is the original's behaviour.
 """
 
 from collections.abc import Sequence
@@ -13,17 +13,17 @@ from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
 
 
 def member_type(slot: Slot, pfs_nmasters: int | None) -> int:
-    """The part that a member plays. Without a PFS there are no types: all chains are the super-root's."""
+    """Return a member's type. Without a PFS, every chain belongs to the super-root."""
     return PfsType.SUPROOT if pfs_nmasters is None else slot.type
 
 
 def members(slots: Sequence[Slot], pfs_nmasters: int | None, pfs_type: int) -> set[int]:
-    """The present slots of one type."""
+    """Return the present slots of one type."""
     return {i for i, slot in enumerate(slots) if slot.present and member_type(slot, pfs_nmasters) == pfs_type}
 
 
 def majority(pfs_nmasters: int | None) -> int:
-    """How many votes make a quorum (L409): more than half of the masters that the PFS has."""
+    """Return the smallest majority of the PFS's masters (L409)."""
     return 0 if pfs_nmasters is None else pfs_nmasters // 2 + 1
 
 
@@ -36,12 +36,12 @@ def votes_needed(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Sem
 
 
 def votes_at(slots: Sequence[Slot], voters: AbstractSet[int], tid: int) -> int:
-    """How many voters are at a tid."""
+    """Count the voters at a tid."""
     return len({i for i in voters if slots[i].tid == tid})
 
 
 def quorum(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics) -> Quorum:
-    """What the masters agree on (L414-430): the highest tid that is believed, and how many vote for it."""
+    """Return the highest trusted tid of the masters, and its number of votes (L414-430)."""
     masters = members(slots, pfs_nmasters, PfsType.MASTER)
     voters = {i for i in masters if slots[i].error == 0} if semantics.sound_votes else masters
     needed = votes_needed(slots, pfs_nmasters, semantics)
@@ -55,9 +55,9 @@ def quorum(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics
 
 
 def outranks(one: Slot, other: Slot) -> bool:
-    """Whether one is the better focus of two members of one type.
+    """Return whether ``one`` is the better focus of two members of the same type.
 
-    No error beats an error, then the higher tid wins, then the lower error number.
+    An error-free member wins, then the higher tid, then the lower error number.
     """
     if (one.error == 0) != (other.error == 0):
         return one.error == 0
@@ -67,12 +67,12 @@ def outranks(one: Slot, other: Slot) -> bool:
 
 
 def best(slots: Sequence[Slot], candidates: AbstractSet[int]) -> set[int]:
-    """The candidates that no other one outranks: all equal to each other."""
+    """Return the candidates that no other outranks. They are all equal."""
     return {i for i in candidates if not any(outranks(slots[j], slots[i]) for j in candidates)}
 
 
 def good(slots: Sequence[Slot], candidates: AbstractSet[int], agreed: Quorum) -> set[int]:
-    """The candidates that may be believed (L472-474, L493-495): without error, at the tid of a quorum."""
+    """Return the trusted candidates: error-free and at the tid of a quorum (L472-474, L493-495)."""
     return {i for i in candidates if agreed.reached and slots[i].error == 0 and slots[i].tid == agreed.tid}
 
 
@@ -84,7 +84,7 @@ def choose(
     agreed: Quorum,
     semantics: Semantics,
 ) -> Verdict:
-    """Given what the masters agree on: the focus, its error, and what the cluster can do (L430-553)."""
+    """Select the focus, error and flags, given the result of the vote (L430-553)."""
     roots = members(slots, pfs_nmasters, PfsType.SUPROOT)
     soft_masters = members(slots, pfs_nmasters, PfsType.SOFT_MASTER)
     soft_slaves = members(slots, pfs_nmasters, PfsType.SOFT_SLAVE)
@@ -141,7 +141,7 @@ def choose(
 def resolve(
     slots: Sequence[Slot], pfs_nmasters: int | None, prior: int | None, flags: int, semantics: Semantics
 ) -> Verdict:
-    """The decision as a whole (L379-554)."""
+    """Count the votes, then select the focus, error and flags (L379-554)."""
     if pfs_nmasters is None and len(slots) > 0 and not semantics.no_pfs_root:
         return Verdict(Outcome.KKASSERT_L408, prior, 0, flags)
     return choose(slots, pfs_nmasters, prior, flags, quorum(slots, pfs_nmasters, semantics), semantics)

@@ -11,10 +11,10 @@ from hammer2_spec.switches import chosen
 
 
 class Semantics(NamedTuple):
-    """One switch per repair, off in the seed. What each one mends is told by its finding."""
+    """One switch per repair, all off in the original. Each has a finding that describes the defect."""
 
     fresh_focus: bool = False
-    """The focus is chosen afresh; one left from before plays no part (L394 forgets to clear it)."""
+    """The previous focus is ignored (L394 does not clear it)."""
 
     sound_votes: bool = False
     """Only error-free masters count towards a quorum; an errored one's tid stays evidence (L422-428)."""
@@ -40,53 +40,55 @@ class Semantics(NamedTuple):
     # The operations.
 
     failed_lock: bool = False
-    """A lock that cannot be served says so and leaves nothing locked or referenced (L376, promised at L543-546)."""
+    """A failed lock returns an error and leaves nothing locked or referenced (L376, promised at L543-546)."""
 
     relocked_lookup: bool = False
-    """A cluster that a lookup without locks has focused can be locked (L359)."""
+    """A cluster that got its focus from a lookup without locks can be locked (L359)."""
 
     inode_tids: bool = False
-    """An indirect block is judged by the tid of the inode that it belongs to (L422, L474, L495)."""
+    """An indirect block votes with the tid of its inode (L422, L474, L495)."""
 
     believed_lookups: bool = False
-    """Lookups ask only members that may be believed (L827, promised at L333)."""
+    """Lookups query only trusted members (L827, promised at L333)."""
 
     outvoted_members: bool = False
-    """Members that found something else than the majority are removed, instead of a panic (L863-867, L953-957)."""
+    """Members that disagree with the majority are removed instead of causing a panic (L863-867, L953-957)."""
 
     fresh_key_next: bool = False
-    """Where to go on is computed from what was found, not from what the caller's variable held, nor from members that
-    found nothing, whose answer wraps to 0 at the end of the key space (L814, L869, L959)."""
+    """key_next is computed only from members that found an element (L814, L869, L959).
+
+    The caller's previous value is ignored. So is a member that found nothing, whose key_next wraps to 0.
+    """
 
     stored_key_next: bool = False
-    """A scan's next step returns where to go on (L961)."""
+    """The next step of a scan returns key_next (L961)."""
 
     kept_focus: bool = False
-    """A scan's next step and a rename leave the parent's focus, a rename the cluster's too (L905, L1040-1041)."""
+    """next and rename preserve the parent's focus, and rename also the cluster's (L905, L1040-1041)."""
 
     moved_parent: bool = False
     """When a parent slot moves to another block, the parent's focus moves along (L833, L928, L1006, L1050)."""
 
     followed_focus: bool = False
-    """Among equals, the focus follows the parent's or the child's (L857-861, L947-951, L1013, L1239), for good."""
+    """Among equal members, the focus follows the parent's or child's and stays (L857-861, L947-951, L1013, L1239)."""
 
     emptied_slot: bool = False
     """A slot whose chain was released is empty (L920-926)."""
 
     believed_writes: bool = False
-    """Only members that may be written are modified, each under a parent that is there (L638, L684, L1002, L1043)."""
+    """Only writable members whose parent is present are modified (L638, L684, L1002, L1043)."""
 
     rechecked_write: bool = False
-    """A write that fails on any member decides anew, and reports when the quorum is lost (L688, L638)."""
+    """A write that fails on any member resolves again, and reports a lost quorum (L688, L638)."""
 
     tolerant_modsync: bool = False
-    """What was edited is carried to the members that can take it; the others are removed (L726-727, L734)."""
+    """modsync copies the edit to the members that can take it, and removes the others (L726-727, L734)."""
 
     own_identity: bool = False
     """The PFS identity of a root inode is never copied from node to node (L735)."""
 
     fresh_block_table: bool = False
-    """A member whose embedded data ends gets an empty block table (L733-737)."""
+    """A member whose data is no longer embedded gets an empty block table (L733-737)."""
 
     reported_create: bool = False
     """A failed creation is an error, of the member or of the call, instead of a panic (L1010, L1020)."""
@@ -95,16 +97,16 @@ class Semantics(NamedTuple):
     """A delete that could not be done on a quorum reports it (L1074-1077, L1085-1088)."""
 
     reported_rename: bool = False
-    """A rename finds out where it was done, and reports it where a quorum did not (L1050-1058)."""
+    """A rename that did not reach a quorum returns an error (L1050-1058)."""
 
     whole_snapshot: bool = False
-    """A snapshot is made on every node of the cluster, and reports what fails (L1135, L1157-1194)."""
+    """A snapshot is created on every node of the cluster, and failures are reported (L1135, L1157-1194)."""
 
     rechecked_child: bool = False
-    """The child that was unlocked for a while is decided anew (L1231-1234)."""
+    """A child that was temporarily unlocked is resolved again (L1231-1234)."""
 
     valid_data: bool = False
-    """Data is loaded from members that may be believed; if there are none the callback says so (L1303-1311)."""
+    """Data is loaded only from trusted members; without one the callback gets an error (L1303-1311)."""
 
     reported_chain: bool = False
     """A cluster made of one chain has that chain's error, and then grants no access (L259-268)."""
@@ -113,7 +115,7 @@ class Semantics(NamedTuple):
     """Copies, new elements and clusters of one chain know whether they are inodes (L256-266, L571-575, L988-1018)."""
 
     abstaining_members: bool = False
-    """A member whose directory could not be read has no say in what is there (L838-840, L932-934)."""
+    """A member whose directory could not be read does not vote on its contents (L838-840, L932-934)."""
 
     parents_pfs: bool = False
     """A new element belongs to the PFS of its parent, not to that of the transaction (L986-991)."""
@@ -122,28 +124,28 @@ class Semantics(NamedTuple):
     """Members that the parent has no slot for are released or removed, not forgotten (L633, L913-962, L1002-1016)."""
 
     zero_filled: bool = False
-    """What was never written is delivered as zeroes, and not read (L1370-1371, promised at L1332-1336)."""
+    """A block that was never written is returned as zeros without a read (L1370-1371, promised at L1332-1336)."""
 
     carried_references: bool = False
-    """When a slot comes to hold another chain, all references of its cluster move along (L833, L928, L1006, L1050)."""
+    """When a slot gets another chain, all references of its cluster move to it (L833, L928, L1006, L1050)."""
 
     agreeing_parents: bool = False
-    """On the way up, members that others have moved to another directory leave both clusters (L1229-1241)."""
+    """parent() removes members that were concurrently moved to another directory from both clusters (L1229-1241)."""
 
     released_children: bool = False
-    """On the way up, the child is unlocked on all nodes before its parent is locked on the first (L1218-1233)."""
+    """parent() unlocks the child on all nodes before it locks the parent on any (L1218-1233)."""
 
     superroot_parents: bool = False
-    """What is above the root of a PFS belongs to the devices' super-roots, not to that PFS (L1216, L572)."""
+    """The parent of a PFS root belongs to the devices' super-roots, not to that PFS (L1216, L572)."""
 
     locked_superroot: bool = False
     """A snapshot locks the super-root before the root of the PFS that is below it (L1098, L1151)."""
 
     dated_snapshot: bool = False
-    """The root of a snapshot has the tid of the root that was frozen, not that of an empty PFS (L1178-1201)."""
+    """The root of a snapshot has the tid of the source root, not that of an empty PFS (L1178-1201)."""
 
     searches_from_above: bool = False
-    """Before a search that goes up, all slots are let go and the directory is locked on all nodes (L833, L928)."""
+    """A search that must ascend first releases all slots, then locks the directory on all nodes (L833, L928)."""
 
     # Added by repaired-2.
 
@@ -178,12 +180,10 @@ def all_but(repair: str) -> Semantics:
 
 
 def parse(text: str) -> Semantics:
-    """Read ``seed``, ``repaired``, or switches: ``+name`` adds to the seed, ``-name`` takes from the repaired.
+    """Parse a named set, optionally followed by switches: ``seed,+majority_tid``, ``repaired-2,-fresh_focus``.
 
-    Switches are separated by commas and may follow the base that they change: ``seed,+majority_tid``. Without a
-    base they must all have the same sign.
-
-    Raises ValueError, naming the word and what was expected, for anything else.
+    Without a set, ``+name`` adds to ``seed`` and ``-name`` removes from ``repaired``, and all signs must be equal.
+    Raises ValueError, which names the offending word.
     """
     bases = {name: frozenset(switch for switch, on in base._asdict().items() if on) for name, base in BASES.items()}
     on = chosen(text, Semantics._fields, bases)
@@ -191,7 +191,7 @@ def parse(text: str) -> Semantics:
 
 
 def describe(semantics: Semantics) -> str:
-    """The shortest text that ``parse`` reads back as this value."""
+    """Return the shortest text that ``parse`` reads back as this value."""
     for name, named in BASES.items():
         if semantics == named:
             return name

@@ -1,21 +1,14 @@
-"""Choices between the seed and the repaired, typed as text: a base, and what is added to it or taken from it."""
+"""Parse a selection of switches: a named base, with additions and removals."""
 
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
 
 
 def chosen(text: str, names: Collection[str], bases: Mapping[str, frozenset[str]]) -> frozenset[str]:
-    """Read ``seed``, ``repaired``, or switches: ``+name`` adds to the seed, ``-name`` takes from the repaired.
+    """Return the switches that are on in a comma-separated selection such as ``seed,+majority_tid``.
 
-    Switches are separated by commas and may follow the base that they change: ``seed,+majority_tid``. Without a
-    base they must all have the same sign.
-
-    Args:
-        text: what was typed.
-        names: the switches that there are.
-        bases: the switches that are on in ``seed`` and in ``repaired``.
-
-    Raises ValueError, naming the word and what was expected, for anything else.
+    ``names`` lists all switches, and ``bases`` the named sets. Without a base, ``+name`` adds to ``seed`` and ``-name``
+    removes from ``repaired``, and all signs must be equal. Raises ValueError, which names the offending word.
     """
     words = [word.strip() for word in text.split(",")]
     base = bases.get(words[0])

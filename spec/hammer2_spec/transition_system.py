@@ -1,8 +1,8 @@
-"""What a model is: a state, actions that change it, and sentences that must hold.
+"""The form of a model: a state, actions that change it, and invariants.
 
-A state is a NamedTuple of ints, bools and tuples of records; a record is a NamedTuple of ints and bools. An action
-is a plain function: bare guards at its top return None, and what is left returns the next state. The same text is run
-by CPython, lifted to a solver and compiled, so it keeps to a small dialect, which the compiler states and enforces.
+A state is a NamedTuple of ints, bools and tuples of records; a record is a NamedTuple of ints and bools. An action is a
+plain function that returns the next state, or None if a guard disables it. The same source is run by CPython, lifted to
+a solver and compiled, so it keeps to a small dialect, which the compiler enforces.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -15,26 +15,26 @@ Record = TypeVar("Record")
 
 
 def replaced(records: tuple[Record, ...], index: int, record: Record) -> tuple[Record, ...]:
-    """The records with one of them replaced."""
+    """Return the records with one of them replaced."""
     return (*records[:index], record, *records[index + 1 :])
 
 
 def sentence(function: Callable[..., object]) -> str:
-    """A function's name, read as a sentence."""
+    """Return a function's name with spaces for underscores."""
     return function.__name__.replace("_", " ")
 
 
 @dataclass(frozen=True)
 class Action(Generic[Setup, State]):
-    """Something that can happen.
+    """A parameterised transition.
 
     Args:
-        name: as it is printed.
-        step: takes the setup, a state and one index per domain; returns the next state, or None if it cannot happen.
-        over: the domains of its indices, from left to right; each is a name in the model's sizes.
-        fault: whether it stops when faults stop. The other actions carry the system on.
-        fair: whether it must happen at last if it stays possible: for each index of the domain ``fair_over``, if any.
-        fair_over: the domain whose members are treated fairly one by one.
+        name: the name in traces.
+        step: takes the setup, a state and one index per domain; returns the next state, or None if disabled.
+        over: the domains of its indices, each a key of the model's sizes.
+        fault: whether it is a fault. Progress is checked without the faults.
+        fair: whether it is weakly fair, that is, eventually taken if it stays enabled.
+        fair_over: the domain for whose members fairness holds separately.
     """
 
     name: str
@@ -47,14 +47,14 @@ class Action(Generic[Setup, State]):
 
 @dataclass(frozen=True)
 class StepInvariant(Generic[Setup, State]):
-    """What must hold between the states before and after an action; all actions, or those named in ``only``."""
+    """A predicate on the states before and after every action, or the actions named in ``only``."""
 
     holds: Callable[[Setup, State, State], bool]
     only: tuple[str, ...] = ()
     exempt: tuple[str, ...] = ()
 
     def covers(self, action: str) -> bool:
-        """Whether it speaks of this action."""
+        """Return whether the invariant applies to this action."""
         return (not self.only or action in self.only) and action not in self.exempt
 
 
@@ -63,23 +63,22 @@ class Model(Generic[Setup, State]):
     """A transition system with its bounds.
 
     Args:
-        name: as it is typed on the command line.
+        name: the name on the command line.
         setup: the bounds and switches: a NamedTuple of ints, bools and tuples of ints.
         initial: the initial states.
-        sizes: how many members each domain has; the tuples of the state are domains.
-        ranges: the largest value of each int, as "field" or "tuple.field"; bools and enumerations need none.
-        actions: what can happen.
-        invariants: hold in every reachable state.
-        step_invariants: hold for every transition.
-        witnesses: interesting situations that must be reached.
-        normalize: what makes states that differ in nothing that matters equal; returns None for a state beyond the
-            bounds, which is left out and counted.
-        alike: groups of nodes (indices into ``symmetric``) that may change places.
-        symmetric: the tuple of the state whose members may change places.
-        goal: what must be reached once faults stop.
-        shown: how ints are written for people, as "field" or "tuple.field"; the others are written as they are.
-        bounds: the bounds by the names that they are given with, and
-        switches: the switches that are on, where the model was built from such.
+        sizes: the size of each domain. The tuples of the state are domains.
+        ranges: the largest value of each int, keyed "field" or "tuple.field". Bools and enumerations need none.
+        actions: the transitions.
+        invariants: must hold in every reachable state.
+        step_invariants: must hold for every transition.
+        witnesses: situations that must be reachable, to show that the exploration is not vacuous.
+        normalize: maps equivalent states to one, or to None beyond the bounds. Those are counted and left out.
+        alike: groups of interchangeable nodes, as indices into ``symmetric``.
+        symmetric: the tuple of the state that symmetry reduction permutes.
+        goal: must eventually hold once faults stop.
+        shown: formatters for ints, keyed "field" or "tuple.field".
+        bounds: the named bounds that the model was built from.
+        switches: the named switches that the model was built with.
     """
 
     name: str

@@ -8,7 +8,7 @@ from enum import IntEnum
 from typing import Final
 
 MAXCLUSTER: Final = 8
-"""Members of one cluster at the most."""
+"""The largest number of members of a cluster."""
 
 TID_MIN: Final = 1
 TID_MAX: Final = 2**64 - 1
@@ -34,7 +34,7 @@ DIRHASH_FORCED: Final = 0x8000
 
 
 class PfsType(IntEnum):
-    """HAMMER2_PFSTYPE_*: the part that a node plays in its PFS."""
+    """HAMMER2_PFSTYPE_*: a node's role in its PFS."""
 
     NONE = 0
     CACHE = 1
@@ -66,7 +66,7 @@ class PfsMode(IntEnum):
 
 
 class BrefType(IntEnum):
-    """HAMMER2_BREF_TYPE_*: what a blockref points to."""
+    """HAMMER2_BREF_TYPE_*: the kind of block that a blockref points to."""
 
     EMPTY = 0
     INODE = 1
@@ -218,7 +218,7 @@ class Check(IntEnum):
 
 
 def enc_check(algorithm: int) -> int:
-    """HAMMER2_ENC_CHECK: the check algorithm's nibble in the methods byte; -1 gives the mask 0xF0."""
+    """Encode a check algorithm for the methods byte, as HAMMER2_ENC_CHECK does. -1 gives the mask 0xF0."""
     return (algorithm & 0x0F) << 4
 
 
@@ -246,7 +246,7 @@ class TransFlag(IntEnum):
 
 
 def names_of(flags: int, vocabulary: type[IntEnum]) -> list[str]:
-    """The names of the flags that are set, lowest bit first; bits without a name as one hexadecimal number."""
+    """Return the names of the set flags, lowest bit first, and any unnamed bits as one hexadecimal number."""
     named = [flag for flag in vocabulary if flag & flags]
     rest = flags & ~sum(named)
     return [flag.name for flag in named] + ([hex(rest)] if rest else [])

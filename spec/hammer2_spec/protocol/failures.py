@@ -1,4 +1,4 @@
-"""Failures (L1374-1407): nodes go away and come back, crash, lose their media or fill up; links are cut."""
+"""Failures (L1374-1407): nodes disconnect, reconnect, crash, lose their media or fill up, and links are cut."""
 
 from hammer2_spec.protocol.state import (
     Client,
@@ -22,7 +22,7 @@ from hammer2_spec.transition_system import replaced
 
 
 def no_quorum_is_connected(m: Setup, s: State) -> bool:
-    """Too few masters are there to go on."""
+    """Return whether fewer than a majority of the masters are connected."""
     return sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.connected) < majority(m)
 
 
@@ -33,7 +33,7 @@ def _remembered(m: Setup, s: State) -> State:
 
 
 def disconnect(m: Setup, s: State, i: int) -> State | None:
-    """A node goes away, or crashes: what was not flushed is lost (L1403: as if a write had failed)."""
+    """Disconnect or crash a node. It loses unflushed data, as after a failed write (L1403)."""
     node = s.nodes[i]
     if not node.connected or not fault_possible(m, s):
         return None
@@ -46,7 +46,7 @@ def disconnect(m: Setup, s: State, i: int) -> State | None:
 
 
 def crash(m: Setup, s: State, i: int) -> State | None:
-    """Only where a disconnected node keeps its memory: it loses that in a crash of its own."""
+    """Clear a node's memory. This is a separate action only in variants in which a disconnect preserves memory."""
     node = s.nodes[i]
     if m.disable_on_disconnect or node.volatile_tid == node.durable_tid or not fault_possible(m, s):
         return None
@@ -56,7 +56,7 @@ def crash(m: Setup, s: State, i: int) -> State | None:
 
 
 def reconnect(m: Setup, s: State, i: int) -> State | None:
-    """A node comes back; it stays write-disabled until it has been resynchronized."""
+    """Reconnect a node. It stays write-disabled until it is resynchronized."""
     node = s.nodes[i]
     if node.connected:
         return None
@@ -67,7 +67,7 @@ def reconnect(m: Setup, s: State, i: int) -> State | None:
 
 
 def cut(m: Setup, s: State, c: int, i: int) -> State | None:
-    """The link between a client and a node is cut; others may reach the node still."""
+    """Cut the link between one client and one node."""
     node = s.nodes[i]
     if (node.cut >> c) & 1 == 1 or not fault_possible(m, s):
         return None
@@ -76,7 +76,7 @@ def cut(m: Setup, s: State, c: int, i: int) -> State | None:
 
 
 def heal(_m: Setup, s: State, c: int, i: int) -> State | None:
-    """The link is there again."""
+    """Restore a link."""
     node = s.nodes[i]
     if (node.cut >> c) & 1 == 0:
         return None
@@ -95,7 +95,7 @@ def _voided(s: State, node: Node) -> int:
 
 
 def lose_media(m: Setup, s: State, i: int) -> State | None:
-    """A master's media is replaced by new, blank media; the promises that it gave are on their way all the same."""
+    """Replace a master's media with blank media. Promises that it has already sent still arrive."""
     node = s.nodes[i]
     lost = losses_so_far(s)
     if lost >= m.losses or not few_epochs(m, s):
@@ -116,7 +116,7 @@ def lose_media(m: Setup, s: State, i: int) -> State | None:
 
 
 def no_space_for_copy(m: Setup, s: State, i: int) -> State | None:
-    """The target of a pass runs out of space; the pass waits (L1431-1434)."""
+    """Fill up the target of a resync pass, which then waits (L1431-1434)."""
     node = s.nodes[i]
     if not syncing(node) or node.full or not fault_possible(m, s):
         return None
@@ -125,7 +125,7 @@ def no_space_for_copy(m: Setup, s: State, i: int) -> State | None:
 
 
 def free_space(m: Setup, s: State, i: int) -> State | None:
-    """Older snapshots are removed to make space (L1436-1438); never the one that is kept until a copy is complete."""
+    """Free space by removing old snapshots (L1436-1438), but never the version kept until a copy completes."""
     node = s.nodes[i]
     if not node.full:
         return None

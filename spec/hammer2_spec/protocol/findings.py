@@ -1,7 +1,6 @@
-"""What the seed's comments on failures leave out, or get wrong, and the ingredient that mends it.
+"""Gaps and errors in the original's comments on failure handling, and the protocol mechanism that fixes each.
 
-A finding names one ingredient of the protocol, or of resynchronization below the root. What breaks without it, and the
-shortest way there, is not written here: the explorer has found it (``hammer2-cluster findings``).
+The explorer computes the violated invariant and the shortest trace; ``hammer2-cluster findings`` shows them.
 """
 
 from hammer2_spec.findings import Finding
@@ -285,4 +284,4 @@ SEED_HAS = frozenset(
         "flush_between_writes",  # L1397: running transactions are allowed to complete
     }
 )
-"""The ingredients that the seed's comments, read literally, have."""
+"""The mechanisms that the original's comments describe, read literally."""

@@ -1,4 +1,4 @@
-"""What must be reached once faults stop."""
+"""Liveness goals: states that must be reached once faults stop."""
 
 from collections.abc import Callable
 
@@ -6,7 +6,7 @@ from hammer2_spec.protocol.state import Phase, Setup, State, majority, reached, 
 
 
 def synchronized(m: Setup, s: State, c: int) -> bool:
-    """Whether every node in a client's view is in step with its session, and has flushed."""
+    """Return whether every node in a client's view is in sync with its session and has flushed."""
     client = s.clients[c]
     return client.phase == Phase.READY and all(
         (m.views[c] >> i) & 1 == 0
@@ -22,7 +22,7 @@ def synchronized(m: Setup, s: State, c: int) -> bool:
 
 
 def in_step(m: Setup, s: State, c: int) -> bool:
-    """Whether every node in a client's view is in step with its session, which may be writing."""
+    """Return whether every node in a client's view is in sync with its session, which may be writing."""
     client = s.clients[c]
     return client.phase in (Phase.READY, Phase.WRITE) and all(
         (m.views[c] >> i) & 1 == 0
@@ -32,12 +32,10 @@ def in_step(m: Setup, s: State, c: int) -> bool:
 
 
 def all_nodes_are_synchronized(m: Setup, s: State) -> bool:
-    """The goal: some session serves, and every node in its view is synchronized (C97).
+    """Some session is serving, and every node in its view is synchronized (C97).
 
-    It cannot ask for more: nobody brings a node into step whom no session sees. Where no client sees all nodes, a node
-    outside the view of the session that serves waits for a session that sees it, and for that one to end a client must
-    fail, or another must pre-empt it: both are faults.
-    Where clients write for ever, "flushed" is never the case of all at once: there the goal is to be in step.
+    A node outside that view needs another session, which requires a client crash or a preemption, and both are faults.
+    If clients write forever, the nodes are never all flushed at once, so the goal is only that they are in sync.
     """
     if m.endless:
         return any(in_step(m, s, c) for c, _client in enumerate(s.clients))
@@ -45,7 +43,7 @@ def all_nodes_are_synchronized(m: Setup, s: State) -> bool:
 
 
 def all_that_is_there_is_synchronized(m: Setup, s: State) -> bool:
-    """The goal where nodes may stay away: those that are there are synchronized, if a majority of masters is there."""
+    """If a majority of masters is connected, all connected nodes are synchronized."""
     there = sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.connected and not node.blank)
     if there < majority(m):
         return True
@@ -61,12 +59,12 @@ def all_that_is_there_is_synchronized(m: Setup, s: State) -> bool:
 
 
 def no_write_is_under_way(_m: Setup, s: State) -> bool:
-    """The goal of operations: every write that was begun has been acknowledged, or its session has ended."""
+    """Every write that began has been acknowledged, or its session has ended."""
     return not any(client.phase == Phase.WRITE for client in s.clients)
 
 
 def goal_of(setup: Setup) -> Callable[[Setup, State], bool]:
-    """What must be reached once faults stop."""
+    """Return the liveness goal for a setup."""
     if setup.stay_away:
         return all_that_is_there_is_synchronized
     return all_nodes_are_synchronized

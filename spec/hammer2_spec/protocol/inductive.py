@@ -1,7 +1,7 @@
-"""Sentences that every action keeps: if all of them hold before it, all hold after it, however large the tids are.
+"""Inductive invariants: if all hold before an action, all hold after it, for unbounded tids.
 
-They strengthen ``a tid has one content`` so far that it is inductive, where no media is lost: the explorer finds that a
-sentence holds in every state up to some bounds, these need no bounds (``hammer2-cluster prove protocol``).
+They strengthen ``a tid has one content`` until it is inductive, provided that no media is lost. ``hammer2-cluster prove
+protocol`` proves them.
 """
 
 from collections.abc import Callable
@@ -51,7 +51,7 @@ def memory_is_not_behind_media(_m: Setup, s: State) -> bool:
 
 
 def a_write_disabled_node_has_nothing_dirty(_m: Setup, s: State) -> bool:
-    """What was dirty was thrown away when the node was write-disabled (C86)."""
+    """A write-disabled node has no dirty data (C86)."""
     return not any(
         not node.eligible and (node.volatile_tid != node.durable_tid or node.volatile_content != node.durable_content)
         for node in s.nodes
@@ -64,7 +64,7 @@ def no_version_is_of_a_later_epoch_than_was_promised(_m: Setup, s: State) -> boo
 
 
 def in_session(client: Client) -> bool:
-    """Whether a client has won its election."""
+    """Return whether a client has won its election."""
     return client.phase in (Phase.RECOVER, Phase.READY, Phase.WRITE)
 
 
@@ -88,7 +88,7 @@ def a_session_counts_in_its_own_epoch(_m: Setup, s: State) -> bool:
 
 
 def a_pass_copies_a_version_of_its_session(_m: Setup, s: State) -> bool:
-    """A pass belongs to a session that goes on, and copies a version not ahead of it, nor the one under way."""
+    """A resync pass belongs to a live session, and copies neither a later version nor the one being written."""
     for node in s.nodes:
         if syncing(node):
             owner = s.clients[node.owner]
@@ -100,7 +100,7 @@ def a_pass_copies_a_version_of_its_session(_m: Setup, s: State) -> bool:
 
 
 def no_replies_outlive_their_use(_m: Setup, s: State) -> bool:
-    """A client that is idle or ready waits for nobody."""
+    """An idle or ready client holds no replies."""
     for c, client in enumerate(s.clients):
         if client.phase in (Phase.IDLE, Phase.READY) and any(holds_reply(node, c) for node in s.nodes):
             return False
@@ -108,7 +108,7 @@ def no_replies_outlive_their_use(_m: Setup, s: State) -> bool:
 
 
 def _ahead(tid: int, client: Client) -> bool:
-    """Whether a version is of a session's epoch and later than the session's own."""
+    """Return whether a version belongs to a session's epoch and is later than the session's own."""
     return epoch_of(tid) == client.epoch and tid > client.tid
 
 
@@ -125,7 +125,7 @@ def _client_ahead(other: Client, client: Client) -> bool:
 
 
 def nothing_is_ahead_of_a_session_in_its_epoch(_m: Setup, s: State) -> bool:
-    """No copy anywhere has a tid of a session's epoch that the session has not yet given."""
+    """No copy has a tid of a session's epoch that the session has not yet assigned."""
     for client in s.clients:
         if in_session(client):
             if any(_node_ahead(node, client) for node in s.nodes):
@@ -150,14 +150,14 @@ def _client_mentions(client: Client, epoch: int) -> bool:
 
 
 def won(s: State, epoch: int) -> bool:
-    """Whether somebody has, or had, a session of this epoch: a copy or a session shows it."""
+    """Return whether a copy or a session shows that some client has won this epoch."""
     return any(_node_mentions(node, epoch) for node in s.nodes) or any(
         _client_mentions(client, epoch) for client in s.clients
     )
 
 
 def promised_at_least(m: Setup, s: State, epoch: int) -> int:
-    """How many masters have promised an epoch, or a later one."""
+    """Count the masters that have promised this epoch or a later one."""
     return sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.promised >= epoch)
 
 
@@ -166,7 +166,7 @@ def _backed(m: Setup, s: State, epoch: int) -> bool:
 
 
 def every_epoch_was_promised_by_a_majority(m: Setup, s: State) -> bool:
-    """Where a version or a session of an epoch is, a majority of masters has promised it, or a later one."""
+    """If a version or session of an epoch exists, a majority of masters has promised that epoch or a later one."""
     for node in s.nodes:
         if not _backed(m, s, epoch_of(node.durable_tid)) or not _backed(m, s, epoch_of(node.volatile_tid)):
             return False
@@ -196,7 +196,7 @@ def a_promise_in_a_pocket_was_given(m: Setup, s: State) -> bool:
 
 
 def nobody_can_win_an_epoch_that_was_won(m: Setup, s: State) -> bool:
-    """If an epoch was won before, a majority has promised it, or a later one, without telling who asks for it now."""
+    """If an epoch was already won, a majority has promised it or a later one, but not to a client requesting it now."""
     for c, client in enumerate(s.clients):
         if client.phase == Phase.ELECT and won(s, client.epoch):
             others = sum(
@@ -210,7 +210,7 @@ def nobody_can_win_an_epoch_that_was_won(m: Setup, s: State) -> bool:
 
 
 def no_two_sessions_have_one_epoch(_m: Setup, s: State) -> bool:
-    """Two clients that have both won have different epochs: the tids that they give are different."""
+    """Two sessions have different epochs, so they assign different tids."""
     for c, client in enumerate(s.clients):
         for d in range(c):
             if in_session(client) and in_session(s.clients[d]) and client.epoch == s.clients[d].epoch:
@@ -253,7 +253,7 @@ def the_first_version_is_empty(_m: Setup, s: State) -> bool:
 
 
 def no_version_is_a_mixture(m: Setup, s: State) -> bool:
-    """Where copies are not made in place every version, wherever it is, is that of one tid."""
+    """Unless copies are made in place, every stored version is that of a single tid."""
     mask = mixture(m)
     for node in s.nodes:
         if (node.durable_content | node.volatile_content | node.snapshot_content) & mask != 0:
@@ -262,7 +262,7 @@ def no_version_is_a_mixture(m: Setup, s: State) -> bool:
 
 
 def what_is_over_leaves_nothing_behind(_m: Setup, s: State) -> bool:
-    """A node without a pass, and a client without a session, remember nothing of one; evidence is for an election."""
+    """A finished pass, session or election leaves no state behind."""
     for node in s.nodes:
         if not syncing(node):
             if node.snapshot_tid != 0 or node.snapshot_content != 0 or node.pass_epoch != 0:
@@ -283,7 +283,7 @@ def a_node_that_is_away_takes_part_in_nothing(_m: Setup, s: State) -> bool:
 
 
 def a_pass_never_goes_back(_m: Setup, s: State) -> bool:
-    """The target of a pass is write-disabled, and what is copied is not behind what is on its media."""
+    """The target of a pass is write-disabled, and the copied version is not older than the one on its media."""
     return not any(syncing(node) and (node.eligible or node.durable_tid > node.snapshot_tid) for node in s.nodes)
 
 
@@ -309,7 +309,7 @@ INDUCTIVE = (
     a_pass_never_goes_back,
     a_tid_has_one_content,
 )
-"""Together they are inductive, where no media is lost."""
+"""The conjunction is inductive if no media is lost."""
 
 CONSEQUENCES = (
     a_node_declared_synchronized_is,
@@ -328,12 +328,12 @@ WHERE_NO_MEDIA_IS_LOST = frozenset(
         nobody_can_win_an_epoch_that_was_won,
     }
 )
-"""A promise goes with the media that it was on: these say nothing where media is lost."""
+"""Promises are lost with their media, so these hold only if no media is lost."""
 WHERE_A_PASS_ENDS_WITH_ITS_SESSION = frozenset({a_pass_copies_a_version_of_its_session})
 
 
 def strengthening(setup: Setup) -> tuple[Callable[[Setup, State], bool], ...]:
-    """The inductive sentences that hold within these bounds, besides those that are checked anyway."""
+    """Return the inductive invariants that apply to these bounds and are not already checked."""
     absent: set[Callable[[Setup, State], bool]] = {a_tid_has_one_content}
     if setup.losses:
         absent |= WHERE_NO_MEDIA_IS_LOST
@@ -348,12 +348,12 @@ def the_tid_on_media_never_falls(_m: Setup, before: State, after: State) -> bool
 
 
 def no_promise_is_taken_back(_m: Setup, before: State, after: State) -> bool:
-    """What a node has promised it keeps."""
+    """A node's promised epoch never decreases."""
     return not any(after.nodes[i].promised < node.promised for i, node in enumerate(before.nodes))
 
 
 def a_node_that_is_away_stays_as_it_is(_m: Setup, before: State, after: State) -> bool:
-    """Nothing reaches a node that is not connected, and it does nothing."""
+    """A disconnected node does not change."""
     for i, was in enumerate(before.nodes):
         now = after.nodes[i]
         if was.connected:

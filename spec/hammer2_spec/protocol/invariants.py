@@ -1,4 +1,4 @@
-"""What must hold in every reachable state of the protocol, each a sentence."""
+"""Safety invariants of the protocol. A write is "known" once it has been acknowledged or read."""
 
 from hammer2_spec.protocol.reading import answer_content, quorum_answers, tells_news
 from hammer2_spec.protocol.resynchronization import needs_sync
@@ -17,17 +17,17 @@ from hammer2_spec.protocol.state import (
 
 
 def contains(m: Setup, content: int, writes: int) -> bool:
-    """Whether a version has all of these writes and is no mixture."""
+    """Return whether a version has all of these writes and is not a mixture of versions."""
     return writes & ~content == 0 and content & mixture(m) == 0
 
 
 def in_set(masters: int, i: int) -> bool:
-    """Whether a master is one of a set."""
+    """Return whether a master is in a bit set."""
     return (masters >> i) & 1 == 1
 
 
 def yields_what_is_known(m: Setup, s: State, masters: int) -> bool:
-    """Whether the highest version on the media of these masters is whole and has everything known."""
+    """Return whether the highest version on these masters' media is complete and has every known write."""
     if any(node.blank and in_set(masters, i) for i, node in enumerate(s.nodes)):
         return True
     highest = max((node.durable_tid for i, node in enumerate(s.nodes) if in_set(masters, i)), default=0)
@@ -49,7 +49,7 @@ def every_majority_of_intact_media_yields_what_was_acknowledged(m: Setup, s: Sta
 
 
 def a_hard_read_returns_everything_acknowledged(m: Setup, s: State) -> bool:
-    """Whatever a quorum would answer now has everything known (C32, C34)."""
+    """Any answer that a quorum could give now contains every known write (C32, C34)."""
     for i in range(m.masters):
         if quorum_answers(m, s, i) and not contains(m, answer_content(m, s.nodes[i]), s.known):
             return False
@@ -57,19 +57,19 @@ def a_hard_read_returns_everything_acknowledged(m: Setup, s: State) -> bool:
 
 
 def a_session_that_answers_alone_returns_everything_acknowledged(m: Setup, s: State) -> bool:
-    """The version from which a session that serves answers, where it asks no node, has everything known."""
+    """A session that answers reads without contacting a node has every known write."""
     return all(client.phase != Phase.READY or contains(m, client.content, s.known) for client in s.clients)
 
 
 def a_read_in_parts_returns_what_was_acknowledged_before_it_began(m: Setup, s: State) -> bool:
-    """What a read that collects its answers one by one would return has what was known when it began."""
+    """A read that collects answers one by one returns every write that was known when it began."""
     if not s.reading or sum(1 for node in s.nodes if node.read) < majority(m):
         return True
     return contains(m, s.read_content, s.read_since)
 
 
 def _at(node: Node, tid: int, content: int) -> bool:
-    """Whether no copy on a node has this tid with another content."""
+    """Return whether no copy on a node has this tid with different content."""
     if node.blank:
         return True
     if not node.incomplete:
@@ -81,7 +81,7 @@ def _at(node: Node, tid: int, content: int) -> bool:
 
 
 def nobody_else_has(s: State, tid: int, content: int) -> bool:
-    """Whether every copy with this tid, on nodes and in sessions, has this content."""
+    """Return whether every copy with this tid, on nodes and in sessions, has this content."""
     for node in s.nodes:
         if not _at(node, tid, content):
             return False
@@ -99,14 +99,14 @@ def nobody_else_has(s: State, tid: int, content: int) -> bool:
 
 
 def a_tid_has_one_content(_m: Setup, s: State) -> bool:
-    """Copies with equal tids are equal, wherever they are: a tid that a quorum agrees on means one thing (C01)."""
+    """Copies with equal tids have equal content, so a tid identifies one version (C01)."""
     for node in s.nodes:
         if node.blank:
             continue
         if not node.incomplete:
             if not nobody_else_has(s, node.durable_tid, node.durable_content):
                 return False
-            # With the same tid it was compared just now.
+            # A copy with the same tid has already been compared.
             if node.volatile_tid != node.durable_tid:
                 if not nobody_else_has(s, node.volatile_tid, node.volatile_content):
                     return False
@@ -126,13 +126,13 @@ def a_tid_has_one_content(_m: Setup, s: State) -> bool:
 
 
 def in_step(m: Setup, s: State, c: int, i: int) -> bool:
-    """Whether a node looks synchronized to a session: in reach, eligible, at its version or the one before."""
+    """Return whether a node appears in sync: reachable, eligible, and at the session's version or the previous one."""
     client, node = s.clients[c], s.nodes[i]
     return reached(m, s, c, i) and node.eligible and node.volatile_tid in (client.tid, client.prior_tid)
 
 
 def is_synchronized(m: Setup, s: State, c: int, i: int) -> bool:
-    """Whether a node really has, whole, the version that its tid says."""
+    """Return whether a node has the complete version that its tid indicates."""
     client, node = s.clients[c], s.nodes[i]
     if not usable(node) or node.volatile_content & mixture(m) != 0:
         return False
@@ -142,12 +142,12 @@ def is_synchronized(m: Setup, s: State, c: int, i: int) -> bool:
 
 
 def serves(s: State, c: int) -> bool:
-    """Whether a client has a session that is past its recovery."""
+    """Return whether a client has a session that has finished recovery."""
     return s.clients[c].phase in (Phase.READY, Phase.WRITE)
 
 
 def a_node_declared_synchronized_is(m: Setup, s: State) -> bool:
-    """What looks synchronized to a session has exactly the session's version, or the one before (C97)."""
+    """A node that appears in sync has exactly the session's version or the previous one (C97)."""
     for c, _client in enumerate(s.clients):
         if serves(s, c):
             for i, _node in enumerate(s.nodes):
@@ -157,7 +157,7 @@ def a_node_declared_synchronized_is(m: Setup, s: State) -> bool:
 
 
 def a_mixture_of_versions_never_looks_synchronized(m: Setup, s: State) -> bool:
-    """A target of a resynchronization shows its old version or the new one, or says that it is incomplete (C95)."""
+    """A resync target shows its old version or the new one, or is marked as incomplete (C95)."""
     for node in s.nodes:
         if (node.durable_content | node.volatile_content) & mixture(m) != 0 and (node.eligible or not node.incomplete):
             return False
@@ -165,7 +165,7 @@ def a_mixture_of_versions_never_looks_synchronized(m: Setup, s: State) -> bool:
 
 
 def focus(m: Setup, s: State, c: int) -> int:
-    """The node through which a session reads: the first master that is in step at its version; -1 if there is none."""
+    """Return the first master that is in sync at the session's version, or -1. The session reads through it."""
     for i in range(m.masters):
         if in_step(m, s, c, i) and s.nodes[i].volatile_tid == s.clients[c].tid:
             return i
@@ -173,7 +173,7 @@ def focus(m: Setup, s: State, c: int) -> int:
 
 
 def the_focus_is_valid(m: Setup, s: State) -> bool:
-    """The focus of a serving session is sound media in its reach with exactly its version (C35)."""
+    """The focus of a serving session is reachable, intact and has exactly the session's version (C35)."""
     for c, _client in enumerate(s.clients):
         if serves(s, c):
             i = focus(m, s, c)
@@ -183,12 +183,12 @@ def the_focus_is_valid(m: Setup, s: State) -> bool:
 
 
 def available(m: Setup, s: State, c: int, i: int, masters: bool) -> bool:
-    """Whether a node is in a session's reach, and a master, or else a slave."""
+    """Return whether a session can reach a node of the requested type, master or slave."""
     return reached(m, s, c, i) and (i < m.masters) == masters
 
 
 def declared(m: Setup, s: State, c: int, masters: bool) -> bool:
-    """MSYNCED, or SSYNCED: whether all masters, or slaves, in a session's reach are at its version."""
+    """Compute MSYNCED or SSYNCED: whether all reachable masters, or slaves, are at the session's version."""
     tid = s.clients[c].tid
     return not any(
         available(m, s, c, i, masters) and not (node.eligible and node.volatile_tid == tid)
@@ -197,7 +197,7 @@ def declared(m: Setup, s: State, c: int, masters: bool) -> bool:
 
 
 def means_what_it_says(m: Setup, s: State, c: int, masters: bool) -> bool:
-    """If declared: all in reach have the session's version, whole. If not: one of them needs work."""
+    """Check a SYNCED flag: if set, all reachable nodes have the complete version, and otherwise one needs resync."""
     client = s.clients[c]
     if declared(m, s, c, masters):
         return not any(
@@ -210,7 +210,7 @@ def means_what_it_says(m: Setup, s: State, c: int, masters: bool) -> bool:
 
 
 def msynced_and_ssynced_mean_what_they_say(m: Setup, s: State) -> bool:
-    """Each is set iff all masters, or slaves, that are there are fully synchronized; else there is work (C40)."""
+    """MSYNCED and SSYNCED are set iff all reachable masters, or slaves, are fully synchronized (C40)."""
     for c, _client in enumerate(s.clients):
         if serves(s, c):
             if not means_what_it_says(m, s, c, True) or not means_what_it_says(m, s, c, False):
@@ -219,17 +219,17 @@ def msynced_and_ssynced_mean_what_they_say(m: Setup, s: State) -> bool:
 
 
 def takes_its_writes(m: Setup, s: State, c: int, i: int) -> bool:
-    """Whether a master counts for a session that may write."""
+    """Return whether a master counts towards a session's write quorum."""
     return i < m.masters and in_step(m, s, c, i)
 
 
 def may_write(m: Setup, s: State, c: int) -> bool:
-    """Whether a session may write hard: enough masters in reach take its writes."""
+    """Return whether enough reachable masters accept a session's writes."""
     return serves(s, c) and sum(1 for i, _ in enumerate(s.nodes) if takes_its_writes(m, s, c, i)) >= needed(m, s, c)
 
 
 def two_views_that_may_both_write_share_a_master(m: Setup, s: State) -> bool:
-    """Whoever may write reaches a master that another who may write reaches too (C34)."""
+    """Any two sessions that may write reach a common master (C34)."""
     for c, _client in enumerate(s.clients):
         for d in range(c):
             if may_write(m, s, c) and may_write(m, s, d):
@@ -239,7 +239,7 @@ def two_views_that_may_both_write_share_a_master(m: Setup, s: State) -> bool:
 
 
 def a_session_that_may_write_gives_up_only_if_it_is_refused(m: Setup, before: State, after: State) -> bool:
-    """A session goes on through failures while a quorum takes its writes, unless a node promised to another (C05)."""
+    """A session survives failures while a quorum accepts its writes, unless a node promised a later epoch (C05)."""
     for c, client in enumerate(before.clients):
         if after.clients[c].phase == Phase.IDLE and may_write(m, before, c):
             if not any(
@@ -250,7 +250,7 @@ def a_session_that_may_write_gives_up_only_if_it_is_refused(m: Setup, before: St
 
 
 def the_media_of_a_write_disabled_node_stays(_m: Setup, before: State, after: State) -> bool:
-    """What is on a write-disabled node's media changes only by resynchronization (C86)."""
+    """Only resynchronization changes the media of a write-disabled node (C86)."""
     for i, was in enumerate(before.nodes):
         now = after.nodes[i]
         if was.eligible:
@@ -270,12 +270,12 @@ def acknowledged_versions_are_nested(_m: Setup, before: State, after: State) -> 
 
 
 def what_is_known_is_never_forgotten(_m: Setup, before: State, after: State) -> bool:
-    """What all sentences are judged by only grows: if it did not, they would hold of anything."""
+    """The set of known writes only grows. Otherwise the invariants that depend on it could hold vacuously."""
     return before.known & ~after.known == 0
 
 
 def what_is_acknowledged_is_known(_m: Setup, before: State, after: State) -> bool:
-    """An acknowledgement counts from then on."""
+    """An acknowledged write becomes known."""
     for c, client in enumerate(before.clients):
         if client.phase == Phase.WRITE and after.clients[c].phase == Phase.READY and client.content & ~after.known != 0:
             return False
@@ -283,7 +283,7 @@ def what_is_acknowledged_is_known(_m: Setup, before: State, after: State) -> boo
 
 
 def what_a_read_returned_is_known(m: Setup, before: State, after: State) -> bool:
-    """A read returns news that a quorum answers with, and all of it counts from then on."""
+    """A read returns a quorum's answer with at least one new write, and all its writes become known."""
     return any(
         tells_news(m, before, i) and answer_content(m, before.nodes[i]) & ~mixture(m) & ~after.known == 0
         for i in range(m.masters)
@@ -291,7 +291,7 @@ def what_a_read_returned_is_known(m: Setup, before: State, after: State) -> bool
 
 
 def a_read_in_parts_is_judged_by_what_was_known_when_it_began(_m: Setup, before: State, after: State) -> bool:
-    """What was known is noted when a read begins, and stays so until it ends: less would be asked of it otherwise."""
+    """The set of writes that a read must return is fixed when the read begins."""
     if not after.reading:
         return True
     if before.reading:
@@ -300,12 +300,12 @@ def a_read_in_parts_is_judged_by_what_was_known_when_it_began(_m: Setup, before:
 
 
 def what_a_read_in_parts_returned_is_known(m: Setup, before: State, after: State) -> bool:
-    """What a read returned counts from then on."""
+    """The writes that a read returned become known."""
     return before.read_content & ~mixture(m) & ~after.known == 0
 
 
 def what_a_soft_master_wrote_is_changed_by_nobody_else(_m: Setup, before: State, after: State) -> bool:
-    """A soft master with writes of its own stays as it is, whatever the quorum does (L433-436)."""
+    """The quorum never changes a soft master that has writes of its own (L433-436)."""
     for k, was in enumerate(before.soft):
         now = after.soft[k]
         if was.written and (now.tid != was.tid or not now.written):

@@ -1,4 +1,4 @@
-"""The protocol as a model: its actions, its sentences, its bounds, and which states are the same."""
+"""The protocol as a model: actions, invariants, bounds and symmetries."""
 
 from collections.abc import Callable
 
@@ -35,7 +35,7 @@ CLIENTS, NODES, MASTERS, SOFT, ALL_EPOCHS = "clients", "nodes", "masters", "soft
 
 
 def groups(masters: int, nodes: int, views: tuple[int, ...]) -> tuple[tuple[int, ...], ...]:
-    """The nodes that may change places: of one type and in the same views."""
+    """Return the groups of interchangeable nodes: those of the same type and in the same views."""
     like: dict[tuple[bool, ...], list[int]] = {}
     for i in range(nodes):
         like.setdefault((i < masters, *(view >> i & 1 == 1 for view in views)), []).append(i)
@@ -120,7 +120,7 @@ WHY = {
     "spare_kept_version": "freeing space never removes the version that is kept until a copy is complete",
     "resolve_at_begin": "whether there is a quorum is decided when a write begins, not when its cluster was locked",
 }
-"""What each ingredient says."""
+"""The description of each protocol mechanism."""
 
 INSTEAD = {
     "settle_at_promise": "a node that promises is write-disabled if it has anything dirty",
@@ -133,7 +133,7 @@ INSTEAD = {
     "eligible_votes": "only masters that are not write-disabled answer a hard read",
     "session_reads": "a session that serves answers reads from its own version, and asks no node",
 }
-"""What else has been thought of; none of it is a part of the protocol."""
+"""Alternative mechanisms that were explored. None is part of the protocol."""
 
 INVARIANTS = (
     invariants.every_majority_of_intact_media_yields_what_was_acknowledged,
@@ -179,10 +179,10 @@ WITNESSES = (
 
 
 def expected(setup: Setup, soft_masters: int = 0) -> tuple[Callable[[Setup, State], bool], ...]:
-    """The witnesses that these bounds can reach."""
+    """Return the witnesses that are reachable within these bounds."""
     result = list(WITNESSES)
     if setup.faithful_clients and setup.steady_nodes and len(setup.views) == 1 and not setup.partitions:
-        # A session ends when no source is left, and whoever has flushed what is under way is one.
+        # A session ends when no source is left, and any node that has flushed the pending write is a source.
         result.remove(witnesses.an_unacknowledged_write_survives_a_recovery)
         if not setup.losses:
             result.remove(witnesses.a_returned_node_has_a_tid_that_nobody_else_has)
@@ -214,12 +214,12 @@ def expected(setup: Setup, soft_masters: int = 0) -> tuple[Callable[[Setup, Stat
 
 
 def enabled_actions(setup: Setup, soft_masters: int = 0) -> tuple[Action[Setup, State], ...]:
-    """The actions that these bounds and ingredients have at all."""
+    """Return the actions that exist for these bounds and mechanisms."""
     actions = [
         action
         for action in ACTIONS
         if not (action.name == "Preempt" and len(setup.views) == 1)
-        # With one client nobody promises to another meanwhile, and no media gets ahead of a copy to it.
+        # With one client, no node promises another epoch during a pass, and no media overtakes a copy to it.
         and not (action.name == "SyncRefused" and len(setup.views) == 1 and not setup.admit_between_writes)
         and not (action.name == "CrashClient" and setup.faithful_clients)
         and not (action.name in ("Disconnect", "Reconnect") and setup.steady_nodes)
@@ -260,7 +260,7 @@ def protocol(
     operations: bool = False,
     strengthened: bool = False,
 ) -> Model[Setup, State]:
-    """The protocol within these bounds.
+    """Build the protocol model for these bounds.
 
     Args:
         setup: bounds and ingredients.

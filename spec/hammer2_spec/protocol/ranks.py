@@ -1,4 +1,4 @@
-"""Which states are the same: only the order of epochs, and of tids within their epoch, matters."""
+"""State normalization: only the order of epochs, and of tids within an epoch, matters."""
 
 from hammer2_spec.protocol.sessions import EPOCHS
 from hammer2_spec.protocol.state import (
@@ -15,7 +15,7 @@ from hammer2_spec.protocol.state import (
 
 
 def _tids_of_node(node: Node, epoch: int) -> int:
-    """The sequence numbers that a node mentions in an epoch, one bit each."""
+    """Return the bit set of sequence numbers that a node uses in an epoch."""
     mask = 0
     if epoch_of(node.durable_tid) == epoch:
         mask |= 1 << sequence_of(node.durable_tid)
@@ -27,7 +27,7 @@ def _tids_of_node(node: Node, epoch: int) -> int:
 
 
 def _tids_of_client(client: Client, epoch: int) -> int:
-    """The sequence numbers that a client mentions in an epoch, one bit each."""
+    """Return the bit set of sequence numbers that a client uses in an epoch."""
     mask = 0
     if client.phase == Phase.IDLE:
         return mask
@@ -39,7 +39,7 @@ def _tids_of_client(client: Client, epoch: int) -> int:
 
 
 def _epochs(s: State) -> int:
-    """The epochs that a state mentions, one bit each; 0 always."""
+    """Return the bit set of epochs in a state. It always includes 0."""
     mask = 1
     for node in s.nodes:
         mask |= 1 << node.promised | 1 << epoch_of(node.durable_tid) | 1 << epoch_of(node.volatile_tid)
@@ -58,12 +58,12 @@ def _epochs(s: State) -> int:
 
 
 def _rank(mask: int, position: int) -> int:
-    """How many bits are set below a position."""
+    """Count the set bits below a position."""
     return (mask & ((1 << position) - 1)).bit_count()
 
 
 def _sequences(s: State, epoch: int) -> int:
-    """The sequence numbers that a state mentions in an epoch; 0 of epoch 0 always."""
+    """Return the bit set of sequence numbers that a state uses in an epoch. Epoch 0 always includes 0."""
     mask = int(epoch == 0)
     for node in s.nodes:
         mask |= _tids_of_node(node, epoch)
@@ -78,14 +78,14 @@ def _sequences(s: State, epoch: int) -> int:
 
 
 def _renamed(tid: int, epoch: int, rank: int, sequences: int) -> int:
-    """A tid of this epoch with epoch and sequence number replaced by their ranks; any other as it is."""
+    """Replace the epoch and sequence number of a tid by their ranks, if it belongs to this epoch."""
     if epoch_of(tid) != epoch:
         return tid
     return rank * SEQUENCES + _rank(sequences, sequence_of(tid))
 
 
 def _renamed_epoch(number: int, epoch: int, rank: int) -> int:
-    """The rank of this epoch; any other as it is."""
+    """Replace a number by the rank, if it is this epoch."""
     if number != epoch:
         return number
     return rank
@@ -117,11 +117,11 @@ def _renamed_client(client: Client, epoch: int, rank: int, sequences: int) -> Cl
 
 
 MOST_SPREAD = EPOCHS // 2
-"""So many epochs fit if there is to be one between any two, and one above."""
+"""The number of epochs that fit with a free one between any two and above the last."""
 
 
 def _spread(tid: int) -> int:
-    """A tid, its epoch doubled."""
+    """Double the epoch of a tid."""
     return tid + epoch_of(tid) * SEQUENCES
 
 
@@ -140,10 +140,10 @@ def _spread_client(client: Client) -> Client:
 
 
 def ranked(m: Setup, s: State) -> State | None:
-    """The state with epochs, and sequence numbers within their epoch, replaced by their ranks: only order matters.
+    """Replace epochs, and sequence numbers within an epoch, by their ranks.
 
-    The ranks of lower epochs are below the epochs that are still to be renamed, so one never meets the other.
-    Where a client may choose an epoch between two others, ranks are even; None where these become too many.
+    Renaming goes upwards, so a new rank never collides with an epoch that is still to be renamed. If a client may
+    choose an epoch between two others, ranks are even, and the result is None when they no longer fit.
     """
     if not m.rank_tids:
         return s
@@ -155,7 +155,7 @@ def ranked(m: Setup, s: State) -> State | None:
             rank = _rank(epochs, epoch)
             sequences = _sequences(s, epoch)
             if rank == epoch and sequences & (sequences + 1) == 0:
-                continue  # no rank is missing: each number is its own
+                continue  # no gaps, so each number is its own rank
             s = s._replace(
                 nodes=tuple(_renamed_node(node, epoch, rank, sequences) for node in s.nodes),
             )

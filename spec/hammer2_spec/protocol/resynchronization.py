@@ -23,33 +23,33 @@ from hammer2_spec.transition_system import replaced
 
 
 def needs_sync(client: Client, node: Node) -> bool:
-    """Whether a node is not in step: write-disabled, cut short in a copy, or behind."""
+    """Return whether a node is write-disabled, has an incomplete copy, or is behind."""
     if not node.eligible or node.incomplete:
         return True
     return node.volatile_tid not in (client.tid, client.prior_tid)
 
 
 def other_source_reached(m: Setup, s: State, c: int, i: int) -> bool:
-    """Whether a client reaches a source besides this node."""
+    """Return whether a client can reach a source other than this node."""
     return any(j != i and reached(m, s, c, j) and is_source(s.clients[c], node) for j, node in enumerate(s.nodes))
 
 
 def target_tid(client: Client) -> int:
-    """The version that a pass copies: while a write is under way, the one before it."""
+    """Return the tid that a pass copies. During a write, that is the previous version."""
     if client.phase == Phase.WRITE:
         return client.prior_tid
     return client.tid
 
 
 def target_content(client: Client) -> int:
-    """The writes in it."""
+    """Return the writes in the version that a pass copies."""
     if client.phase == Phase.WRITE:
         return client.prior_content
     return client.content
 
 
 def may_admit(m: Setup, client: Client, node: Node) -> bool:
-    """Whether a blank node may be filled: only with a version that records that its media is new."""
+    """Return whether a blank node may be filled. The copied version must record that its media was replaced."""
     if m.admit_between_writes:
         return client.phase == Phase.READY
     if not m.record_replacement:
@@ -58,12 +58,12 @@ def may_admit(m: Setup, client: Client, node: Node) -> bool:
 
 
 def another_master_is_torn(m: Setup, s: State, i: int) -> bool:
-    """Whether a master besides this node has no whole version."""
+    """Return whether another master lacks a complete version."""
     return any(j < m.masters and j != i and not usable(node) for j, node in enumerate(s.nodes))
 
 
 def sync_begin(m: Setup, s: State, c: int, i: int) -> State | None:
-    """A pass begins: what is dirty on the target is thrown away, the snapshot is taken."""
+    """Begin a pass: discard the target's dirty data and take the snapshot."""
     client, node = s.clients[c], s.nodes[i]
     if client.phase not in (Phase.RECOVER, Phase.READY, Phase.WRITE) or not reached(m, s, c, i) or syncing(node):
         return None
@@ -107,21 +107,21 @@ def sync_begin(m: Setup, s: State, c: int, i: int) -> State | None:
 
 
 def epoch_of_pass(m: Setup, client: Client, node: Node) -> int:
-    """The epoch of the session that began a pass."""
+    """Return the epoch of the session that began a pass."""
     if m.late_finish:
         return node.pass_epoch
     return client.epoch
 
 
 def orphaned(m: Setup, client: Client, node: Node) -> bool:
-    """Whether the session that began a pass has ended: the pass may be finished, but nobody counts on it."""
+    """Return whether the session that began a pass has ended. The pass may still finish, but nothing relies on it."""
     if client.phase not in (Phase.RECOVER, Phase.READY, Phase.WRITE):
         return True
     return epoch_of_pass(m, client, node) != client.epoch
 
 
 def refused(m: Setup, client: Client, node: Node) -> bool:
-    """Whether a node refuses the end of a pass: it has promised to somebody else, or its media is ahead by now."""
+    """Return whether a node refuses to finish a pass because it has promised a later epoch or its media is ahead."""
     if m.promise and m.refuse_lower_epochs and node.promised > epoch_of_pass(m, client, node):
         return True
     if m.admit_between_writes and node.blank:
@@ -131,7 +131,7 @@ def refused(m: Setup, client: Client, node: Node) -> bool:
 
 
 def sync_finish(m: Setup, s: State, i: int) -> State | None:
-    """A pass ends: the node accepts the snapshot as its version, durably and at once, or was overtaken meanwhile."""
+    """Finish a pass: the node adopts the snapshot atomically and durably, though a write may have overtaken it."""
     node = s.nodes[i]
     if not syncing(node) or node.full:
         return None
@@ -166,7 +166,7 @@ def sync_finish(m: Setup, s: State, i: int) -> State | None:
 
 
 def sync_refused(m: Setup, s: State, i: int) -> State | None:
-    """A pass ends without effect because the node refuses it."""
+    """End a pass without effect because the node refuses it."""
     node = s.nodes[i]
     if not syncing(node):
         return None
@@ -177,7 +177,7 @@ def sync_refused(m: Setup, s: State, i: int) -> State | None:
 
 
 def sync_interrupt(m: Setup, s: State, i: int) -> State | None:
-    """A pass is cut short."""
+    """Interrupt a pass."""
     node = s.nodes[i]
     if not syncing(node) or not fault_possible(m, s):
         return None

@@ -34,17 +34,17 @@ EPOCHS = 15
 
 
 def somebody_else_is_active(s: State, c: int) -> bool:
-    """Whether another client has a session."""
+    """Return whether another client has a session."""
     return any(d != c and other.phase != Phase.IDLE for d, other in enumerate(s.clients))
 
 
 def highest_promise_reached(m: Setup, s: State, c: int) -> int:
-    """The highest epoch promised by a node that a client reaches."""
+    """Return the highest epoch promised by a node that a client can reach."""
     return max((node.promised for i, node in enumerate(s.nodes) if reached(m, s, c, i) and not node.blank), default=0)
 
 
 def highest_epoch_anywhere(s: State) -> int:
-    """The highest epoch in use: where nobody promises, an oracle still makes epochs unique."""
+    """Return the highest epoch in use. Variants without promises use it to keep epochs unique."""
     promised = max((node.promised for node in s.nodes), default=0)
     tids = max((max(node.durable_tid, node.volatile_tid) for node in s.nodes), default=0)
     copied = max((node.snapshot_tid for node in s.nodes if syncing(node)), default=0)
@@ -57,7 +57,7 @@ def highest_epoch_anywhere(s: State) -> int:
 
 
 def may_elect(m: Setup, s: State, c: int) -> bool:
-    """Whether a client without a session may ask for one: a majority of masters must be in reach."""
+    """Return whether a client may start an election: it has no session and can reach a majority of masters."""
     if s.clients[c].phase != Phase.IDLE:
         return False
     if m.elections < UNLIMITED and s.elections >= m.elections:
@@ -71,7 +71,7 @@ def may_elect(m: Setup, s: State, c: int) -> bool:
 
 
 def with_election(m: Setup, s: State, c: int, epoch: int) -> State:
-    """The state, this epoch asked for."""
+    """Return the state in which a client has requested this epoch."""
     if m.elections < UNLIMITED:
         s = s._replace(elections=s.elections + 1)
     return s._replace(clients=replaced(s.clients, c, Client(phase=Phase.ELECT, epoch=epoch)))
@@ -89,9 +89,9 @@ def _elect(m: Setup, s: State, c: int) -> State | None:
 
 
 def elect_freely(m: Setup, s: State, c: int, epoch: int) -> State | None:
-    """A client asks for any epoch that is higher than those it sees: between two that it does not see, or equal to one.
+    """Request any epoch above those that the client sees. It may equal, or lie between, epochs that it does not see.
 
-    Epochs that are in use are even then (``ranked``), so that there is always one between.
+    ``ranked`` keeps the epochs in use even, so there is always a free one between two.
     """
     if not may_elect(m, s, c) or epoch <= highest_promise_reached(m, s, c) or epoch > highest_epoch_anywhere(s) + 1:
         return None
@@ -99,23 +99,23 @@ def elect_freely(m: Setup, s: State, c: int, epoch: int) -> State | None:
 
 
 def elect(m: Setup, s: State, c: int) -> State | None:
-    """A client asks for an epoch higher than any it can see; a majority of masters must be in reach."""
+    """Request an epoch above any that the client sees. It must reach a majority of masters."""
     if somebody_else_is_active(s, c):
         return None
     return _elect(m, s, c)
 
 
 def preempt(m: Setup, s: State, c: int) -> State | None:
-    """The same while another client has a session, which it thereby ends: a fault, which brings an epoch about."""
+    """Request an epoch while another client has a session, which ends that session. This counts as a fault."""
     if not somebody_else_is_active(s, c) or not few_epochs(m, s):
         return None
     return _elect(m, s, c)
 
 
 def promise(m: Setup, s: State, c: int, i: int) -> State | None:
-    """A master promises, durably, to refuse lower epochs, and shows its version: the one in memory.
+    """Let a master promise durably to refuse lower epochs, and report the version in its memory.
 
-    A write-disabled master promises too. What is dirty may still be flushed afterwards.
+    A write-disabled master promises too. Dirty data may still be flushed afterwards.
     """
     client, node = s.clients[c], s.nodes[i]
     if client.phase != Phase.ELECT or not reached(m, s, c, i) or holds_reply(node, c):
@@ -148,7 +148,7 @@ def promise(m: Setup, s: State, c: int, i: int) -> State | None:
 
 
 def valid_promises(m: Setup, s: State, c: int) -> int:
-    """How many promises count: one from lost media does not, once the evidence records its replacement."""
+    """Count the promises, except those from lost media whose replacement the evidence records."""
     client = s.clients[c]
     votes = replies(m, s, c)
     if not client.stale_promise or not m.record_replacement:
@@ -165,7 +165,7 @@ def _counted_if_flushed(node: Node, c: int, tid: int) -> Node:
 
 
 def win(m: Setup, s: State, c: int) -> State | None:
-    """A majority has promised: the client adopts the best evidence, which must be a whole version."""
+    """Win the election once a majority has promised, and adopt the best evidence, which must be a complete version."""
     client = s.clients[c]
     if client.phase != Phase.ELECT or client.torn_evidence or valid_promises(m, s, c) < needed(m, s, c):
         return None
@@ -178,13 +178,13 @@ def win(m: Setup, s: State, c: int) -> State | None:
     )
     s = without_replies(s, c)
     if not stamped:
-        # Whoever has the version on its media has nothing left to flush.
+        # A node with this version on its media has nothing left to flush.
         s = s._replace(nodes=tuple(_counted_if_flushed(node, c, tid) for node in s.nodes))
     return s._replace(clients=replaced(s.clients, c, client))
 
 
 def restamp(m: Setup, s: State, c: int, i: int) -> State | None:
-    """A node that has the recovered version takes the session's first tid: a resynchronization of length zero."""
+    """Give the session's first tid to a node that has the recovered version."""
     client, node = s.clients[c], s.nodes[i]
     if client.phase != Phase.RECOVER or not reached(m, s, c, i) or not usable(node) or syncing(node):
         return None
@@ -199,7 +199,7 @@ def restamp(m: Setup, s: State, c: int, i: int) -> State | None:
 
 
 def ready(m: Setup, s: State, c: int) -> State | None:
-    """A majority of masters has flushed the re-stamped version: it may be served."""
+    """Start serving once a majority of masters has flushed the re-stamped version."""
     client = s.clients[c]
     if client.phase != Phase.RECOVER or replies(m, s, c) < needed(m, s, c):
         return None
@@ -208,7 +208,7 @@ def ready(m: Setup, s: State, c: int) -> State | None:
 
 
 def is_source(client: Client, node: Node) -> bool:
-    """Whether a node has a version that the client's session may copy from."""
+    """Return whether a node has a version that the client's session may copy from."""
     if not usable(node):
         return False
     if client.phase != Phase.RECOVER and not node.eligible:
@@ -217,12 +217,12 @@ def is_source(client: Client, node: Node) -> bool:
 
 
 def source_reached(m: Setup, s: State, c: int) -> bool:
-    """Whether a client reaches a source."""
+    """Return whether a client can reach a source."""
     return any(reached(m, s, c, i) and is_source(s.clients[c], node) for i, node in enumerate(s.nodes))
 
 
 def stuck(m: Setup, s: State, c: int) -> bool:
-    """Whether a session cannot go on: it is refused by a node in reach, or has lost all sources."""
+    """Return whether a session cannot continue: a reachable node refuses it, or it has lost all sources."""
     client = s.clients[c]
     if client.phase == Phase.IDLE:
         return False
@@ -258,14 +258,14 @@ def _end(m: Setup, s: State, c: int) -> State:
 
 
 def give_up(m: Setup, s: State, c: int) -> State | None:
-    """A session that cannot go on ends; what it was writing may or may not appear later."""
+    """End a session that cannot continue. Its pending write may or may not appear later."""
     if not stuck(m, s, c):
         return None
     return _end(m, s, c)
 
 
 def crash_client(m: Setup, s: State, c: int) -> State | None:
-    """A session ends for no reason of its own."""
+    """Crash a client, which ends its session."""
     if s.clients[c].phase == Phase.IDLE or stuck(m, s, c) or not fault_possible(m, s):
         return None
     s = after_fault(m, s)
@@ -273,7 +273,7 @@ def crash_client(m: Setup, s: State, c: int) -> State | None:
 
 
 def answer(m: Setup, s: State, c: int, i: int) -> State | None:
-    """A node whose reply was lost with a link says again that it has flushed what a session waits for."""
+    """Resend a flush reply that was lost when a link was cut."""
     client, node = s.clients[c], s.nodes[i]
     if client.phase not in (Phase.RECOVER, Phase.WRITE) or not reached(m, s, c, i) or holds_reply(node, c):
         return None
@@ -289,7 +289,7 @@ def _taken_back(m: Setup, node: Node, c: int, i: int, tid: int) -> Node:
 
 
 def abort(m: Setup, s: State, c: int) -> State | None:
-    """Only without unique tids: a write is taken back and its tid used again, as the seed's next tid would be."""
+    """Roll back a write and reuse its tid, as the original would. Enabled only without unique tids."""
     client = s.clients[c]
     if m.unique_tids or client.phase != Phase.WRITE:
         return None

@@ -1,7 +1,6 @@
-"""A soft master: brought up to date from a session while it has no writes of its own, and written without a quorum.
+"""A soft master follows a session until it has writes of its own, and is written without a quorum.
 
-It is a record apart from the nodes: no action of the protocol reads it, so that it is no part of a quorum, no target
-of a resynchronization, and exempt from convergence.
+No other action reads its state, so it is not part of a quorum, not a resync target, and exempt from convergence.
 """
 
 from hammer2_spec.protocol.resynchronization import target_tid
@@ -10,7 +9,7 @@ from hammer2_spec.transition_system import replaced
 
 
 def soft_follow(_m: Setup, s: State, c: int, k: int) -> State | None:
-    """A soft master takes the last committed version of a session; not over its own writes."""
+    """Copy a session's last committed version to a soft master that has no writes of its own."""
     client, soft = s.clients[c], s.soft[k]
     if client.phase not in (Phase.READY, Phase.WRITE) or soft.written or soft.tid == target_tid(client):
         return None
@@ -18,7 +17,7 @@ def soft_follow(_m: Setup, s: State, c: int, k: int) -> State | None:
 
 
 def soft_write(_m: Setup, s: State, k: int) -> State | None:
-    """A soft master is written, whoever is there."""
+    """Write to a soft master, with or without a quorum."""
     soft = s.soft[k]
     if soft.written:
         return None

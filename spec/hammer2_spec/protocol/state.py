@@ -1,7 +1,7 @@
-"""The control state of the cluster: what a node has on its media and in memory, what a client knows, and the ghosts.
+"""The protocol state: each node's media and memory, each client's session, and ghost variables.
 
-A tid is (epoch, sequence), held as one int. Content is the set of writes that a version contains, one bit each: what
-is acknowledged can only be lost by a version that lacks one of its writes.
+A tid is (epoch, sequence), packed into one int. A version's content is the bit set of the writes in it, so a lost write
+shows as a missing bit.
 """
 
 from enum import IntEnum
@@ -11,11 +11,11 @@ SEQUENCES = 16
 """Sequence numbers of one epoch; a tid is epoch * SEQUENCES + sequence."""
 
 UNLIMITED = 15
-"""A bound that is no bound."""
+"""The value of a bound that means no limit."""
 
 
 class Phase(IntEnum):
-    """What a client's session is doing."""
+    """The phase of a client's session."""
 
     IDLE = 0
     ELECT = 1
@@ -25,7 +25,7 @@ class Phase(IntEnum):
 
 
 class Sync(IntEnum):
-    """A node's resynchronization: none, a pass, a pass that new writes wait for, or the wish for such a pass."""
+    """A node's resync state: none, a pass, an exclusive pass that blocks new writes, or a request for one."""
 
     NONE = 0
     PASS = 1
@@ -80,7 +80,7 @@ class Node(NamedTuple):
 
 
 class Soft(NamedTuple):
-    """A soft master: written without a quorum, no part of one, and never the target of a resynchronization (L434-446).
+    """A soft master: written without a quorum, not part of one, and never a resync target (L434-446).
 
     Attributes:
         tid: the version that it was last brought to.
@@ -148,7 +148,7 @@ class State(NamedTuple):
 
 
 class Setup(NamedTuple):
-    """The bounds, and the ingredients of the protocol: each can be taken away to see what breaks.
+    """The bounds, and the protocol mechanisms. Each mechanism can be disabled to show that it is needed.
 
     Attributes:
         masters: how many; a majority is of these, whoever is present (L409).
@@ -189,7 +189,7 @@ class Setup(NamedTuple):
     history: bool = False
     faithful_clients: bool = False
     steady_nodes: bool = False
-    # What follows are other answers to what an ingredient answers; the repaired protocol has none of them.
+    # Alternatives to the mechanisms. The repaired protocol uses none of them.
     settle_at_promise: bool = False
     admit_between_writes: bool = False
     void_lost_promises: bool = False
@@ -199,7 +199,7 @@ class Setup(NamedTuple):
     unmarked_copies: bool = False
     eligible_votes: bool = False
     session_reads: bool = False
-    # What follows are the ingredients; all of them hold in the repaired protocol.
+    # The mechanisms. The repaired protocol uses all of them.
     promise: bool = True
     restamp: bool = True
     refuse_lower_epochs: bool = True
@@ -229,103 +229,103 @@ class Setup(NamedTuple):
 
 
 INGREDIENTS = Setup._fields[Setup._fields.index("promise") :]
-"""The names of the ingredients."""
+"""The names of the mechanisms."""
 
 ALTERNATIVES = Setup._fields[Setup._fields.index("settle_at_promise") : Setup._fields.index("promise")]
-"""The names of the other answers."""
+"""The names of the alternatives."""
 
 
 def epoch_of(tid: int) -> int:
-    """The epoch of a tid."""
+    """Return the epoch of a tid."""
     return tid // SEQUENCES
 
 
 def sequence_of(tid: int) -> int:
-    """The sequence number of a tid."""
+    """Return the sequence number of a tid."""
     return tid % SEQUENCES
 
 
 def first_of(epoch: int) -> int:
-    """The tid with which a session re-stamps what it has recovered."""
+    """Return the tid with which a session re-stamps the recovered version."""
     return epoch * SEQUENCES
 
 
 def replacement(m: Setup, loss: int) -> int:
-    """The write that records that media was replaced after this loss, as a set; the empty set for no loss."""
+    """Return the bit of the write that records the replacement after this media loss, or 0 for no loss."""
     if loss == 0:
         return 0
     return 1 << m.writes + loss - 1
 
 
 def mixture(m: Setup) -> int:
-    """The mark of content that is neither one version nor another, as a set."""
+    """Return the bit that marks content as a mixture of versions."""
     return 1 << m.writes << max(m.losses, 1)
 
 
 def majority(m: Setup) -> int:
-    """More than half of the masters that the PFS was made with."""
+    """Return the smallest majority of the configured masters."""
     return m.masters // 2 + 1
 
 
 def in_reach(m: Setup, node: Node, c: int, i: int) -> bool:
-    """Whether a client reaches this node, the i-th."""
+    """Return whether client c can reach this node, whose index is i."""
     return node.connected and (m.views[c] >> i) & 1 == 1 and (node.cut >> c) & 1 == 0
 
 
 def reached(m: Setup, s: State, c: int, i: int) -> bool:
-    """Whether a client reaches a node."""
+    """Return whether client c can reach node i."""
     return in_reach(m, s.nodes[i], c, i)
 
 
 def needed(m: Setup, s: State, c: int) -> int:
-    """How many masters a client must hear; without the fixed majority: more than half of those it reaches."""
+    """Return the number of replies that a client needs. Without fixed_majority, only reachable masters count."""
     if m.fixed_majority:
         return majority(m)
     return sum(1 for i in range(m.masters) if reached(m, s, c, i)) // 2 + 1
 
 
 def usable(node: Node) -> bool:
-    """Whether a node's media holds a whole version."""
+    """Return whether a node's media holds a complete version."""
     return not node.blank and not node.incomplete
 
 
 def holds_reply(node: Node, c: int) -> bool:
-    """Whether a client holds a node's reply."""
+    """Return whether a client holds a node's reply."""
     return (node.replies >> c) & 1 == 1
 
 
 def replies(m: Setup, s: State, c: int) -> int:
-    """How many masters' replies a client holds."""
+    """Count the masters' replies that a client holds."""
     return sum(1 for i, node in enumerate(s.nodes) if i < m.masters and holds_reply(node, c))
 
 
 def with_reply(node: Node, c: int) -> Node:
-    """The node, its reply held by a client."""
+    """Record that a client holds the node's reply."""
     return node._replace(replies=node.replies | 1 << c)
 
 
 def without_replies(s: State, c: int) -> State:
-    """The state, all replies that a client held forgotten."""
+    """Discard all replies that a client holds."""
     return s._replace(nodes=tuple(node._replace(replies=node.replies & ~(1 << c)) for node in s.nodes))
 
 
 def write_disabled(node: Node) -> Node:
-    """The node after a failure: no new writes, and what was dirty is thrown away (L1409-1414)."""
+    """Disable writes to a node and discard its dirty data (L1409-1414)."""
     return node._replace(eligible=False, volatile_tid=node.durable_tid, volatile_content=node.durable_content)
 
 
 def without_sync(node: Node) -> Node:
-    """The node, its resynchronization ended."""
+    """End a node's resync."""
     return node._replace(sync=Sync.NONE, owner=0, snapshot_tid=0, snapshot_content=0, pass_epoch=0)
 
 
 def syncing(node: Node) -> bool:
-    """Whether a copy is running."""
+    """Return whether a resync pass is running."""
     return node.sync in (Sync.PASS, Sync.EXCLUSIVE)
 
 
 def epochs_in_use(s: State) -> int:
-    """How many different epochs the state mentions, besides 0."""
+    """Count the distinct nonzero epochs in the state."""
     mask = 0
     for node in s.nodes:
         mask |= 1 << node.promised | 1 << epoch_of(node.durable_tid) | 1 << epoch_of(node.volatile_tid)
@@ -338,12 +338,12 @@ def epochs_in_use(s: State) -> int:
 
 
 def few_epochs(m: Setup, s: State) -> bool:
-    """Whether a fault may still happen: with elections unlimited, faults are what makes epochs without end."""
+    """Return whether the bound on epochs allows another fault. Only faults create epochs without limit."""
     return m.fault_epochs >= UNLIMITED or epochs_in_use(s) < m.fault_epochs
 
 
 def fault_possible(m: Setup, s: State) -> bool:
-    """Whether one more fault is within the bounds."""
+    """Return whether one more fault is within the bounds."""
     return (m.faults >= UNLIMITED or s.faults < m.faults) and few_epochs(m, s)
 
 
@@ -355,5 +355,5 @@ def after_fault(m: Setup, s: State) -> State:
 
 
 def losses_so_far(s: State) -> int:
-    """How many times a master's media was lost."""
+    """Count the media losses so far."""
     return max((node.media_lost for node in s.nodes), default=0)

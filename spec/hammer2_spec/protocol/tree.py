@@ -36,7 +36,7 @@ class Element(NamedTuple):
 
 
 class Tree(NamedTuple):
-    """The target, and what is known of the others.
+    """The target's tree, and the version on the other nodes.
 
     Attributes:
         elements: the target's tree: the root, the directories, the leaves.
@@ -62,7 +62,7 @@ class Tree(NamedTuple):
 
 
 class TreeSetup(NamedTuple):
-    """The shape, the bounds, and the ingredients, each of which can be taken away.
+    """The tree's shape, the bounds, and the mechanisms, each of which can be disabled.
 
     Attributes:
         parents: the parent of each element; the root is its own.
@@ -75,7 +75,7 @@ class TreeSetup(NamedTuple):
     elements: int
     first_leaf: int
     most_tids: int
-    # What follows are the ingredients.
+    # The mechanisms.
     durable_mark: bool = True
     compare_equal: bool = True
     children_first: bool = True
@@ -87,33 +87,33 @@ class TreeSetup(NamedTuple):
 
 
 INGREDIENTS = TreeSetup._fields[TreeSetup._fields.index("durable_mark") :]
-"""The names of the ingredients."""
+"""The names of the mechanisms."""
 
 MIXED = 15
-"""The content of a leaf that is neither one version nor another."""
+"""The content of a partly copied leaf."""
 
 
-# ---------------------------------------------------------------- what the others have
+# The other nodes.
 
 
 def is_leaf(m: TreeSetup, e: int) -> bool:
-    """Whether an element is a leaf."""
+    """Return whether an element is a leaf."""
     return e >= m.first_leaf
 
 
 def below(m: TreeSetup, leaf: int, e: int) -> bool:
-    """Whether a leaf is this element or below it."""
+    """Return whether a leaf is this element or below it."""
     return e in (0, leaf) or m.parents[leaf] == e
 
 
 def wrote(m: TreeSetup, s: Tree, tid: int, leaf: int) -> bool:
-    """Whether a write touched a leaf."""
+    """Return whether a write touched a leaf."""
     leaves = m.elements - m.first_leaf
     return (s.history >> ((tid - 1) * leaves + leaf - m.first_leaf)) & 1 == 1
 
 
 def last_write(m: TreeSetup, s: Tree, leaf: int, version: int) -> int:
-    """The write whose data a leaf has in a version. What went astray is in no version but its own."""
+    """Return the write whose data a leaf has in a version. An abandoned write appears only in its own version."""
     found = 0
     for tid in range(1, version + 1):
         if wrote(m, s, tid, leaf) and (tid != s.astray or version == s.astray):
@@ -122,7 +122,7 @@ def last_write(m: TreeSetup, s: Tree, leaf: int, version: int) -> int:
 
 
 def tid_of(m: TreeSetup, s: Tree, e: int, version: int) -> int:
-    """The tid of an element in a version; the root's is the version's, which a recovery re-stamps."""
+    """Return an element's tid in a version. The root has the version's tid, which recovery re-stamps."""
     if e == 0:
         return version
     found = 0
@@ -132,11 +132,11 @@ def tid_of(m: TreeSetup, s: Tree, e: int, version: int) -> int:
     return found
 
 
-# ---------------------------------------------------------------- the front end, and the target while it is in step
+# The front end, and the target while it is in sync.
 
 
 def _moved(m: TreeSetup, s: Tree, leaf: int, tid: int) -> Tree:
-    """The tids above a leaf moved up to this one, as the chain layer does."""
+    """Raise the tids of a leaf's ancestors to this tid, as the chain layer does."""
     parent = m.parents[leaf]
     directory = s.elements[parent]
     s = s._replace(elements=replaced(s.elements, parent, directory._replace(tid=max(directory.tid, tid))))
@@ -145,7 +145,7 @@ def _moved(m: TreeSetup, s: Tree, leaf: int, tid: int) -> Tree:
 
 
 def write(m: TreeSetup, s: Tree, mask: int) -> Tree | None:
-    """The others take a write of these leaves; the target owes it, if it is in step."""
+    """Write these leaves on the other nodes. The write becomes pending on the target if that is in sync."""
     if mask == 0 or s.pending != 0 or s.tids >= m.most_tids:
         return None
     leaves = m.elements - m.first_leaf
@@ -156,7 +156,7 @@ def write(m: TreeSetup, s: Tree, mask: int) -> Tree | None:
 
 
 def apply(m: TreeSetup, s: Tree, e: int) -> Tree | None:
-    """The target changes one of the leaves, in memory."""
+    """Apply a pending write to one leaf in the target's memory."""
     if not is_leaf(m, e) or (s.pending >> (e - m.first_leaf)) & 1 == 0:
         return None
     s = s._replace(pending=s.pending & ~(1 << (e - m.first_leaf)))
@@ -165,7 +165,7 @@ def apply(m: TreeSetup, s: Tree, e: int) -> Tree | None:
 
 
 def go_astray(m: TreeSetup, s: Tree, e: int) -> Tree | None:
-    """The target alone flushes a write and goes away; a recovery without it leaves that behind and stamps the root."""
+    """Flush a write on the target alone and disconnect it. Recovery abandons the write and re-stamps the root."""
     if not is_leaf(m, e) or not s.eligible or s.pending != 0 or s.astray != 0 or s.tids + 2 > m.most_tids:
         return None
     leaves = m.elements - m.first_leaf
@@ -178,7 +178,7 @@ def go_astray(m: TreeSetup, s: Tree, e: int) -> Tree | None:
 
 
 def lose_source(m: TreeSetup, s: Tree) -> Tree | None:
-    """What a pass copies was acknowledged by nobody, and its source is lost: a recovery leaves it behind."""
+    """Lose the source of a pass whose version was never acknowledged. Recovery abandons that version."""
     if not s.syncing or s.snapshot != s.tids or s.snapshot == 0 or s.astray != 0 or s.tids >= m.most_tids:
         return None
     return s._replace(tids=s.tids + 1, astray=s.tids, syncing=False, snapshot=0, copying=0)
@@ -191,7 +191,7 @@ def _flushed(m: TreeSetup, element: Element) -> Element:
 
 
 def clean(m: TreeSetup, element: Element) -> bool:
-    """Whether an element's media has what its memory has."""
+    """Return whether an element is the same in memory and on the media."""
     return (
         element.tid == element.durable_tid
         and element.content == element.durable_content
@@ -204,14 +204,14 @@ def _may_flush(m: TreeSetup, s: Tree) -> bool:
 
 
 def flush(m: TreeSetup, s: Tree) -> Tree | None:
-    """All that is dirty reaches the media at once: new blocks first, then the volume header that leads to them."""
+    """Flush all dirty elements atomically: new blocks first, then the volume header."""
     if not m.whole_flush or not _may_flush(m, s) or all(clean(m, element) for element in s.elements):
         return None
     return s._replace(elements=tuple(_flushed(m, element) for element in s.elements))
 
 
 def flush_element(m: TreeSetup, s: Tree, e: int) -> Tree | None:
-    """Only without whole flushes: elements are written in place one by one, from below."""
+    """Write one element in place, bottom up. Enabled only without atomic flushes."""
     if m.whole_flush or not _may_flush(m, s) or clean(m, s.elements[e]):
         return None
     if any(m.parents[child] == e and child != e and not clean(m, other) for child, other in enumerate(s.elements)):
@@ -224,18 +224,18 @@ def _remembered(element: Element) -> Element:
 
 
 def crash(_m: TreeSetup, s: Tree) -> Tree | None:
-    """The target loses its memory, and a pass with it."""
+    """Crash the target, which loses its memory and any running pass."""
     if not s.eligible and not s.syncing:
         return None
     s = s._replace(elements=tuple(_remembered(element) for element in s.elements))
     return s._replace(eligible=False, pending=0, syncing=False, snapshot=0, copying=0)
 
 
-# ---------------------------------------------------------------- a pass
+# A resync pass.
 
 
 def certified(m: TreeSetup, s: Tree, e: int) -> bool:
-    """Whether an element's tid vouches for all that is below it: a pass does not look there (C92)."""
+    """Return whether an element's tid certifies its whole subtree, so that a pass can skip it (C92)."""
     element = s.elements[e]
     tid = tid_of(m, s, e, s.snapshot)
     if element.mark:
@@ -244,14 +244,14 @@ def certified(m: TreeSetup, s: Tree, e: int) -> bool:
 
 
 def begin_pass(_m: TreeSetup, s: Tree) -> Tree | None:
-    """A pass begins: the version that the others have now is its snapshot (L1440-1443)."""
+    """Begin a pass, with the other nodes' current version as its snapshot (L1440-1443)."""
     if s.eligible or s.syncing:
         return None
     return s._replace(syncing=True, snapshot=s.tids)
 
 
 def descend(m: TreeSetup, s: Tree, e: int) -> Tree | None:
-    """A pass looks below an element that is not certified, and marks it first."""
+    """Mark an uncertified element before descending into it."""
     element = s.elements[e]
     if not s.syncing or is_leaf(m, e) or element.mark or certified(m, s, e):
         return None
@@ -261,7 +261,7 @@ def descend(m: TreeSetup, s: Tree, e: int) -> Tree | None:
 
 
 def begin_copy(m: TreeSetup, s: Tree, e: int) -> Tree | None:
-    """The copying of a leaf begins: from now on it is neither the old one nor the new one."""
+    """Begin to copy a leaf, which is now a mixture of old and new."""
     element = s.elements[e]
     if not s.syncing or s.copying != 0 or not is_leaf(m, e) or certified(m, s, e):
         return None
@@ -276,7 +276,7 @@ def begin_copy(m: TreeSetup, s: Tree, e: int) -> Tree | None:
 
 
 def end_copy(m: TreeSetup, s: Tree, e: int) -> Tree | None:
-    """The leaf is complete. The chain layer moves the tids above it."""
+    """Finish copying a leaf. The chain layer raises the tids of its ancestors."""
     if s.copying == 0 or s.copying != e:
         return None
     tid = last_write(m, s, e, s.snapshot)
@@ -286,7 +286,7 @@ def end_copy(m: TreeSetup, s: Tree, e: int) -> Tree | None:
 
 
 def certify(m: TreeSetup, s: Tree, e: int) -> Tree | None:
-    """All below a marked element is certified: it gets its tid, which may be lower than one that went astray."""
+    """Certify a marked element whose children are certified. Its new tid may be lower than an abandoned one."""
     element = s.elements[e]
     if not s.syncing or is_leaf(m, e) or not element.mark:
         return None
@@ -301,7 +301,7 @@ def certify(m: TreeSetup, s: Tree, e: int) -> Tree | None:
 
 
 def end_pass(m: TreeSetup, s: Tree) -> Tree | None:
-    """The root is certified and flushed: the target is in step, or was overtaken and needs another pass."""
+    """End the pass once the root is certified and flushed. If a write overtook it, another pass is needed."""
     if not s.syncing or not certified(m, s, 0) or not all(clean(m, element) for element in s.elements):
         return None
     s = s._replace(eligible=s.snapshot == s.tids)
@@ -309,17 +309,17 @@ def end_pass(m: TreeSetup, s: Tree) -> Tree | None:
 
 
 def interrupt(_m: TreeSetup, s: Tree) -> Tree | None:
-    """A pass is cut short; the target keeps its memory."""
+    """Interrupt a pass. The target keeps its memory."""
     if not s.syncing:
         return None
     return s._replace(syncing=False, snapshot=0, copying=0)
 
 
-# ---------------------------------------------------------------- what must hold
+# Invariants.
 
 
 def _as_in_version(m: TreeSetup, s: Tree, e: int, version: int) -> bool:
-    """Whether all leaves at or below an element have, on the media, the data of this version."""
+    """Return whether all leaves of a subtree have this version's data on the media."""
     return not any(
         is_leaf(m, leaf) and below(m, leaf, e) and element.durable_content != last_write(m, s, leaf, version)
         for leaf, element in enumerate(s.elements)
@@ -327,13 +327,13 @@ def _as_in_version(m: TreeSetup, s: Tree, e: int, version: int) -> bool:
 
 
 def an_unmarked_root_shows_one_whole_version(m: TreeSetup, s: Tree) -> bool:
-    """What the media shows by its root's tid, it has."""
+    """If the root on the media is unmarked, the media has the complete version that its tid indicates."""
     root = s.elements[0]
     return root.durable_mark or _as_in_version(m, s, 0, root.durable_tid)
 
 
 def an_element_that_looks_certified_is(m: TreeSetup, s: Tree) -> bool:
-    """An element without mark, with the tid of the present version and no mark above, has all of that below it."""
+    """An unmarked element with the current tid and no marked ancestor has the complete current subtree."""
     for e, element in enumerate(s.elements):
         if not element.durable_mark and element.durable_tid == tid_of(m, s, e, s.tids):
             if not _as_in_version(m, s, e, s.tids):
@@ -342,7 +342,7 @@ def an_element_that_looks_certified_is(m: TreeSetup, s: Tree) -> bool:
 
 
 def a_target_declared_in_step_is(m: TreeSetup, s: Tree) -> bool:
-    """The target that takes new writes has the version of the others, but for the write under way."""
+    """A target that accepts writes has the other nodes' version, apart from the pending write."""
     if not s.eligible or s.pending != 0:
         return True
     return s.elements[0].tid == s.tids and not any(
@@ -352,7 +352,7 @@ def a_target_declared_in_step_is(m: TreeSetup, s: Tree) -> bool:
 
 
 def what_a_pass_ends_with_is_on_the_media(m: TreeSetup, before: Tree, after: Tree) -> bool:
-    """A pass that has come to its end has flushed its snapshot: the data, and every element's tid without a mark."""
+    """A finished pass has flushed its snapshot: the data, and every element's tid without a mark."""
     return _as_in_version(m, after, 0, before.snapshot) and not any(
         element.durable_mark or element.durable_tid != tid_of(m, before, e, before.snapshot)
         for e, element in enumerate(after.elements)
@@ -360,25 +360,25 @@ def what_a_pass_ends_with_is_on_the_media(m: TreeSetup, before: Tree, after: Tre
 
 
 def only_what_a_pass_copies_is_lost_with_its_source(_m: TreeSetup, before: Tree, after: Tree) -> bool:
-    """What the loss of a source leaves behind is the snapshot, nothing that was written since."""
+    """The loss of a source abandons only the snapshot, and no later write."""
     return after.astray == before.snapshot
 
 
 def the_target_is_in_step(m: TreeSetup, s: Tree) -> bool:
-    """The goal: the target has, on its media, the version of the others."""
+    """The target has the other nodes' version on its media."""
     return s.eligible and s.pending == 0 and all(clean(m, element) for element in s.elements)
 
 
-# ---------------------------------------------------------------- what must be reached
+# Witnesses.
 
 
 def a_mark_outlived_its_pass(_m: TreeSetup, s: Tree) -> bool:
-    """A pass was cut short, and the media says so."""
+    """A pass was interrupted, and a mark on the media shows it."""
     return not s.syncing and s.elements[0].durable_mark
 
 
 def a_tid_above_hides_an_old_leaf_but_for_the_mark(m: TreeSetup, s: Tree) -> bool:
-    """A marked directory's tid is that of the present version, and a leaf below it is old: what the mark is for."""
+    """A marked directory has the current tid and an old leaf below it. This is why marks are needed."""
     return not s.syncing and any(
         element.durable_mark
         and 0 < e < m.first_leaf
@@ -398,7 +398,7 @@ def a_pass_skips_a_subtree(m: TreeSetup, s: Tree) -> bool:
 
 
 def a_pass_was_overtaken_by_a_write(m: TreeSetup, s: Tree) -> bool:
-    """The target has the snapshot, and the others have gone on."""
+    """The target has the snapshot, and the other nodes have a later version."""
     return s.syncing and s.snapshot < s.tids and certified(m, s, 0)
 
 
@@ -408,12 +408,12 @@ def a_leaf_was_cut_short_in_the_middle(m: TreeSetup, s: Tree) -> bool:
 
 
 def a_write_that_went_astray_was_taken_back(m: TreeSetup, s: Tree) -> bool:
-    """The target had a write that nobody else has, and is in step again."""
+    """The target had a write that no other node has, and is in sync again."""
     return s.astray != 0 and the_target_is_in_step(m, s)
 
 
 def half_of_a_copy_was_left_behind_with_its_source(m: TreeSetup, s: Tree) -> bool:
-    """The target has one leaf of a write that went astray and lacks another: a write of the target alone is whole."""
+    """The target has only some leaves of an abandoned write, which can only result from a partial copy."""
     return (
         s.astray != 0
         and any(is_leaf(m, e) and element.content == s.astray for e, element in enumerate(s.elements))
@@ -425,5 +425,5 @@ def half_of_a_copy_was_left_behind_with_its_source(m: TreeSetup, s: Tree) -> boo
 
 
 def a_write_of_several_leaves_is_half_done(_m: TreeSetup, s: Tree) -> bool:
-    """The target has changed some leaves of a write, and owes others."""
+    """The target has applied a write to some leaves, and others are pending."""
     return s.pending != 0 and any(element.tid == s.tids for element in s.elements)

@@ -1,4 +1,4 @@
-"""Resynchronization below the root as a model: its actions, its sentences, its bounds."""
+"""Resynchronization below the root as a model: actions, invariants and bounds."""
 
 from hammer2_spec.protocol import tree
 from hammer2_spec.protocol.notation import SHOWN_OF_TREES
@@ -20,7 +20,7 @@ WHY = {
     "stamp_last": "a leaf gets its tid when its data is complete",
     "lower_tids": "a pass takes a tid back that went astray",
 }
-"""What each ingredient says."""
+"""The description of each mechanism."""
 
 ACTIONS: tuple[Action[TreeSetup, Tree], ...] = (
     Action("Write", tree.write, (MASKS,), fair=False),
@@ -41,7 +41,7 @@ FLUSH_ELEMENT: Action[TreeSetup, Tree] = Action("FlushElement", tree.flush_eleme
 
 
 def tree_model(setup: TreeSetup) -> Model[TreeSetup, Tree]:
-    """The resynchronization of one tree within these bounds."""
+    """Build the model of one tree's resync for these bounds."""
     elements = len(setup.parents)
     leaves = elements - setup.first_leaf
     tids = setup.most_tids

@@ -1,4 +1,4 @@
-"""Interesting situations that an exploration must reach, or it has shown nothing about them."""
+"""Situations that an exploration must reach, to show that the invariants do not hold vacuously."""
 
 from hammer2_spec.protocol.invariants import may_write
 from hammer2_spec.protocol.resynchronization import orphaned
@@ -13,7 +13,7 @@ def a_quorum_is_regained_by_a_session_after_a_failure(m: Setup, s: State) -> boo
 
 
 def a_quorum_was_lost_and_regained(m: Setup, s: State) -> bool:
-    """There were too few masters, and now a majority is in step with a session."""
+    """Too few masters were connected, and now a majority is in sync with a session."""
     return s.outage and a_quorum_is_regained_by_a_session_after_a_failure(m, s)
 
 
@@ -34,7 +34,7 @@ def two_resynchronizations_at_once(_m: Setup, s: State) -> bool:
 
 
 def a_resynchronization_was_overtaken_by_a_write(_m: Setup, s: State) -> bool:
-    """A node was copied to and is behind all the same."""
+    """A node has finished a pass and is still behind."""
     return any(node.sync == Sync.OVERTAKEN for node in s.nodes)
 
 
@@ -44,7 +44,7 @@ def a_replaced_master_is_in_step_again(_m: Setup, s: State) -> bool:
 
 
 def an_unacknowledged_write_survives_a_recovery(_m: Setup, s: State) -> bool:
-    """A later session serves a version with a write that nobody was told of."""
+    """A later session serves a version with a write that was never acknowledged."""
     return any(client.phase == Phase.READY and client.content & ~s.known != 0 for client in s.clients)
 
 
@@ -59,7 +59,7 @@ def everything_was_written_and_acknowledged(m: Setup, s: State) -> bool:
 
 
 def a_write_was_acknowledged_while_a_node_stalled(m: Setup, s: State) -> bool:
-    """A node in reach, with nothing wrong with it, has not taken the write yet that counts as done (L1405)."""
+    """A healthy, reachable node has not yet received an acknowledged write (L1405)."""
     for c, client in enumerate(s.clients):
         acknowledged = client.content & ~client.prior_content & s.known
         if client.phase == Phase.READY and acknowledged != 0:

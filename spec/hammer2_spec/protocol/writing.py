@@ -27,7 +27,7 @@ from hammer2_spec.transition_system import replaced
 
 
 def at_the_last_version(m: Setup, s: State, c: int) -> int:
-    """How many masters in reach are eligible and have the session's version."""
+    """Count the reachable, eligible masters that have the session's version."""
     client = s.clients[c]
     return sum(
         1
@@ -37,7 +37,7 @@ def at_the_last_version(m: Setup, s: State, c: int) -> int:
 
 
 def somebody_owes_the_last_write(m: Setup, s: State, c: int) -> bool:
-    """Whether an eligible node in reach has not taken the last write."""
+    """Return whether a reachable, eligible node has not yet received the last write."""
     client = s.clients[c]
     return client.prior_tid != client.tid and any(
         reached(m, s, c, i) and node.eligible and node.volatile_tid == client.prior_tid
@@ -46,12 +46,12 @@ def somebody_owes_the_last_write(m: Setup, s: State, c: int) -> bool:
 
 
 def exclusive_pass_wanted(m: Setup, s: State, c: int) -> bool:
-    """Whether a node in reach was overtaken and now has a right to a pass without new writes."""
+    """Return whether a reachable node was overtaken and is entitled to a pass that blocks new writes."""
     return any(reached(m, s, c, i) and node.sync in (Sync.EXCLUSIVE, Sync.OVERTAKEN) for i, node in enumerate(s.nodes))
 
 
 def replacements_unrecorded(m: Setup, s: State, c: int) -> int:
-    """The replacements of media that the session's version does not record, as a set."""
+    """Return the bit set of media replacements that the session's version does not record."""
     if not m.record_replacement:
         return 0
     happened = sum(replacement(m, loss) for loss in range(1, losses_so_far(s) + 1))
@@ -59,7 +59,7 @@ def replacements_unrecorded(m: Setup, s: State, c: int) -> int:
 
 
 def replacement_pending(m: Setup, s: State, c: int) -> bool:
-    """Whether a master whose replacement is not recorded is in reach and waits to be let in."""
+    """Return whether a reachable master is waiting for its replacement to be recorded."""
     unrecorded = replacements_unrecorded(m, s, c)
     return unrecorded != 0 and any(
         node.blank and replacement(m, node.media_lost) & unrecorded != 0 and reached(m, s, c, i)
@@ -68,13 +68,13 @@ def replacement_pending(m: Setup, s: State, c: int) -> bool:
 
 
 def somebody_is_ahead(m: Setup, s: State, c: int) -> bool:
-    """Whether a master in reach shows a higher tid than the session's."""
+    """Return whether a reachable master shows a higher tid than the session's."""
     tid = s.clients[c].tid
     return any(i < m.masters and reached(m, s, c, i) and node.durable_tid > tid for i, node in enumerate(s.nodes))
 
 
 def can_begin(m: Setup, s: State, c: int) -> bool:
-    """Whether a new write may begin: the last one is in place, and no resynchronization has precedence."""
+    """Return whether a write may begin: the last one is delivered, and no resync has precedence."""
     client = s.clients[c]
     if client.phase != Phase.READY:
         return False
@@ -90,7 +90,7 @@ def can_begin(m: Setup, s: State, c: int) -> bool:
 
 
 def next_tid(m: Setup, epoch: int, tid: int) -> int:
-    """The tid of the write after this one. Without a re-stamp the session's first write brings its epoch."""
+    """Return the tid of the next write. Without a re-stamp, the session's first write introduces its epoch."""
     if not m.restamp and m.epoch_in_tid and epoch_of(tid) != epoch:
         return first_of(epoch) + 1
     return tid + 1
@@ -110,7 +110,7 @@ def _begin(m: Setup, s: State, c: int, write: int) -> State:
 
 
 def begin(m: Setup, s: State, c: int) -> State | None:
-    """A client begins a write: a new version on top of the last one."""
+    """Begin a write, which creates a new version on top of the last one."""
     if not can_begin(m, s, c) or s.begun >= m.writes or (m.replacement_first and replacement_pending(m, s, c)):
         return None
     write = 1 << s.begun
@@ -119,14 +119,14 @@ def begin(m: Setup, s: State, c: int) -> State | None:
 
 
 def begin_again(m: Setup, s: State, c: int) -> State | None:
-    """Clients that write for ever: a new version whose content is not told apart from the last one's."""
+    """Begin a write without new content. This models clients that write forever in a finite state space."""
     if not m.endless or not can_begin(m, s, c) or (m.replacement_first and replacement_pending(m, s, c)):
         return None
     return _begin(m, s, c, 0)
 
 
 def begin_replacement(m: Setup, s: State, c: int) -> State | None:
-    """The write that records that a master's media is new; it commits without that master."""
+    """Begin the write that records a master's new media. It commits without that master."""
     unrecorded = replacements_unrecorded(m, s, c)
     if not can_begin(m, s, c) or unrecorded == 0:
         return None
@@ -134,7 +134,7 @@ def begin_replacement(m: Setup, s: State, c: int) -> State | None:
 
 
 def deliverable(m: Setup, s: State, c: int, i: int) -> bool:
-    """Whether a node takes a client's write: it must hold exactly the version before it."""
+    """Return whether a node accepts a client's write. It must hold exactly the previous version."""
     client, node = s.clients[c], s.nodes[i]
     if client.phase not in (Phase.WRITE, Phase.READY) or not reached(m, s, c, i):
         return False
@@ -148,7 +148,7 @@ def deliverable(m: Setup, s: State, c: int, i: int) -> bool:
 
 
 def deliver(m: Setup, s: State, c: int, i: int) -> State | None:
-    """A node takes a write, in memory: the change is applied to whatever content it has."""
+    """Apply a write to the content in a node's memory."""
     if not deliverable(m, s, c, i):
         return None
     client, node = s.clients[c], s.nodes[i]
@@ -163,7 +163,7 @@ def deliver(m: Setup, s: State, c: int, i: int) -> State | None:
 
 
 def write_fail(m: Setup, s: State, c: int, i: int) -> State | None:
-    """A node fails to take a write by an I/O error: it is write-disabled (L1395-1401)."""
+    """Fail a write on a node with an I/O error, which write-disables the node (L1395-1401)."""
     if not deliverable(m, s, c, i) or not fault_possible(m, s) or not m.disable_on_write_failure:
         return None
     s = after_fault(m, s)
@@ -171,7 +171,7 @@ def write_fail(m: Setup, s: State, c: int, i: int) -> State | None:
 
 
 def no_space(m: Setup, s: State, c: int, i: int) -> State | None:
-    """A node runs out of space: it is write-disabled, and takes nothing until space is freed (L1395-1401)."""
+    """Fill up a node, which is write-disabled until space is freed (L1395-1401)."""
     if not deliverable(m, s, c, i) or not fault_possible(m, s):
         return None
     s = after_fault(m, s)
@@ -187,12 +187,12 @@ def _waits_for(m: Setup, s: State, c: int, i: int) -> bool:
 
 
 def dirty(node: Node) -> bool:
-    """Whether a node has something to flush."""
+    """Return whether a node has data to flush."""
     return node.connected and node.eligible and node.durable_tid != node.volatile_tid
 
 
 def flush(m: Setup, s: State, i: int) -> State | None:
-    """What is dirty reaches the media, atomically; the clients that wait for it hear of it."""
+    """Flush a node's dirty data atomically, and reply to the waiting clients."""
     node = s.nodes[i]
     if not dirty(node):
         return None
@@ -204,7 +204,7 @@ def flush(m: Setup, s: State, i: int) -> State | None:
 
 
 def flush_fail(m: Setup, s: State, i: int) -> State | None:
-    """A flush fails: nothing of it is on the media, and the node is write-disabled (L1409-1414)."""
+    """Fail a flush: nothing reaches the media, and the node is write-disabled (L1409-1414)."""
     node = s.nodes[i]
     if not dirty(node) or not fault_possible(m, s):
         return None
@@ -213,7 +213,7 @@ def flush_fail(m: Setup, s: State, i: int) -> State | None:
 
 
 def acknowledge(m: Setup, s: State, c: int) -> State | None:
-    """A majority of masters has flushed the write: it counts as done."""
+    """Acknowledge a write that a majority of masters has flushed."""
     client = s.clients[c]
     if client.phase != Phase.WRITE or replies(m, s, c) < needed(m, s, c):
         return None
