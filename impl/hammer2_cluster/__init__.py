@@ -1,6 +1,54 @@
-"""What runs: the cluster layer, decision and operations, named after the original."""
+"""A replicated file store on a model-checked implementation of HAMMER2's cluster layer. Start with ``create``."""
+
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from hammer2_cluster._aliases import MOVED
 from hammer2_cluster._compat import install_aliases
 
 install_aliases(__name__, MOVED)
+
+__all__ = [
+    "Cluster",
+    "ClusterError",
+    "DamagedError",
+    "DivergedError",
+    "ExistsError",
+    "NoQuorumError",
+    "NoSpaceError",
+    "NotFoundError",
+    "Status",
+    "StoreError",
+    "TimedOutError",
+    "UnknownOutcomeError",
+    "create",
+    "open",
+    "rescue",
+    "status",
+]
+
+if TYPE_CHECKING:
+    from hammer2_cluster.api.cluster import Cluster
+    from hammer2_cluster.api.errors import (
+        ClusterError,
+        DamagedError,
+        DivergedError,
+        ExistsError,
+        NoQuorumError,
+        NoSpaceError,
+        NotFoundError,
+        StoreError,
+        TimedOutError,
+        UnknownOutcomeError,
+    )
+    from hammer2_cluster.api.health import Status
+    from hammer2_cluster.api.opening import create, open, rescue, status  # noqa: A004 - like gzip.open
+else:
+
+    def __getattr__(name: str) -> object:
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"{__name__}.api.{'errors' if name.endswith('Error') else 'opening'}"), name)
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})

@@ -1,40 +1,40 @@
-"""All nodes of a store in one process, run straight: what the command line and most tests work with."""
+"""All nodes of a store in one thread, with changes buffered until ``Filesystem.flush`` commits them."""
 
 from collections.abc import Callable, Coroutine, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any, Final, NamedTuple, TypeVar, cast
 
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Pfs
 from hammer2_cluster.device.device import Device, DeviceError
-from hammer2_cluster.filesystem.directory import UnavailableError, about, shown
-from hammer2_cluster.filesystem.filesystem import Filesystem, mount
-from hammer2_cluster.filesystem.pfs import Root, create_pfs, find_root, root_chain, roots_of
+from hammer2_cluster.filesystem import pfs
+from hammer2_cluster.filesystem.directory import FilesystemError, UnavailableError, about, shown
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.pfs import Root, create_pfs, find_root, root_chain
+from hammer2_cluster.filesystem.view import View
+from hammer2_cluster.replication.buffered import BufferedWriter
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, recorded
+from hammer2_cluster.replication.restores import Evidence, History, examine
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.sequential import Straight
 from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.layout import INDIRECT_RADIX
+from hammer2_cluster.store.lineage import read_receipt
 from hammer2_cluster.store.making import close_volume, format_volume, open_volume
-from hammer2_cluster.store.members import Members, members_of
+from hammer2_cluster.store.members import Members, in_one_line, members_of
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_cluster.store.write_digest import Journal
+from hammer2_spec.resolve import majority
 from hammer2_spec.semantics import REPAIRED, Semantics
-from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 Result = TypeVar("Result")
 Ids = Callable[[], bytes]
 """16 bytes that nobody else has."""
 
-LABEL: Final = b"ROOT"
-"""The PFS that a new store has."""
-
-
-def _in_one_line(trouble: Sequence[str]) -> str:
-    """Why none of the nodes takes part."""
-    if len({*trouble}) == 1:
-        return f"all nodes: {trouble[0]}"
-    return "; ".join(f"node {n}: {why}" for n, why in enumerate(trouble))
+LABEL: Final = pfs.LABEL
 
 
 class NodeStatus(NamedTuple):
@@ -61,6 +61,9 @@ class Store:
         self.trouble: Final = list(trouble)
         """For each node that takes no part: why."""
         self.chains: Final = StoredChains(volumes, uuids=lambda _hmp, _offset: ids())
+        self._roots: Final[dict[int, Root]] = {}
+        """The live PFS of each node when it was opened."""
+        self._histories: Final[dict[int, History]] = {}
         self._journal: Final = Journal(cast("ChainLayer", self.chains))
         self.on: Final = Straight(cast("ChainLayer", self._journal), semantics)
 
@@ -97,6 +100,28 @@ class Store:
     @classmethod
     def of(cls, members: Members, ids: Ids, semantics: Semantics = REPAIRED, *, must_settle: bool = True) -> "Store":
         """As open. must_settle: as in open_volume."""
+        store = cls._of(members, ids, semantics, must_settle)
+        if not (must_settle and cls._needs_recovery(store)):
+            return store
+        devices = [volume and volume.device for volume in store.volumes]
+        # If recovery fails, mounting reports the state of the nodes.
+        with suppress(FilesystemError), closing(Engine(Inline(len(devices)), devices)) as engine:
+            engine.run(0, engine.clients[0].session.open)
+            engine.runner.catch_up()
+        return cls._of(members, ids, semantics, must_settle)
+
+    def _needs_recovery(self) -> bool:
+        """Return whether a crash or a restore has left the newest version on a minority of the masters."""
+        masters = [root for root in self._roots.values() if root.inode.pfs_type == PfsType.MASTER]
+        tids = [root.mirror_tid for root in masters]
+        return bool(tids) and tids.count(max(tids)) < majority(masters[0].inode.pfs_nmasters) <= len(tids)
+
+    def evidence(self) -> Evidence:
+        """Return lower bounds on the version to serve. Raises DivergedError if the nodes hold two histories."""
+        return examine(self._histories)
+
+    @classmethod
+    def _of(cls, members: Members, ids: Ids, semantics: Semantics, must_settle: bool) -> "Store":
         volumes: list[Volume | None] = []
         for hmp, (device, found, _) in enumerate(zip(*members, strict=True)):
             volumes.append(None)
@@ -108,7 +133,7 @@ class Store:
             except (BadVolumeError, DeviceError) as error:
                 members.trouble[hmp] = str(error)
         if not any(volumes):
-            raise BadVolumeError(_in_one_line(members.trouble))
+            raise BadVolumeError(in_one_line(members.trouble))
         store = cls(volumes, members.trouble, ids, semantics)
         store._leave_old_media_out()
         return store
@@ -121,29 +146,44 @@ class Store:
             with suppress(DeviceError, UnavailableError):
                 root = self.run(find_root(self.on, self.chains, volume, LABEL))
                 if root is not None:
+                    self._roots[volume.hmp] = root
                     chain = at_once(root_chain(self.chains, volume, root, Pfs(0, [0] * MAXCLUSTER, 0)))
                     successors.learn(root.mirror_tid, at_once(recorded(chain)))
                     self.chains.drop(chain)  # it is loaded anew as part of whatever cluster there will be
         for n in (volume.hmp for volume in volumes if successors.has_replaced(volume)):
             self.volumes[n] = self.chains.volumes[n] = None
             self.trouble[n] = OLD_MEDIUM
+            self._roots.pop(n, None)
+        for volume in volumes:
+            if (root := self._roots.get(volume.hmp)) is not None:
+                is_master, receipt = root.inode.pfs_type == PfsType.MASTER, at_once(read_receipt(volume))
+                self._histories[volume.hmp] = History(root.mirror_tid, is_master, volume.header.lineage, receipt)
 
     def run(self, operation: Coroutine[Any, Any, Result]) -> Result:
         """The result of an operation."""
         return self.on.run(operation)
 
     def mount(self, label: bytes = LABEL) -> Filesystem:
-        """As filesystem.mount."""
-        return self.run(mount(self.on, self.chains, label, self._journal))
+        """Mount a PFS on the nodes that are in sync. Raises NotFoundError, UnavailableError."""
+        evidence = self.evidence()
+        root, left_out = self.run(pfs.assemble(self.on, self.chains, label))
+        if label == LABEL:
+            evidence.require(max(chain.bref.mirror_tid for _, chain in root.members()))
+        commit = BufferedWriter(root).commit if len(self.volumes) > 1 else None
+        return Filesystem(self.on, self.chains, label, root, left_out, self._journal, commit)
+
+    def view(self) -> View:
+        """Return the newest flushed version on any node. Raises DamagedError if no node has one."""
+        return View({n: volume for n, volume in enumerate(self.volumes) if volume is not None})
 
     def snapshots(self) -> list[bytes]:
-        """The labels of all PFSs but the first, on whatever node that can be read."""
-        labels: set[bytes] = set()
-        for volume in self.volumes:
-            with suppress(UnavailableError):
-                if volume is not None:
-                    labels.update(root.inode.name for root in self.run(roots_of(self.on, self.chains, volume)))
-        return sorted(labels - {LABEL})
+        """Return the labels of all PFSs except the live one."""
+        try:
+            view = self.view()
+        except UnavailableError:
+            return []
+        others = [at_once(view.replicas.name(view.roots[key])) for key in view.catalog.foreign]
+        return sorted([*view.labels(), *others])
 
     def status(self, label: bytes = LABEL) -> list[NodeStatus]:
         """Every node."""

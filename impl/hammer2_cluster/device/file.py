@@ -21,13 +21,36 @@ from hammer2_cluster.device.device import (
 _NO_ROOM: Final = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG}
 
 
+def sync_file(file: int, *, data_only: bool = False) -> None:
+    """Make an open file durable. On macOS only F_FULLFSYNC empties the drive's cache. Raises OSError."""
+    if (full_sync := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
+        try:
+            fcntl.fcntl(file, full_sync)
+        except OSError as error:
+            if error.errno not in (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL):  # some filesystems lack it
+                raise
+        else:
+            return
+    (getattr(os, "fdatasync", os.fsync) if data_only else os.fsync)(file)
+
+
+def sync_directory(directory: Path) -> None:
+    """Make the names in a directory durable. Raises OSError."""
+    file = os.open(directory, os.O_RDONLY)
+    try:
+        sync_file(file)
+    finally:
+        os.close(file)
+
+
 class FileDevice:
     """An image file, or a block special file, locked against other processes as long as it is open."""
 
-    def __init__(self, path: Path, *, writable: bool = True) -> None:
+    def __init__(self, path: Path, *, writable: bool = True, locked: bool = True) -> None:
         """Open an existing file. Raises DeviceError, naming the path, if that cannot be done.
 
         writable: whether it may be written; else every write is a WriteError.
+        locked: False lets an observer read beside the process that holds the lock.
         """
         self.path: Final = path
         try:
@@ -36,7 +59,8 @@ class FileDevice:
         except OSError as error:
             raise DeviceError(f"{path}: {error.strerror}") from None
         try:
-            self._lock()
+            if locked:
+                self._lock()
             self._size = self._measure()
         except BaseException:
             self.close()
@@ -107,7 +131,7 @@ class FileDevice:
     async def sync(self) -> None:
         """As Device.sync."""
         try:
-            os.fdatasync(self._file)
+            sync_file(self._file, data_only=True)
         except OSError as error:
             kind = FullError if error.errno in _NO_ROOM else WriteError
             raise kind(f"{self.path}: sync: {error.strerror}") from None

@@ -7,7 +7,7 @@ from hammer2_cluster.operations.data import rdata, wdata
 from hammer2_cluster.operations.locking import unlock
 from hammer2_cluster.operations.lookups import lookup, lookup_init, next  # noqa: A004 - the original's name
 from hammer2_cluster.operations.modifying import modify, modsync
-from hammer2_cluster.operations.topology import create
+from hammer2_cluster.operations.topology import create, delete
 from hammer2_cluster.store.chains import dirhash, own
 from hammer2_cluster.store.inode_data import NAME_MAX, TABLE_AT, InodeData
 from hammer2_cluster.store.insertion import NO_SPACE
@@ -32,6 +32,22 @@ class NoSpaceError(FilesystemError):
 
 class UnavailableError(FilesystemError):
     """No quorum, or no readable copy: which blocks of which nodes."""
+
+
+class NoQuorumError(UnavailableError):
+    """Too few masters are usable. Nothing was changed."""
+
+
+class TimedOutError(UnavailableError, TimeoutError):
+    """The operation did not finish within its timeout. Nothing was changed."""
+
+
+class DamagedError(UnavailableError):
+    """No node present has a good copy of a block."""
+
+
+class DivergedError(UnavailableError):
+    """An image was restored from a backup, and going on would lose acknowledged changes."""
 
 
 def check_name(name: bytes) -> None:
@@ -138,6 +154,16 @@ async def stand_at(on: Runner, cparent: Cluster, key: int) -> None:
         await unlock(on, found)
         raise ExistsError(f"key {key:#x} is taken")
     must_have_answered(cparent)
+
+
+async def remove_key(on: Runner, cparent: Cluster, key: int) -> None:
+    """Remove the entry at a key, if any, without reading its inode. Raises UnavailableError."""
+    found, _ = await lookup(on, cparent, 0, key, key, Lookup.NODATA)
+    if found is None:
+        must_have_answered(cparent)
+    else:
+        check(await delete(on, cparent, found, 0), found)
+        await unlock(on, found)
 
 
 async def create_inode(

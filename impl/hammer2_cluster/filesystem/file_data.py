@@ -85,6 +85,10 @@ def must_fit(volume: Volume, size: int) -> None:
 # ---- writing; ``cluster`` is the locked inode
 
 
+class WrongSizeError(ValueError):
+    """The content of a file is longer or shorter than announced."""
+
+
 def exactly(size: int, content: Iterable[bytes]) -> Iterator[bytes]:
     """The same pieces. Raises ValueError if they are not so many bytes, as those of an iterator that is used up."""
     left = size
@@ -94,7 +98,7 @@ def exactly(size: int, content: Iterable[bytes]) -> Iterator[bytes]:
             break
         yield piece
     if left:
-        raise ValueError(f"the content of a file of {size} bytes is {'shorter' if left > 0 else 'longer'}")
+        raise WrongSizeError(f"the content of a file of {size} bytes is {'shorter' if left > 0 else 'longer'}")
 
 
 async def fill(on: Runner, cluster: Cluster, inode: InodeData, content: Iterable[bytes]) -> None:

@@ -6,15 +6,15 @@ when the filesystem is mounted takes no part in it.
 """
 
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Collection, Iterable
+from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.device.device import ReadError, WriteError
-from hammer2_cluster.filesystem import file_data
+from hammer2_cluster.filesystem import catalog, file_data
 from hammer2_cluster.filesystem.directory import (
     ExistsError,
     FilesystemError,
@@ -30,26 +30,29 @@ from hammer2_cluster.filesystem.directory import (
     inode_of,
     lock_again,
     must_have_answered,
+    remove_key,
     shown,
     stand_at,
     with_name,
     wrong_with,
 )
-from hammer2_cluster.filesystem.pfs import Root, assemble, find_root, remove_pfs, roots_of, super_root
+from hammer2_cluster.filesystem.pfs import assemble
+from hammer2_cluster.filesystem.replicas import Block, Replicas, super_root_entry
 from hammer2_cluster.operations.locking import unlock
 from hammer2_cluster.operations.lookups import lookup, lookup_done, next  # noqa: A004 - the original's name
-from hammer2_cluster.operations.membership import WRITABLE_TYPES, writable
-from hammer2_cluster.operations.snapshot import snapshot
+from hammer2_cluster.operations.membership import WRITABLE_TYPES
 from hammer2_cluster.operations.topology import delete, rename
+from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chain import StoredChain
-from hammer2_cluster.store.chains import StoredChains, own
+from hammer2_cluster.store.chains import StoredChains, dirhash, own
 from hammer2_cluster.store.freemap import MOST_REFERENCES
 from hammer2_cluster.store.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.store.lock_order import to_be_flushed
-from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.write_digest import NOTHING, Journal
-from hammer2_spec.resolve import majority
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE, EMBEDDED_BYTES, KEY_MAX, Lookup, OpFlag, PfsType
+from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, EMBEDDED_BYTES, KEY_MAX, Lookup, OpFlag, PfsType
+
+MOST_SNAPSHOTS: Final = MOST_REFERENCES - 2
+"""A block may also belong to the live tree, and to its successor during a flush."""
 
 
 class Listed(NamedTuple):
@@ -71,8 +74,14 @@ class Filesystem:
         root: Cluster,
         why: list[str],
         journal: Journal | None = None,
+        commit: Callable[[], int] | None = None,
     ) -> None:
-        """journal: the layer that ``on`` works on, if it is for a flush to see who has missed something."""
+        """Wrap the root of a PFS.
+
+        journal: the layer below ``on``, which tells a flush which nodes missed a change.
+        commit: commits the changes in memory through a session, and returns their tid.
+        """
+        self._commit: Final = commit
         self._on: Final = on
         self._journal: Final = journal
         self._chains: Final = chains
@@ -131,6 +140,16 @@ class Filesystem:
             cluster = await self._open(cparent, name)
             check(await delete(self._on, cparent, cluster, 0), cluster)
             await unlock(self._on, cluster)
+        finally:
+            await lookup_done(self._on, cparent)
+
+    async def replace_entry(self, key: int, inode: InodeData | None = None) -> None:
+        """Remove the entry at a key, even a damaged one, and store ``inode`` there if given."""
+        cparent = await self._lock_root()
+        try:
+            await remove_key(self._on, cparent, key)
+            if inode is not None:
+                await unlock(self._on, await create_inode(self._on, cparent, self.pmp, key, inode))
         finally:
             await lookup_done(self._on, cparent)
 
@@ -266,51 +285,35 @@ class Filesystem:
         return sum(self.pmp.pfs_types[i] == PfsType.MASTER for i in nodes) > self.pmp.pfs_nmasters // 2
 
     async def flush(self) -> None:
-        """Make all changes durable on all nodes, under one new tid. Raises UnavailableError if too few nodes did it."""
+        """Make all changes durable under one new tid. Raises UnavailableError if too few masters did."""
         self._fail_who_missed_something()
-        items = self._root.array
-
-        async def flush_member(i: int) -> None:
-            chain = own(deref(items[i].chain))
-            async with to_be_flushed(chain):
-                await self._chains.flush(chain)
-
-        await self._make_durable(self._root, flush_member)
-
-    async def _make_durable(self, cluster: Cluster, write: Callable[[int], Awaitable[None]] | None = None) -> None:
-        """Under a new tid, what was written at the nodes of a cluster, or is to be. Raises UnavailableError.
-
-        In two steps, so that a crash undoes it on all nodes or on none: all prepare, then all confirm.
-        """
-        self.tid += 1
-        self._chains.flush_tid = self.tid
-        items = cluster.array
-
-        async def prepare_member(i: int) -> bool:
-            chain = own(deref(items[i].chain))
-            if write is not None:
-                await write(i)
-            await self._chains.prepare(chain)
-            return chain.volume.failed is None
-
-        async def confirm_member(i: int) -> bool:
-            chain = own(deref(items[i].chain))
-            await self._chains.confirm(chain)
-            return chain.volume.failed is None
-
-        for step in (prepare_member, confirm_member):
-            failed: list[int] = []
-            async for i, wrote in self._on.ask(cluster, step, until=self._on.quorum_of(cluster, failed)):
-                if not wrote:
-                    failed.append(i)
-            self._must_be_written(cluster, prepared=step is confirm_member)
+        if self._commit is None:
+            await self._sync_members()
+        elif any(chain.flags & CHAIN_FLUSH_MASK for chain in self._members() if not chain.volume.failed):
+            self.tid = self._commit()
         self._begin()
 
-    def _must_be_written(self, cluster: Cluster, *, prepared: bool = False) -> None:
-        """Raises UnavailableError, and lets nothing more be written, unless enough masters could write.
+    async def _sync_members(self) -> None:
+        """Flush and sync each member independently. This is atomic only on a single node (C08)."""
+        self.tid += 1
+        self._chains.flush_tid = self.tid
+        root = self._root
 
-        prepared: enough of them have prepared it; then it is not certain that it will be undone.
-        """
+        async def sync_member(i: int) -> bool:
+            chain = own(deref(root.array[i].chain))
+            async with to_be_flushed(chain):
+                await self._chains.flush(chain)
+            await self._chains.sync(chain)
+            return chain.volume.failed is None
+
+        failed: list[int] = []
+        async for i, wrote in self._on.ask(root, sync_member, until=self._on.quorum_of(root, failed)):
+            if not wrote:
+                failed.append(i)
+        self._must_be_written(root, "perhaps not written")
+
+    def _must_be_written(self, cluster: Cluster, what: str = "not written") -> None:
+        """Stop all writing and raise UnavailableError, unless a majority of the masters can write."""
         volumes = {i: own(chain).volume for i, chain in cluster.members()}
         wrote = [i for i, volume in volumes.items() if volume.failed is None]
         if self._are_enough(wrote):
@@ -318,98 +321,96 @@ class Filesystem:
         failed = "; ".join(with_name(volume.name, volume.failed) for volume in volumes.values() if volume.failed)
         for volume in volumes.values():
             volume.fail(WriteError("too few nodes could be written"))
-        what = "perhaps not written (on all nodes or on none)" if prepared else "not written"
         raise UnavailableError(f"{what}: {failed}")
 
     # ---- snapshots
 
     async def snapshot(self, label: bytes) -> None:
-        """Freeze the contents, which are flushed first, as a PFS of its own on every node that is written.
-
-        Durable on all of them when this returns; a crash undoes it on all or on none. Raises ExistsError,
-        NoSpaceError, UnavailableError.
-        """
+        """Freeze the contents as a PFS of their own. Raises ExistsError, NoSpaceError, UnavailableError."""
         check_name(label)
-        await self._must_have_room(self._root, file_data.BLOCK_BYTES)
-        for chain in self._members():
-            async with self._or_fails(chain.volume):
-                roots = await roots_of(self._on, self._chains, chain.volume)
-                if any(root.inode.name == label for root in roots):
-                    raise ExistsError(f"{chain.volume.name} has a PFS {shown(label)}")
-                if len(roots) >= MOST_REFERENCES - 1:
-                    raise NoSpaceError(f"{chain.volume.name} has {len(roots)} PFSs, the most there can be")
-        await self.flush()
-        ocluster = await self._lock_root()
-        check(await snapshot(self._on, ocluster, label.decode("utf-8", "surrogateescape")), ocluster)
-        asked = writable(self._on, ocluster)
-        taken = [own(chain) for i, chain in ocluster.members() if i in asked and own(chain).volume.failed is None]
-        await lookup_done(self._on, ocluster)
-        for chain in taken:
-            async with self._or_fails(chain.volume):
-                await self._count_as_masters(chain.volume, label, len(taken))
-        await self._make_durable(self._root)
-
-    @asynccontextmanager
-    async def _or_fails(self, volume: Volume) -> AsyncIterator[None]:
-        """A node whose super-root cannot be read in here is not written any more; the others go on."""
-        try:
-            yield
-        except UnavailableError as error:
-            volume.fail(ReadError(about(volume.name, error)))
-
-    async def _count_as_masters(self, volume: Volume, label: bytes, nmasters: int) -> None:
-        """The copies of a snapshot are the masters of a PFS of their own, which has so many of them."""
-        on = self._on
-        cparent = await super_root(on, self._chains, volume)
-        cluster, _ = await find(on, cparent, label)
-        if cluster is not None:
-            inode = inode_of(cluster)
-            inode.pfs_nmasters = nmasters
-            await edit_inode(on, cluster, inode)
-            await unlock(on, cluster)
-        await unlock(on, cparent)
+        async with self._own_write():
+            known, key = await self.read_catalog(), dirhash(label)
+            if key == dirhash(self.label) or key in known.snapshots or key in known.foreign:
+                raise ExistsError(f"the label {shown(label)} is taken; delete that snapshot or choose another label")
+            if len(known.snapshots) >= MOST_SNAPSHOTS:
+                raise NoSpaceError(f"there are {MOST_SNAPSHOTS} snapshots, the most there can be; delete one")
+            await self._must_have_room(self._root, file_data.BLOCK_BYTES)
+            await self._set_snapshot(known, key, label, exists=True)
 
     async def remove_snapshot(self, label: bytes) -> None:
-        """Take a snapshot away on all nodes that have it and can be read, those out of step included, durably.
-
-        A crash undoes it on all or on none. Raises FilesystemError, NotFoundError, UnavailableError; that one also if
-        nodes that are away would bring it back.
-        """
+        """Delete a snapshot. Raises FilesystemError, NotFoundError, UnavailableError."""
         if label == self.label:
             raise FilesystemError(f"{shown(label)} is no snapshot")
-        await self.flush()
-        await self._must_not_come_back(label)
-        roots = self._on.chains.kmalloc()
-        roots.pmp, roots.nchains = self.pmp, len(self._chains.volumes)
-        found, wrong = False, ""
-        for i, volume in enumerate(self._chains.volumes):
-            if volume is None or volume.failed:
-                continue
-            try:
-                found |= await remove_pfs(self._on, self._chains, volume, label)
-                roots.array[i].chain = volume.super_root
-            except UnavailableError as error:
-                wrong = str(error)
-        if not found:
-            raise UnavailableError(wrong) if wrong else NotFoundError(f"there is no snapshot {shown(label)}")
-        await self._make_durable(roots)
+        async with self._own_write():
+            known = await self.read_catalog()
+            if (key := known.key_of(label)) is None:
+                raise NotFoundError(f"there is no snapshot {shown(label)}")
+            await self._set_snapshot(known, key, label, exists=False)
 
-    async def _must_not_come_back(self, label: bytes) -> None:
-        """Raises UnavailableError if a majority of a snapshot's masters may be on nodes that cannot be asked now."""
-        asked: dict[int, Root | None] = {}
-        for i, volume in enumerate(self._chains.volumes):
-            with suppress(UnavailableError):
-                if volume is not None and not volume.failed:
-                    asked[i] = await find_root(self._on, self._chains, volume, label)
-        roots = [root for root in asked.values() if root is not None]
-        if not roots:
-            return
-        newest = max(roots, key=lambda root: root.mirror_tid).inode
-        elsewhere = newest.pfs_nmasters - sum(root.inode.pfs_clid == newest.pfs_clid for root in roots)
-        away = [i for i in range(len(self._chains.volumes)) if i not in asked]
-        if min(len(away), elsewhere) >= majority(newest.pfs_nmasters):
-            nodes = ", ".join(map(str, away))
-            raise UnavailableError(f"{shown(label)} would come back with nodes that are not there now: {nodes}")
+    @asynccontextmanager
+    async def _own_write(self) -> AsyncIterator[None]:
+        """Commit the enclosed change apart from all others."""
+        if self._commit is not None and not any(chain.flags & CHAIN_FLUSH_MASK for chain in self._members()):
+            self.tid = self._commit()  # opening the session later would sync the super-root before the commit
+        await self.flush()
+        yield
+        await self.flush()
+
+    async def read_catalog(self) -> catalog.Catalog:
+        """Return the snapshots of the flushed version. Raises UnavailableError."""
+        on, root = self._on, self._root
+
+        async def tops(i: int) -> tuple[Entry, bool]:
+            chain = own(deref(root.array[i].chain))
+            return super_root_entry(chain.volume), bool(chain.flags & CHAIN_FLUSH_MASK) and not chain.volume.failed
+
+        async def read(n: int, entry: Entry) -> Block:
+            async def at_node(i: int) -> Block:
+                return await Replicas.of({i: own(deref(root.array[i].chain)).volume}).read(i, entry)
+
+            answers = [block async for _, block in on.ask(root, at_node, slots=[n])]
+            return answers[0] if answers else Block(b"", False)
+
+        answers = {i: answer async for i, answer in on.ask(root, tops, until=on.quorum_of(root))}
+        if any(is_dirty for _, is_dirty in answers.values()):
+            raise FilesystemError("a snapshot is created or deleted in a write of its own")
+        replicas = Replicas(read)
+        roots = await replicas.roots({i: top for i, (top, _) in sorted(answers.items())})
+        live = sorted(roots.get(dirhash(self.label), {}).items(), key=lambda item: -item[1].mirror_tid)
+        if not live:
+            raise UnavailableError(wrong_with(root))
+        known = await catalog.read_catalog(replicas, dict(live), roots)
+        if any(root.array[i].chain is None for i in answers):
+            raise UnavailableError("a node went away while the snapshots were listed")
+        return known
+
+    async def _set_snapshot(self, known: catalog.Catalog, key: int, label: bytes, *, exists: bool) -> None:
+        """Create or remove a snapshot's PFS on every writable node, then update its record."""
+        on, root = self._on, self._root
+
+        async def at_node(i: int) -> bytes | None:
+            chain = own(deref(root.array[i].chain))
+            if chain.volume.failed:
+                return None
+            async with to_be_flushed(chain):
+                await on.chains.modify(chain, 0)  # fences the step, and marks the node as changed by this write
+                try:
+                    if not chain.error:
+                        await catalog.drop_copy(chain, key)
+                        return await catalog.make_copy(chain, label, on.semantics) if exists else catalog.DELETED
+                except FilesystemError as error:
+                    chain.volume.fail(chain.volume.refused or ReadError(about(chain.volume.name, error)))
+                on.left(chain)
+                return None
+
+        slots = [i for i in range(root.nchains) if self.pmp.pfs_types[i] in WRITABLE_TYPES]
+        done: dict[int, bytes] = {}
+        async for i, clid in on.ask(root, at_node, slots=slots, until=lambda _: self._are_enough(done)):
+            if clid is not None:
+                done[i] = clid  # noqa: PERF403 - `until` watches it grow
+        if not self._are_enough(done):
+            raise UnavailableError(f"too few masters could change the snapshot {shown(label)}")
+        await self.replace_entry(key & ~DIRHASH_VISIBLE, known.record(key, label, done[min(done)]))
 
     async def unmount(self) -> None:
         """Let go of the root. What was not flushed is lost."""

@@ -1,7 +1,7 @@
 """PFSs: made, found and taken away under the super-roots, and put together as a cluster."""
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import deref
@@ -44,6 +44,9 @@ from hammer2_spec.vocabulary import (
     PfsType,
     Resolve,
 )
+
+LABEL: Final = b"ROOT"
+"""The label of the live PFS of a store."""
 
 
 class Root(NamedTuple):

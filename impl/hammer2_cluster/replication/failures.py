@@ -11,6 +11,7 @@ from dataclasses import replace
 from enum import Enum
 from typing import Final
 
+from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device, FullError, WriteError
@@ -19,6 +20,7 @@ from hammer2_cluster.filesystem.pfs import Root, find_root, make_root, root_chai
 from hammer2_cluster.replication import replacements
 from hammer2_cluster.replication.control import Control
 from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors
+from hammer2_cluster.replication.restores import Evidence
 from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.runners.nodes import Nodes
 from hammer2_cluster.runners.sequential import Straight
@@ -121,6 +123,8 @@ class Failures:
         """Nodes that nobody tries to reach before it is said that they are there again (L1383-1385, L1431-1433)."""
         self.making_room: Final[list[int]] = []
         """Nodes that give up a snapshot, one after the other."""
+        self.evidence = Evidence()
+        """Lower bounds on the version to serve."""
         self.chances = 0
         """How often nodes that nobody tries any more were given another chance."""
         shared.report = self.chain_failed
@@ -269,6 +273,10 @@ class Failures:
         await make_root(on, self._chains, volume, mine)
         return deref(await find_root(on, self._chains, volume, self._label))
 
+    @slow_contracts.ensure(lambda self, n: not self._control.state.nodes[n].eligible, "a new medium takes no writes")
+    @slow_contracts.ensure(
+        lambda self, n: n >= self._control.setup.masters or self._control.state.nodes[n].blank, "and has no vote"
+    )
     def _lose_media(self, n: int, new: Volume) -> None:
         """A master whose medium is new does not vote before the replacement is recorded (P11); a slave never does.
 

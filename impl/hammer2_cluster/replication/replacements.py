@@ -8,13 +8,13 @@ node one that is called as the node's medium. An older medium of that node, put 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
-from hammer2_cluster.filesystem.directory import check, create_inode, lock_again
+from hammer2_cluster.filesystem.directory import create_inode, lock_again, remove_key
 from hammer2_cluster.operations.locking import unlock
-from hammer2_cluster.operations.lookups import lookup, lookup_done
-from hammer2_cluster.operations.topology import delete
+from hammer2_cluster.operations.lookups import lookup_done
 from hammer2_cluster.replication import tree_diff
 from hammer2_cluster.replication.control import Control
 from hammer2_cluster.store.chain import StoredChain
@@ -73,6 +73,9 @@ def is_pending(control: Control, c: int) -> bool:
     return replacement_pending(control.setup, control.state, c)
 
 
+@slow_contracts.ensure(
+    lambda control, result: all(n < control.setup.masters for n in result), "only the media of masters are recorded"
+)
 def to_record(client: Client, control: Control) -> list[int]:
     """The nodes whose new medium the write records that a client has begun."""
     fresh = client.content & ~client.prior_content
@@ -84,10 +87,7 @@ async def record(on: Runner, root: Cluster, media: Mapping[int, bytes]) -> None:
     for n, volume_id in media.items():
         cparent = await lock_again(on, root, 0)
         try:
-            before, _ = await lookup(on, cparent, 0, n, n, Lookup.ALWAYS)
-            if before is not None:
-                check(await delete(on, cparent, before, 0), before)
-                await unlock(on, before)
+            await remove_key(on, cparent, n)
             inode = InodeData(type=REGULAR_FILE, name=volume_id.hex().encode(), op_flags=OpFlag.DIRECTDATA)
             await unlock(on, await create_inode(on, cparent, deref(root.pmp), n, inode))
         finally:

@@ -9,17 +9,22 @@ A target that is full gives up a snapshot, the oldest that it need not keep, bef
 """
 
 from collections.abc import Awaitable, Callable, Iterator
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from typing import Final, TypeVar
 
 from hammer2_cluster.core.objects import Pfs
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import DeviceError, DisconnectedError, FullError, ReadError
-from hammer2_cluster.filesystem.directory import UnavailableError, with_name
+from hammer2_cluster.filesystem.catalog import RECORDS, Catalog, Snapshot, read_catalog
+from hammer2_cluster.filesystem.directory import DamagedError, UnavailableError, with_name
 from hammer2_cluster.filesystem.pfs import Root
+from hammer2_cluster.filesystem.replicas import Block, Copies, Replicas, leading, super_root_entry
 from hammer2_cluster.replication import checkpoint, reclaim, tree_diff
 from hammer2_cluster.replication.control import Control, Copying
 from hammer2_cluster.replication.failures import Cause, Failures, Point, overlap
+from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.replication.tree_diff import Found, Path
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store import flush
@@ -30,8 +35,8 @@ from hammer2_cluster.store.lock_order import to_be_flushed
 from hammer2_cluster.store.modification import modify
 from hammer2_cluster.store.volume import Volume
 from hammer2_spec.protocol.resynchronization import needs_sync
-from hammer2_spec.protocol.state import Client, Phase, State, syncing
-from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, BrefType, ChainFlag
+from hammer2_spec.protocol.state import Client, Phase, State, majority, syncing
+from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, BrefType, ChainFlag
 
 Result = TypeVar("Result")
 
@@ -70,6 +75,10 @@ def is_out_of_step(control: Control, n: int) -> bool:
     return needs_sync(state.clients[sessions[0]], node) if sessions else not node.eligible
 
 
+def _may_be_a_snapshot(entry: Entry, root: StoredChain) -> bool:
+    return entry.type == BrefType.INDIRECT or (entry.key >= DIRHASH_VISIBLE and entry.key != root.bref.key)
+
+
 class Interrupted(UnavailableError):
     """A pass ended before its end: its source, its target or its session is gone. It can be begun again."""
 
@@ -83,11 +92,22 @@ class _Refused(Interrupted):
 
 
 class _Unreadable(Interrupted):
-    """The source cannot read something. Another one may: the next pass begins there, and has less to do."""
+    """The source cannot read a block. The next pass reads from all nodes."""
 
-    def __init__(self, source: int, path: Path, why: Interrupted) -> None:
-        super().__init__(str(why))
-        self.where: Final = source, path
+
+@dataclass(slots=True)
+class _Sources:
+    """The nodes whose flushed trees a pass has pinned."""
+
+    volumes: dict[int, Volume] = field(default_factory=dict)
+    super_roots: dict[int, Entry] = field(default_factory=dict)
+    lineage: bytes = b""
+    """Of the version that is copied."""
+    are_all: bool = False
+    """Whether every mounted node was asked, so that a block without a good copy is lost."""
+    has_snapshots: bool = False
+    outage: str = ""
+    """The last I/O error. Unlike a wrong check code it may pass, so it is no reason to give up a block."""
 
 
 class Resync:
@@ -120,14 +140,14 @@ class Resync:
         """Of the run that goes on, or of the last one."""
         self.removed_snapshots: Final[list[bytes]] = []
         """Labels of those that the target has given up to make room."""
-        self._begun: object = None
+        self._begun: _Sources | None = None
         """The pass that is under way."""
         self._has_room = True
         """For checkpoints; not after the target was full, before it is in step."""
         self._unsaved = 0
         """Blocks that were copied since the last checkpoint."""
-        self._unreadable: Final[set[tuple[int, Path]]] = set()
-        """What sources could not read in this run."""
+        self._reads_all = False
+        """Whether this run has met damage, and reads from all nodes."""
         self.on: Final = on
         self.target: Final = target
         self._turn: Final = Copying(target)
@@ -142,7 +162,7 @@ class Resync:
     async def run(self) -> Progress:
         """Passes, as part of whatever session there is, until the node is in step. Raises Interrupted."""
         self.progress = Progress()
-        self._unreadable.clear()
+        self._reads_all = False
         if self.control.state.nodes[self.target].full:
             await self._make_room()
         try:
@@ -165,10 +185,8 @@ class Resync:
                 mended = doubtful
             except _Overtaken:
                 pass
-            except _Unreadable as error:
-                if error.where in self._unreadable:  # nor can any other source
-                    raise
-                self._unreadable.add(error.where)
+            except _Unreadable:
+                self._reads_all = True
             except _Refused:
                 self.control.leave(self._turn)
                 await self.on.wait(partial(self._may_try_again, before), "another session")
@@ -229,11 +247,7 @@ class Resync:
                 for n, node in enumerate(state.nodes)
                 if node.durable_tid == node.volatile_tid == client.tid and node.connected and node.eligible
             ]
-            yield from ((c, n) for n in sorted(good, key=self._failures_of) if n != self.target)
-
-    def _failures_of(self, source: int) -> int:
-        """How much it could not read in this run."""
-        return sum(n == source for n, _ in tuple(self._unreadable))
+            yield from ((c, n) for n in good if n != self.target)
 
     def _somebody_writes(self) -> bool:
         """Whether there would be a node to copy from, if the latest session wrote no more."""
@@ -273,13 +287,11 @@ class Resync:
         if (found := next(self._sources(), None)) is None:
             raise Interrupted("there is no node to copy from")
         c, source = found
-        volume = self.failures.root(source).volume
-        begun = self._begun = object()
+        begun = self._begun = _Sources()
         try:
             top = await self._at(source, partial(self._snapshot, c, source, begun))
             await self._at_target(self._take_up)
-            await self._copy_below(source, (), top)
-            await self._finish(c)
+            await self._finish(c, begun.lineage, await self._copy(c, begun, {source: top}))
         except BaseException as error:
             if is_full := self._is_full(error):
                 self.control.attempt("NoSpaceForCopy", self.target)
@@ -289,7 +301,8 @@ class Resync:
             raise
         finally:
             self._begun = None
-            volume.pins.pop(self, None)
+            for volume in [*begun.volumes.values()]:
+                volume.pins.pop(self, None)
 
     async def _take_up(self) -> None:
         """At the target: go on where the last pass was. Raises Interrupted if a write has left something in memory.
@@ -302,6 +315,8 @@ class Resync:
                 self.failures.disconnected(self.target, Cause.STALL)
                 raise Interrupted(f"node {self.target} has some of a write that is over")
             root.volume.is_copied_to = True
+        if self._begun is not None and (above := deref(root.volume.super_root)).data is not None:
+            self._begun.has_snapshots |= any(_may_be_a_snapshot(entry, root) for entry in above.table())
         await checkpoint.take_up(root)
 
     def _is_full(self, error: BaseException) -> bool:
@@ -356,10 +371,10 @@ class Resync:
         except UnavailableError:
             return []
 
-    async def _snapshot(self, c: int, source: int, begun: object) -> Entry:
+    async def _snapshot(self, c: int, source: int, begun: _Sources) -> Entry:
         """At the source: the version on its media, which stays readable (L1440-1443). begun: for which pass."""
         root = self.failures.root(source)
-        async with root.volume.locked(root):
+        async with to_be_flushed(root):
             if begun is not self._begun:
                 raise Interrupted("the pass is over")
             if (c, source) not in self._sources() or root.flags & ChainFlag.MODIFIED:
@@ -369,63 +384,182 @@ class Resync:
                 raise _Refused
             if took_writes:
                 self._root().volume.is_copied_to = False
-            root.volume.pin(self)
-            if begun is not self._begun:  # whoever gives up the pass does so first, and then takes the pin away
-                root.volume.pins.pop(self, None)
+            self._pin(root.volume, begun)
+            above = deref(root.volume.super_root)
+            begun.lineage = root.volume.header.lineage
+            begun.has_snapshots = bool(above.error) or any(_may_be_a_snapshot(entry, root) for entry in above.table())
             return root.entry()
+
+    def _pin(self, volume: Volume, begun: _Sources) -> None:
+        """Keep a node's flushed trees readable until the pass ends. Runs at the node."""
+        if begun is self._begun:
+            begun.volumes[volume.hmp], begun.super_roots[volume.hmp] = volume, super_root_entry(volume)
+            volume.pin(self)
+            if begun is not self._begun:  # another thread has ended the pass, and may have missed this pin
+                volume.pins.pop(self, None)
 
     def _takes_writes(self) -> bool:
         return self.control.state.nodes[self.target].eligible
 
-    async def _read(self, source: int, path: Path, read: Callable[[], Awaitable[Result]]) -> Result:
-        """What the snapshot has at a path. If that cannot be read, the source needs it from the others (L1388-1393)."""
-        volume = self.failures.root(source).volume
+    async def _pin_all(self, begun: _Sources) -> dict[int, Copies]:
+        """Add every mounted node to the sources, the target included, and return their PFS roots."""
 
-        async def read_snapshot() -> Result:
-            if self not in volume.pins:  # what the source had in memory is gone, and nobody has kept the snapshot since
-                raise Interrupted(f"node {source} was mounted anew")
-            return await read()
+        async def pin(n: int) -> None:
+            volume = self.failures.root(n).volume
+            async with volume.settling():
+                self._pin(volume, begun)
 
-        try:
-            return await self._at(source, read_snapshot)
-        except Interrupted as error:
-            if not isinstance(error.__cause__, ReadError) or isinstance(error.__cause__, DisconnectedError):
+        for n in range(len(self._chains.volumes)):
+            if n not in begun.volumes and self.failures.is_mounted(n):
+                await self._at(n, partial(pin, n))
+        begun.are_all = True
+        return await self._replicas(()).roots(dict(begun.super_roots))
+
+    def _replicas(self, path: Path) -> Replicas:
+        return Replicas(partial(self._read, path))
+
+    async def _read(self, path: Path, n: int, entry: Entry) -> Block:
+        """Read a block of the element at a path. A source that cannot is queued for repair (L1388-1393)."""
+        begun = deref(self._begun)
+        volume = begun.volumes[n]
+
+        async def read() -> Block:
+            if self.failures.root(n).volume is not volume:  # the pin went with the node's memory
+                raise Interrupted(f"node {n} was mounted anew")
+            try:
+                data, error = await volume.read(entry)
+            except DisconnectedError:
                 raise
-            self.failures.cannot_be_read(source, path[:-1])
-            raise _Unreadable(source, path, error) from error
+            except ReadError as failure:
+                begun.outage = with_name(volume.name, failure)
+                return Block(b"", False)
+            return Block(bytes(data), not error)
 
-    async def _copy_below(self, source: int, path: Path, entry: Entry) -> None:
-        """Let the target have what the source has below an inode."""
-        volume, root = self.failures.root(source).volume, self._root()
+        block = await self._at(n, read)
+        if not block.is_good and not begun.are_all:
+            self.failures.cannot_be_read(n, path[:-1])
+            raise _Unreadable
+        return block
 
-        async def read(block: Entry) -> bytes:
-            return await self._read(source, path, partial(tree_diff.content_of, volume, block))
+    async def _copy(self, c: int, begun: _Sources, live: Copies) -> SnapshotCopy | None:
+        """Copy the live tree, and stage the snapshots if there are any."""
+        if self._reads_all or self.target in self.failures.unreadable:
+            live = live | (await self._pin_all(begun)).get(leading(live).key, {}) | live
+        if not self._has_room and begun.has_snapshots and self.control.state.clients[c].phase is Phase.READY:
+            await self._drop_deleted(await read_catalog(self._replicas(()), live, await self._pin_all(begun)))
+        await self._copy_below((), live)
+        if not (begun.has_snapshots or begun.are_all):
+            return None
+        begun.outage = ""
+        roots = await self._pin_all(begun)
+        return await self._stage(live | roots.get(leading(live).key, {}) | live, roots)
 
-        target = self._at_target
-        theirs = await tree_diff.entries_below(read, entry.type, await read(entry))
+    async def _drop_deleted(self, catalog: Catalog) -> None:
+        """Free the space of snapshots whose deletion is committed, ahead of the copy."""
+        volume = self._root().volume
+
+        async def drop(key: int) -> None:
+            self._must_last()
+            volume.pins.pop(self, None)
+            await tree_diff.remove(deref(volume.super_root), (), key)
+            await flush.sync_beside(volume)
+
+        keys = [key for key, copies in catalog.obsolete.items() if self.target in copies]
+        for key in keys:
+            await self._at(self.target, partial(drop, key))
+        if keys:
+            raise _Overtaken  # the trees that this pass has pinned on the target are gone
+
+    async def _stage(self, live: Copies, roots: dict[int, Copies]) -> SnapshotCopy:
+        """Stage the snapshots that the target lacks or holds damaged."""
+        n, replicas = self.target, self._replicas(())
+        catalog = await read_catalog(replicas, live, roots)
+        copy = SnapshotCopy(replicas, self._root().volume, self._at_target)
+        copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if n in copies)
+        wanted = [it for it in catalog.snapshots.values() if await self._needs(it, copy)]
+        if wanted:
+            flushed = await self._at_target(partial(self._flush_below, leading(live).mirror_tid))
+            for entry in (*flushed, *(copies[n] for copies in roots.values() if n in copies)):
+                await copy.share(entry)
+        for snapshot in wanted:
+            with suppress(DamagedError):  # the loss stays local: the catalog goes on naming the snapshot
+                await copy.stage(snapshot.copies, self._pmp.pfs_types[n])
+        if copy.is_incomplete or not all(it.copies for it in catalog.snapshots.values()):
+            self._must_have_heard_all()
+        self.progress.copied += copy.copied
+        return copy
+
+    async def _needs(self, snapshot: Snapshot, copy: SnapshotCopy) -> bool:
+        """Return whether to copy a snapshot. A full node does without those that a majority holds (L1436-1438)."""
+        mine = snapshot.copies.get(self.target)
+        if mine is not None and mine.mirror_tid == leading(snapshot.copies).mirror_tid:
+            return self.target in self.failures.unreadable and not await copy.share(mine)
+        holders = sum(n < self.control.setup.masters for n in snapshot.copies)
+        return bool(snapshot.copies) and (self._has_room or holders < majority(self.control.setup))
+
+    async def _flush_below(self, tid: int) -> list[Entry]:
+        """Write the copied tree except for its root, and return the root's table. Runs at the target."""
+        root = self._root()
+        await flush.flush(root, tid, only_below=True)
+        if root.volume.failed is not None or root.error:
+            raise root.volume.failed or ReadError("its root cannot be read")
+        return [*root.table()]
+
+    def _must_have_heard_all(self) -> None:
+        if outage := deref(self._begun).outage:
+            raise Interrupted(outage)
+
+    async def _copy_below(self, path: Path, inode: Copies) -> None:
+        """Make the target's elements below an inode equal to the sources'."""
+        root, target = self._root(), self._at_target
+        theirs, gaps = await self._replicas(path).children(inode)
+        if gaps:
+            if not path:
+                self._must_have_heard_all()
+                raise Interrupted("a directory block is damaged on every node present; use 'store rescue'")
+            await self._mark_lost(path[:-1], inode)
+            return
+        if not path and any(RECORDS[0] <= key <= RECORDS[1] for key in theirs):
+            deref(self._begun).has_snapshots = True
         mine = await self._elements_at(path)
-        if mine is None:  # made anew, with all below it; but the root stays the node's own
-            if path:
-                *above, key = path
-                await target(partial(tree_diff.remove, root, tuple(above), key))
-                await self._copy_one(source, tuple(above), entry, None)
-            else:
-                await target(partial(tree_diff.empty, root))
+        if mine is None:
+            await self._start_over(path, inode)
             mine = {}
-        for key in mine.keys() - {one.key for one in theirs}:
+        for key in mine.keys() - theirs.keys():
             await target(partial(tree_diff.remove, root, path, key))
             self.progress.removed += 1
-        for one in theirs:
-            found = mine.get(one.key)
-            is_as_there = found is not None and found.is_as(one)
-            if is_as_there and not self._is_doubtful((*path, one.key)):
-                self.progress.skipped += 1
-                continue
-            if not (is_as_there and await target(partial(tree_diff.is_readable, root, path, one.key))):
-                await self._copy_one(source, path, one, found)
-            if one.type == BrefType.INODE:
-                await self._copy_below(source, (*path, one.key), one)
-            await target(partial(tree_diff.stamp, root, (*path, one.key), one.mirror_tid))
+        for copies in theirs.values():
+            await self._update(path, copies, mine.get(leading(copies).key))
+
+    async def _start_over(self, path: Path, inode: Copies) -> None:
+        """Empty an inode whose table the target cannot read. The root stays the node's own."""
+        if path:
+            await self._at_target(partial(tree_diff.remove, self._root(), path[:-1], path[-1]))
+            await self._copy_one(path[:-1], inode, None)
+        else:
+            await self._at_target(partial(tree_diff.empty, self._root()))
+
+    async def _update(self, path: Path, copies: Copies, found: Found | None) -> None:
+        """Bring one element and everything below it up to date."""
+        root, target, one = self._root(), self._at_target, leading(copies)
+        is_current = found is not None and found.is_as(one)
+        if is_current and not self._is_doubtful((*path, one.key)):
+            self.progress.skipped += 1
+            return
+        is_intact = is_current and await target(partial(tree_diff.is_readable, root, path, one.key))
+        if not is_intact and not await self._copy_one(path, copies, found):
+            if not is_current:  # a damaged copy is worth more than a placeholder
+                await self._mark_lost(path, copies)
+            return
+        if one.type == BrefType.INODE:
+            await self._copy_below((*path, one.key), copies)
+        await target(partial(tree_diff.stamp, root, (*path, one.key), one.mirror_tid))
+
+    async def _mark_lost(self, path: Path, copies: Copies) -> None:
+        """Leave a placeholder for an element beyond repair, so that it does not block the rest."""
+        self._must_have_heard_all()
+        entry, content = await tree_diff.placeholder(self._replicas(path), copies)
+        await self._at_target(partial(tree_diff.put_placeholder, self._root(), path, entry, content))
 
     async def _elements_at(self, path: Path) -> dict[int, Found] | None:
         """All that the target has right below an inode, by key; None if not all of it can be read."""
@@ -440,8 +574,8 @@ class Resync:
                 return found
             first = max(some) + 1  # an element that covers this key too is met again
 
-    async def _copy_one(self, source: int, path: Path, entry: Entry, found: Found | None) -> None:
-        """Let the target have one element of the source, without what is below it."""
+    async def _copy_one(self, path: Path, copies: Copies, found: Found | None) -> bool:
+        """Copy one element without those below it. Return False if no source has a good copy."""
         if self._has_room and self._unsaved >= self._checkpoint_every:
             # Before a copy: so all that is above it is written once more, when it is complete and has its tid.
             state, _, tids = self.control.now
@@ -453,11 +587,14 @@ class Resync:
 
             await self._at(self.target, save)
             self._unsaved = 0
-        volume = self.failures.root(source).volume
-        content = await self._read(source, (*path, entry.key), partial(tree_diff.content_of, volume, entry))
+        entry = leading(copies)
+        if (content := await self._replicas((*path, entry.key)).content(copies)) is None:
+            self._must_have_heard_all()
+            return False
         await self._at_target(partial(tree_diff.replace, self._root(), path, entry, content, found))
         self.progress.copied += 1
         self._unsaved += 1
+        return True
 
     def _is_doubtful(self, path: Path) -> bool:
         """Whether something at a path, or above or below it, could not be read at the target, whatever its tid says."""
@@ -467,7 +604,7 @@ class Resync:
     def _root(self) -> StoredChain:
         return self.failures.root(self.target)
 
-    async def _finish(self, c: int) -> None:
+    async def _finish(self, c: int, lineage: bytes, snapshots: SnapshotCopy | None) -> None:
         """At the target: the copy becomes its version, durably and at once, if nobody minds."""
         root = self._root()
         control, n = self.control, self.target
@@ -486,6 +623,13 @@ class Resync:
             async with to_be_flushed(root):
                 self._must_last()
                 await modify(root)
+                root.volume.pins.pop(self, None)
+                root.volume.header.lineage = lineage
+                try:
+                    if snapshots is not None:
+                        await snapshots.install()
+                except DeviceError as error:
+                    root.volume.fail(error)
                 await flush.flush(root, tid)
             async with root.volume.settling():
                 await flush.sync(root.volume, tid)

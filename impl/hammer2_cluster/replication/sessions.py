@@ -16,14 +16,15 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.device.device import WriteError
 from hammer2_cluster.filesystem.directory import FilesystemError, UnavailableError
+from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.replication import replacements
 from hammer2_cluster.replication.control import Control, Copying, Turn
 from hammer2_cluster.replication.failures import Cause, Failures
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Fenced
-from hammer2_cluster.store import flush
+from hammer2_cluster.store import flush, lineage
 from hammer2_cluster.store.chain import StoredChain
-from hammer2_cluster.store.chains import own
+from hammer2_cluster.store.chains import dirhash, own
 from hammer2_cluster.store.lock_order import to_be_flushed
 from hammer2_cluster.store.modification import modify
 from hammer2_cluster.store.promises import write_promise
@@ -146,23 +147,26 @@ class Session:
                     return
                 try:
                     await write_promise(volume.device, epoch)
-                except WriteError:  # it has not promised, and what it could write is not known
+                except WriteError as error:  # it has not promised, and what it could write is not known
+                    volume.fail(error)
                     self._failures.disconnected(i, Cause.WRITE)
                 else:
                     control.attempt("Promise", c, i, when=is_asked_for)
 
         with on.at_most(self._patience):  # a node may have a write to flush first
-            async for _ in on.ask(root, promise, until=self._may("Win")):
+            async for _ in on.ask(root, promise, until=self._has_enough_promises):
                 pass
         if not control.may("Win", c) and not on.is_out_of_patience():  # or nobody has waited for them
             for i in root.late():
                 self._failures.disconnected(i, Cause.STALL)  # it may answer when it has been mounted anew
+        if control.may("Win", c) and (best := self._prior_tid()) < self._failures.evidence.committed:
+            self.end()
+            self._failures.evidence.require(best)
         self._go_on_with("Win", "too few masters promise")
 
         tid = self._tid()
         if brought is not None:
-            state, _, tids = control.now
-            prior = tids[state.clients[c].prior_tid]
+            prior = self._prior_tid()
             brought[tid] = brought.get(prior, prior)
 
         async def restamp(i: int) -> None:
@@ -170,12 +174,12 @@ class Session:
                 return
             chain = own(deref(root.array[i].chain))
             async with chain.volume.settling(), to_be_flushed(chain):  # nobody is in the middle of a change then
-                if chain.flags & CHAIN_FLUSH_MASK:
+                if self._has_leftovers(chain):
                     self._failures.disconnected(i, Cause.STALL)  # it never heard the end of a write
                 if not control.attempt("Restamp", c, i, when=lambda: self._tid() == tid):  # of no later session
                     return
                 self._failures.stamped(i)
-                await self._flush(chain, tid)
+                await self._stamp(chain, tid)
             await self._sync(i, chain.volume, tid)
 
         def is_decided() -> bool:
@@ -195,6 +199,34 @@ class Session:
                 if is_decided() or on.is_out_of_patience():
                     break
         self._go_on_with("Ready", "too few masters have the last version")
+
+    def _prior_tid(self) -> int:
+        state, _, tids = self._control.now
+        return tids[state.clients[self._c].prior_tid]
+
+    def _has_enough_promises(self, _answered: Collection[int]) -> bool:
+        """Wait beyond a majority for the newest master: the majority may include a restored image."""
+        return self._control.may("Win", self._c) and self._prior_tid() >= self._failures.evidence.newest
+
+    def _has_leftovers(self, chain: StoredChain) -> bool:
+        return bool(chain.flags & CHAIN_FLUSH_MASK)
+
+    async def _stamp(self, chain: StoredChain, tid: int) -> None:
+        await self._flush(chain, tid)
+
+    async def leave_receipts(self) -> None:
+        """Tell the nodes that the session's version is committed, without waiting for them."""
+        state, _, tids = self._control.now
+        if state.clients[self._c].phase is not Phase.READY:
+            return
+        tid = tids[state.clients[self._c].tid]
+
+        async def note(i: int) -> None:
+            chain = own(deref(self._root.array[i].chain))
+            if chain.bref.key == dirhash(LABEL):
+                await lineage.write_receipt(chain.volume, tid)
+
+        await self._on.tell(self._root, note)
 
     def _end_lost_sessions(self) -> bool:
         """Epochs that are told apart are few, and a client that has lost its session needs none any more."""
@@ -260,10 +292,11 @@ class Session:
 
     def _is_safe(self) -> bool:
         """Whether a majority of the masters has flushed what it has, and nobody is at changing it."""
-        setup, state = self._control.setup, self._control.state
+        setup, (state, _, tids), evidence = self._control.setup, self._control.now, self._failures.evidence
         told = [answer_tid(setup, node) for i, node in enumerate(state.nodes) if quorum_answers(setup, state, i)]
         return (
-            any(told)
+            bool(told)
+            and tids[told[0]] >= max(evidence.newest, evidence.committed)
             and not self._control.is_half_done
             and not any(client.phase is Phase.WRITE and client.epoch >= epoch_of(told[0]) for client in state.clients)
         )
@@ -433,6 +466,8 @@ class Session:
         """Deliver and flush on the nodes that have done what a majority did, and acknowledge. Raises Unwritten."""
         epoch, tid = self._epoch(), self._tid()
 
+        sent_to = tuple(filter(self._takes_part, range(self._control.setup.masters)))
+
         def lasts() -> bool:
             """What a node comes to late would else be taken for the version of the client's next session."""
             return self._epoch() == epoch
@@ -443,7 +478,7 @@ class Session:
             if decided is None or self._journal.digest(i) != decided:
                 self._failures.write_failed(self._c, i)
             elif self._control.attempt("Deliver", self._c, i, when=lasts):
-                await self._write_out(i, tid)
+                await self._write_out(i, tid, sent_to)
             elif decided != NOTHING:  # the session has ended meanwhile: what is dirty here is nobody's
                 self._failures.disconnected(i, Cause.STALL)
 
@@ -530,13 +565,15 @@ class Session:
         state, _, tids = self._control.now
         return state.nodes[i].eligible and tids[state.nodes[i].volatile_tid] > tid
 
-    async def _write_out(self, i: int, tid: int) -> None:
+    async def _write_out(self, i: int, tid: int, sent_to: Collection[int]) -> None:
         """At a node: make durable what it has in memory, as this version, whatever the node is said to have by now."""
         chain = own(deref(self._root.array[i].chain))
         async with to_be_flushed(chain):
             if self._is_stamped(i, tid):
                 return
             await self._flush(chain, tid)
+            if chain.bref.key == dirhash(LABEL):
+                chain.volume.header.lineage = lineage.after_write(chain.volume.header.lineage, tid, sent_to)
         await self._sync(i, chain.volume, tid)
 
     async def _flush(self, chain: StoredChain, tid: int) -> None:

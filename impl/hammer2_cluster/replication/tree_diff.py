@@ -7,13 +7,15 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core.objects import Blockref, ClusterItem, Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import FullError, ReadError, WriteError
+from hammer2_cluster.filesystem.replicas import Copies, Replicas, leading
 from hammer2_cluster.operations.lookups import Element, element
 from hammer2_cluster.operations.modifying import Edited, copy_edited
 from hammer2_cluster.store import lookup
 from hammer2_cluster.store.blockref import NO_CHECK, Entry
 from hammer2_cluster.store.chain import StoredChain
+from hammer2_cluster.store.check_codes import check_code
 from hammer2_cluster.store.deletion import delete
-from hammer2_cluster.store.inode_data import is_direct
+from hammer2_cluster.store.inode_data import InodeData, is_direct
 from hammer2_cluster.store.insertion import create
 from hammer2_cluster.store.modification import modify
 from hammer2_cluster.store.volume import Volume, entries_in, parent_of
@@ -187,6 +189,39 @@ async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, b
             copy_edited(REPAIRED, Edited(entry.type, entry.length, bytearray(content)), deref(chain.data))
             chain.bref.methods, chain.check = entry.methods, entry.check
             chain.stamp = UNDER_WAY
+        finally:
+            root.volume.unlock(chain)
+
+
+async def placeholder(replicas: Replicas, copies: Copies) -> tuple[Entry, bytes]:
+    """Return a stand-in for an element that no node can read. It fails its check code, so the loss stays visible."""
+    entry = leading(copies)
+    content = bytearray(entry.length)
+    if entry.type == BrefType.INODE:
+        InodeData(name=await replicas.name(copies)).write(content)
+        # Not the source's check code: a scrub could then fill in a table that points into another medium.
+        entry = entry._replace(check=check_code(entry.methods, content[:-1] + b"\1"))
+    return entry, bytes(content)
+
+
+async def write_block(volume: Volume, entry: Entry, content: bytes) -> None:
+    """Write a block ahead of the flush. Raises WriteError, and the volume has failed then."""
+    try:
+        await volume.device.write(entry.offset, content)
+    except WriteError as error:
+        volume.fail(error)
+        raise
+
+
+async def put_placeholder(root: StoredChain, path: Path, entry: Entry, content: bytes) -> None:
+    """Store a placeholder below the inode at a path. Raises ReadError, WriteError."""
+    async with inode_at(root, path) as item:
+        await remove_at(item, entry.key)
+        bref = Blockref(entry.type, key=entry.key, keybits=entry.keybits)
+        chain = await new_element(item, root.pmp, bref, entry.length)
+        try:
+            await write_block(root.volume, chain.entry(), content)
+            chain.check, chain.written, chain.stamp = entry.check, True, entry.mirror_tid
         finally:
             root.volume.unlock(chain)
 

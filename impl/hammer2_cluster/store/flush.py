@@ -5,6 +5,7 @@ its parent, up to the root of the PFS and into the super-root's table. None of t
 sync writes the header. Whatever fails on the way, the medium holds what the last header leads to.
 """
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import DeviceError, ReadError
 from hammer2_cluster.store.block_table import BlockTable
 from hammer2_cluster.store.blockref import Entry
@@ -160,6 +161,16 @@ async def _update_parent(chain: StoredChain, tid: int) -> None:
         clear(chain, ChainFlag.UPDATE)
         volume.unlock(parent)
     volume.drop(chain)
+
+
+async def restamp(root: StoredChain, tid: int) -> None:
+    """Give the flushed version of a PFS a new tid, and leave its changes in memory. The caller locks its parent."""
+    parent = deref(parent_of(root))
+    await modify(parent)
+    if not parent.error:
+        table = parent.table()
+        table.insert(table.remove(deref(table.find(root.bref.key)))._replace(mirror_tid=tid))
+        root.bref.mirror_tid = tid
 
 
 async def sync(volume: Volume, tid: int) -> None:

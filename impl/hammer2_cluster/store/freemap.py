@@ -173,6 +173,13 @@ class Freemap:
             self._come_free.append(data_off)
         return count == 1
 
+    def recount(self, references: Iterable[int]) -> None:
+        """Replace all counts by those of these references. Freed extents are usable after the next mount."""
+        self.counts[:] = b"".join(empty_leaf(zone, self.size) for zone in range(zones(self.size)))
+        self._touched.update(range(zones(self.size)))
+        for data_off in references:
+            self.hold(data_off)
+
     def give_back(self, data_off: int) -> None:
         """An extent that no entry refers to will be free after the next commit."""
         if self.count(data_off):

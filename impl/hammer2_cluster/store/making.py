@@ -6,7 +6,14 @@ from hammer2_cluster.device.device import MIN_BLOCK_BYTES, Device, DeviceError, 
 from hammer2_cluster.store.flush import sync
 from hammer2_cluster.store.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.store.insertion import create
-from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, INDIRECT_RADIX, PROMISE_OFFSET, header_offset
+from hammer2_cluster.store.layout import (
+    HEADER_BYTES,
+    HEADER_COUNT,
+    INDIRECT_RADIX,
+    PROMISE_OFFSET,
+    RECEIPT_OFFSET,
+    header_offset,
+)
 from hammer2_cluster.store.lookup import first_entry
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import (
@@ -44,7 +51,8 @@ async def format_volume(
     header = VolumeHeader(device.size, 0, 0, indirect_radix, check, volume_id, clid, slot, nodes)
     for place in range(HEADER_COUNT):
         await device.write(header_offset(place), bytes(HEADER_BYTES))
-    await device.write(PROMISE_OFFSET, bytes(MIN_BLOCK_BYTES))
+    for offset in (PROMISE_OFFSET, RECEIPT_OFFSET):
+        await device.write(offset, bytes(MIN_BLOCK_BYTES))
     for offset in header.offsets():  # generation 0, without a super-root: what the first flush is seen to follow
         await device.write(offset, header.pack())
     await device.sync()
@@ -110,13 +118,15 @@ async def open_volume(
     header = found.current(confirmed_tid, latest_tid)
     if found.doubt and (must_settle or header.mirror_tid < confirmed_tid):
         raise BadVolumeError(found.doubt)
+    volume = Volume(device, header, hmp, name, waiting)
+    volume.is_settled = not found.doubt
     try:
         if not found.doubt:
             await _settle(device, found, header)
     except WriteError:
         if must_settle:
             raise
-    volume = Volume(device, header, hmp, name, waiting)
+        volume.is_settled = False
     volume.unreadable = found.doubt
     volume.highest_tid = found.highest_tid
     await volume.freemap.load(device, header)

@@ -10,6 +10,13 @@ from hammer2_cluster.store.volume_header import BadVolumeError, Generations, con
 NOT_THERE = "not there"
 
 
+def in_one_line(trouble: Sequence[str]) -> str:
+    """Say why none of the nodes takes part."""
+    if len({*trouble}) == 1:
+        return f"all nodes: {trouble[0]}"
+    return "; ".join(f"node {n}: {why.removeprefix(f'node {n}: ')}" for n, why in enumerate(trouble))
+
+
 class Members(NamedTuple):
     """A store's devices by slot: as many as were made together, even if the last ones are missing."""
 

@@ -65,6 +65,10 @@ class Volume:
         """Why something did not fit since the last flush became durable."""
         self.pins: Final[dict[object, bytes]] = {}
         """Who reads a virtual snapshot (L1440-1443), and what that has: while he does, none of it is used again."""
+        self.staged: Final[dict[object, Entry]] = {}
+        """Blocks that a resync has written for snapshots, and that no table refers to yet."""
+        self.is_settled = True
+        """False if it was opened for reading although its headers allow no further generation."""
         self.is_copied_to = False
         """Whether what is in memory and not on the medium is of a resynchronization alone."""
         self.prepared: bytes | None = None

@@ -41,6 +41,7 @@ SROOT_AT: Final = 0x200
 """The block set of the super-root."""
 FREEMAP_AT: Final = 0x400
 """The block set of the freemap."""
+_LINEAGE: Final = slice(0x600, 0x680)
 _SET_BYTES: Final = SET_COUNT * BLOCKREF_BYTES
 _CRC_AT: Final = HEADER_BYTES - 4
 
@@ -76,6 +77,9 @@ class VolumeHeader:
     freemap: bytearray = field(default_factory=lambda: bytearray(_SET_BYTES))
     """Block set: the freemap nodes."""
 
+    lineage: bytes = bytes(_LINEAGE.stop - _LINEAGE.start)
+    """The writes that each master took part in (see ``lineage``); zeros if unknown."""
+
     def pack(self) -> bytes:
         """To a block of HEADER_BYTES."""
         block = bytearray(HEADER_BYTES)
@@ -96,6 +100,7 @@ class VolumeHeader:
         )
         block[SROOT_AT : SROOT_AT + _SET_BYTES] = self.sroot
         block[FREEMAP_AT : FREEMAP_AT + _SET_BYTES] = self.freemap
+        block[_LINEAGE] = self.lineage
         block[_CRC_AT:] = crc32.iscsi(block[:_CRC_AT]).to_bytes(4, "little")
         return bytes(block)
 
@@ -107,8 +112,10 @@ class VolumeHeader:
         _, version, slot, nodes, radix, check, size, generation, tid, volume_id, clid = _FIELDS.unpack_from(block)
         if version != FORMAT_VERSION:
             raise BadVolumeError(f"format version {version}, expected {FORMAT_VERSION}: made by another release")
-        sets = (bytearray(block[at : at + _SET_BYTES]) for at in (SROOT_AT, FREEMAP_AT))
-        return cls(size, generation, tid, radix, check, volume_id, clid, slot, nodes, *sets)
+        sroot, freemap = (bytearray(block[at : at + _SET_BYTES]) for at in (SROOT_AT, FREEMAP_AT))
+        return cls(
+            size, generation, tid, radix, check, volume_id, clid, slot, nodes, sroot, freemap, bytes(block[_LINEAGE])
+        )
 
     @slow_contracts.require(lambda self: self.generation >= 0)
     @slow_contracts.ensure(lambda result: result[1] == result[0] + HEADER_BYTES)

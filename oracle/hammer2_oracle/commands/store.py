@@ -1,16 +1,14 @@
 """``hammer2-cluster store``: run a real cluster on file-backed nodes."""
 
 import json
-import sys
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import IO
 
 import click
 
 from hammer2_oracle.commands import store_failures
-from hammer2_oracle.commands.store_options import Size, a_store_command, directory_argument
-from hammer2_oracle.terminal.options import json_option, semantics_option
+from hammer2_oracle.commands.store_options import Size, a_store_command, directory_argument, node_argument
+from hammer2_oracle.terminal.options import complain, json_option, semantics_option
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
@@ -49,15 +47,22 @@ def init(semantics: Semantics, directory: Path, masters: int, slaves: int, size:
 @a_store_command
 def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> Status:
     """Put a file (- for standard input) into the store, in place of one of that name; it is durable at the end."""
-    from hammer2_oracle.store.directory import byte_progress, changing, mounted, name_of, opened, pieces_of, source
+    from hammer2_cluster.filesystem.file_data import WrongSizeError
+    from hammer2_oracle.store.directory import StoreError, byte_progress, cluster_in, name_of, source
 
     if name is None and file == "-":
         raise click.UsageError("expected a NAME for what comes from standard input")
-    with opened(directory, semantics, must_write=True) as cluster, source(file) as (content, size):
-        filesystem = mounted(cluster)
-        with byte_progress("put", size) as counter, changing(cluster, filesystem):
-            pieces = counted(pieces_of(content, size, file), counter.advance)
-            cluster.run(filesystem.put(name_of(Path(file).name if name is None else name), pieces, size))
+    try:
+        with (
+            cluster_in(directory, semantics) as cluster,
+            source(file) as (content, size),
+            byte_progress("put", size) as counter,
+        ):
+            cluster.put(name_of(Path(file).name if name is None else name), content, progress=counter.advance)
+    except WrongSizeError:
+        raise StoreError(f"{file}: changed while it was read, nothing was stored") from None
+    except OSError as error:
+        raise StoreError(f"{file}: {error.strerror}") from None
     return Status.AGREE
 
 
@@ -77,24 +82,11 @@ def counted(pieces: Iterable[bytes], advance: Callable[[int], None]) -> Iterator
 @a_store_command
 def get(semantics: Semantics, directory: Path, name: str, file: Path | None, label: str | None) -> Status:
     """Write a file of the store to FILE, or to standard output (also -). FILE appears when it is complete."""
-    from hammer2_oracle.store.directory import byte_progress, complete, mounted, name_of, opened
+    from hammer2_oracle.store.directory import cluster_in
+    from hammer2_oracle.store.files import copy_out
 
-    with opened(directory, semantics, must_write=False) as cluster:
-        filesystem = mounted(cluster, label)
-        size = cluster.run(filesystem.size_of(name_of(name)))
-        with byte_progress("get", size) as counter:
-
-            async def write_to(target: IO[bytes]) -> None:
-                async for piece in filesystem.read(name_of(name)):
-                    target.write(piece)
-                    counter.advance(len(piece))
-
-            if file is None or file == Path("-"):
-                cluster.run(write_to(sys.stdout.buffer))
-                sys.stdout.buffer.flush()
-            else:
-                with complete(file, directory) as target:
-                    cluster.run(write_to(target))
+    with cluster_in(directory, semantics, read_only=True) as cluster:
+        copy_out(cluster, directory, name, file, label)
     return Status.AGREE
 
 
@@ -105,24 +97,40 @@ def get(semantics: Semantics, directory: Path, name: str, file: Path | None, lab
 @click.pass_obj
 @a_store_command
 def list_files(semantics: Semantics, directory: Path, label: str | None, as_json: bool) -> Status:
-    """List the files: size in bytes, and name."""
-    from hammer2_cluster.filesystem.directory import printable
-    from hammer2_oracle.store.directory import mounted, name_in_json, opened
+    """List the files: size in bytes, and name. Status 1 if an entry is damaged."""
+    from hammer2_oracle.store.directory import cluster_in
+    from hammer2_oracle.store.files import show_listing
 
-    with opened(directory, semantics, must_write=False) as cluster:
-        filesystem = mounted(cluster, label)
+    with cluster_in(directory, semantics, read_only=True) as cluster:
+        return show_listing(cluster, label, {"command": "store ls"} if as_json else None)
 
-        async def names() -> list[tuple[bytes, int]]:
-            return sorted([listed async for listed in filesystem.names()])
 
-        files = cluster.run(names())
-    if as_json:
-        rows = [name_in_json(name) | {"size": size} for name, size in files]
-        click.echo(json.dumps({"command": "store ls", "files": rows}))
-    else:
-        for name, size in files:
-            click.echo(f"{size:>12} {printable(name)}")
-    return Status.AGREE
+@store.command
+@directory_argument
+@node_argument
+@click.argument("name", required=False)
+@click.argument("file", required=False, type=click.Path(path_type=Path))
+@snapshot_option
+@click.option("--old", is_flag=True, help="Read the image that an unfinished replace has kept.")
+@json_option
+@a_store_command
+def rescue(
+    directory: Path, node: int, name: str | None, file: Path | None, label: str | None, old: bool, as_json: bool
+) -> Status:
+    """List the files of one node, or copy NAME to FILE, without a quorum. Read-only; the data may be stale."""
+    from hammer2_cluster.api.directory import OLD
+    from hammer2_cluster.api.reader import Rescue, encoded
+    from hammer2_oracle.store.directory import name_in_json, named_errors
+    from hammer2_oracle.store.files import copy_out, show_listing
+
+    with Rescue(directory / f"{node}.img{OLD if old else ''}") as image, named_errors(directory):
+        complain(f"possibly stale: reading node {node} alone, at tid {image.tid}")
+        if name is not None:
+            copy_out(image, directory, name, file, label)
+            return Status.AGREE
+        snapshots = [name_in_json(encoded(it)) for it in image.snapshots()]
+        fields = {"command": "store rescue", "possibly_stale": True, "tid": image.tid, "snapshots": snapshots}
+        return show_listing(image, label, fields if as_json else None)
 
 
 @store.command("rm")
@@ -132,12 +140,10 @@ def list_files(semantics: Semantics, directory: Path, label: str | None, as_json
 @a_store_command
 def remove(semantics: Semantics, directory: Path, name: str) -> Status:
     """Remove a file."""
-    from hammer2_oracle.store.directory import changing, mounted, name_of, opened
+    from hammer2_oracle.store.directory import cluster_in, name_of
 
-    with opened(directory, semantics, must_write=True) as cluster:
-        filesystem = mounted(cluster)
-        with changing(cluster, filesystem):
-            cluster.run(filesystem.remove(name_of(name)))
+    with cluster_in(directory, semantics) as cluster:
+        cluster.remove(name_of(name))
     return Status.AGREE
 
 
@@ -149,31 +155,32 @@ def remove(semantics: Semantics, directory: Path, name: str) -> Status:
 @a_store_command
 def snapshot(semantics: Semantics, directory: Path, label: str, delete: bool) -> Status:
     """Freeze the contents under a label; get and ls can read from it."""
-    from hammer2_oracle.store.directory import mounted, name_of, opened, writing
+    from hammer2_oracle.store.directory import cluster_in, name_of
 
-    with opened(directory, semantics, must_write=True) as cluster:
-        filesystem = mounted(cluster)
-        change = filesystem.remove_snapshot if delete else filesystem.snapshot
-        with writing(cluster, filesystem):
-            cluster.run(change(name_of(label)))
+    with cluster_in(directory, semantics) as cluster:
+        (cluster.delete_snapshot if delete else cluster.snapshot)(name_of(label))
     return Status.AGREE
 
 
 @store.command
 @directory_argument
 @json_option
+@click.option("--check", is_flag=True, help="Exit with status 1 unless the store is healthy.")
 @click.pass_obj
 @a_store_command
-def status(semantics: Semantics, directory: Path, as_json: bool) -> Status:
-    """Show each node, what they decide together: the quorum, the focus, and why; and who waits for resync."""
-    from hammer2_oracle.store.directory import opened
-    from hammer2_oracle.store.failures import CAUSES, UNREADABLE, kept, remembered
-    from hammer2_oracle.store.status import report
+def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) -> Status:
+    """Show the nodes, the quorum, the focus and the resync queue. Works beside another command."""
+    from hammer2_oracle.store.directory import StoreError
+    from hammer2_oracle.store.status import show
 
-    with opened(directory, semantics, must_write=False) as cluster:
-        missed, unreadable = remembered(directory, CAUSES), remembered(directory, UNREADABLE)
-        report(cluster, semantics, as_json, kept(directory), missed, unreadable)
-    return Status.AGREE
+    try:
+        is_healthy = show(directory, semantics, as_json)
+    except StoreError as error:
+        if not check:
+            raise
+        complain(str(error))
+        is_healthy = False
+    return Status.DIFFER if check and not is_healthy else Status.AGREE
 
 
 @store.command

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from hammer2_oracle.commands.store_options import Size, a_store_command, directory_argument, node_argument
-from hammer2_oracle.store.failures import How, change, forget
+from hammer2_oracle.store.failures import How, change
 from hammer2_oracle.terminal.options import json_option
 from hammer2_oracle.terminal.status import Status
 
@@ -52,12 +52,8 @@ def reconnect(directory: Path, node: int) -> Status:
 @json_option
 @a_store_command
 def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Status:
-    """Give a node a new, empty image; it votes once that is recorded, and everything is copied to it as by resync."""
-    from hammer2_oracle.store.replace import put_new_image
-
-    put_new_image(directory, node, size)
-    _change(directory, node, None)
-    return _resynchronized(directory, as_json)
+    """Give a node a new image and fill it. The old one stays as NODE.img.old until the new one is complete."""
+    return _resynchronized(directory, as_json, node, size)
 
 
 @click.command
@@ -65,15 +61,14 @@ def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Stat
 @json_option
 @a_store_command
 def resync(directory: Path, as_json: bool) -> Status:
-    """Bring every node into step that is there: what changed is copied. Status 1 if one does not get there."""
+    """Copy what changed to every node, check every block, and repair damage. Status 1 if a node is left faulty."""
     return _resynchronized(directory, as_json)
 
 
-def _resynchronized(directory: Path, as_json: bool) -> Status:
+def _resynchronized(directory: Path, as_json: bool, replaced: int | None = None, size: int | None = None) -> Status:
     from hammer2_oracle.store.resync import resynchronize, show
 
-    nodes = resynchronize(directory)
-    forget(directory, [node.node for node in nodes if node.in_step])
+    nodes = resynchronize(directory, replaced, size)
     if as_json:
         click.echo(json.dumps({"command": "store resync", "nodes": [node._asdict() for node in nodes]}))
     else:

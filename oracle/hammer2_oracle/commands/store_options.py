@@ -31,14 +31,16 @@ class Size(click.ParamType[int]):
 
 
 def a_store_command(function: Callable[P, Status]) -> Callable[P, Status]:
-    """Whatever is wrong with a store ends as one line and status 2."""
+    """End a refused command with one line and status 2, and one whose outcome is unknown with status 3."""
 
     @wraps(function)
     def run(*args: P.args, **kwargs: P.kwargs) -> Status:
-        from hammer2_oracle.store.directory import StoreError
+        from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
 
         try:
             return function(*args, **kwargs)
+        except UnknownOutcomeError as error:
+            raise Ending(Status.UNDECIDED, str(error)) from None
         except StoreError as error:
             raise Ending(Status.BAD_INPUT, str(error)) from None
 

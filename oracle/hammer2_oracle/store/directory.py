@@ -1,107 +1,39 @@
-"""A store in a directory: one image file per node, 0.img, 1.img, ... in slot order."""
+"""Open stores and local files for the ``store`` commands."""
 
 import os
-import re
 import shutil
-import stat
 import sys
 import tempfile
-import uuid
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import IO, Final
+from typing import IO
 
+from hammer2_cluster.api.cluster import Cluster
+from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.content import PIECE_BYTES, has_size
+from hammer2_cluster.api.directory import IMAGE, OLD, UNFINISHED, Directory, images, in_words, members_in
+from hammer2_cluster.api.directory import initialize as make_store
+from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
+from hammer2_cluster.api.media import unique_id
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.device.device import BusyError, Device, DeviceError
-from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.device.device import DeviceError
+from hammer2_cluster.device.file import sync_directory
 from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError, about, shown
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.local import Store
-from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.members import Members, members_of
-from hammer2_cluster.store.promises import begin_epoch
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_oracle.store import failures
-from hammer2_oracle.store.timed_device import TimedDevice
 from hammer2_oracle.terminal.options import complain
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.semantics import Semantics
-from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.vocabulary import PfsType
 
-IMAGE: Final = re.compile(r"([0-7])\.img")
-UNFINISHED: Final = ".unfinished"
-"""Behind the name of an image that init is still making."""
-PIECE_BYTES: Final = 1 << 20
+__all__ = ["StoreError", "images", "members_in", "sync_directory", "unique_id"]  # released from here
 
 
-class StoreError(Exception):
-    """A store cannot be used, or not in this way. The text is one clear line."""
-
-
-def unique_id() -> bytes:
-    """16 bytes that nobody else has."""
-    return uuid.uuid4().bytes
-
-
-def images(directory: Path) -> list[Path | None]:
-    """The images of a store by slot, None in gaps. Raises StoreError if there is none."""
-    try:
-        paths = list(directory.iterdir())
-    except OSError as error:
-        raise StoreError(f"{directory}: {error.strerror}") from None
-    if _is_unfinished({path.name for path in paths}):
-        raise StoreError(f"{directory}: init was interrupted here, or is at work; run it again")
-    found = {int(match[1]): path for path in paths if (match := IMAGE.fullmatch(path.name))}
-    if not found:
-        raise StoreError(f"{directory}: no images, expected 0.img, 1.img, ...")
-    return [found.get(slot) for slot in range(max(found) + 1)]
-
-
-@contextmanager
-def members_in(directory: Path, *, must_write: bool) -> Iterator[Members]:
-    """The images of a store, open and locked, and why one takes no part. Raises StoreError if someone has one open.
-
-    must_write: False lets images take part that can only be read.
-    """
-    paths = images(directory)
-    try:
-        failing = failures.kept(directory)
-    except ValueError as error:
-        raise StoreError(str(error)) from None
-    with ExitStack() as stack:
-        devices: list[Device | None] = []
-        why: list[str] = []
-        for slot, path in enumerate(paths):
-            how = failing.get(slot)
-            devices.append(None)
-            why.append(failures.ABSENT.get(how, ""))
-            try:
-                if path is not None and how not in failures.ABSENT:  # a process that hangs may have it open for ever
-                    device = stack.enter_context(closing(_device(path, must_write)))
-                    devices[-1] = failures.struck(device, how)
-            except BusyError as error:
-                raise StoreError(str(error)) from None
-            except DeviceError as error:
-                why[-1] = str(error)
-        members = at_once(members_of(devices))
-        for slot, trouble in enumerate(why):
-            members.trouble[slot] = trouble or members.trouble[slot]
-        yield members
-
-
-def _device(path: Path, must_write: bool) -> TimedDevice:
-    def opened() -> FileDevice:
-        try:
-            return FileDevice(path)
-        except BusyError:
-            raise
-        except DeviceError:
-            if must_write:
-                raise
-            return FileDevice(path, writable=False)
-
-    return TimedDevice(opened, str(path))
+class _FileError(StoreError):
+    """A file outside the store cannot be used."""
 
 
 @contextmanager
@@ -121,6 +53,8 @@ def opened(directory: Path, semantics: Semantics, *, must_write: bool) -> Iterat
                 if trouble:
                     complain(f"node {node} takes no part: {trouble}")
             yield store
+        except StoreError:
+            raise
         except FilesystemError as error:
             if not isinstance(error, UnavailableError):  # which says itself who is to blame
                 _name_who_dropped_out(store)
@@ -163,72 +97,29 @@ def _name_who_dropped_out(store: Store) -> None:
 
 
 def initialize(directory: Path, types: Sequence[int], size: int, semantics: Semantics) -> None:
-    """Make a store: a directory, an image of ``size`` bytes for each type. Raises StoreError with nothing made.
+    """Make a store with an image of ``size`` bytes for each type. Raises StoreError with nothing made."""
+    make_store(directory, types, size, semantics, complain)
 
-    The images have other names until all of them are complete; what an interrupted run has left is replaced.
-    """
-    if not 1 <= len(types) <= MAXCLUSTER:
-        raise StoreError(f"a cluster has 1 to {MAXCLUSTER} nodes, not {len(types)}")
-    made_directory = not directory.exists()
-    made: list[FileDevice] = []
+
+@contextmanager
+def named_errors(directory: Path) -> Iterator[None]:
+    """Turn the failures of a store into StoreErrors that name it. An unknown outcome stays what it is."""
     try:
-        directory.mkdir(parents=True, exist_ok=True)
-        _make_room(directory)
-        made.extend(FileDevice.make(directory / f"{slot}.img{UNFINISHED}", size) for slot in range(len(types)))
-        Store.make(made, types, unique_id, semantics=semantics).close()
-        for device in reversed(made):  # 0.img is the last to appear: without it, the others are unfinished too
-            device.path.replace(device.path.with_suffix(""))
-        sync_directory(directory)
-    except BaseException as error:
-        for device in made:
-            device.close()
-            device.path.unlink(missing_ok=True)
-            device.path.with_suffix("").unlink(missing_ok=True)
-        if made_directory and directory.is_dir() and not any(directory.iterdir()):
-            directory.rmdir()
-        if isinstance(error, OSError):
-            raise StoreError(f"{error.filename or directory}: {error.strerror}") from None
-        if isinstance(error, (ValueError, DeviceError, FilesystemError, Fatal)):
-            raise StoreError(in_words(error)) from None
+        yield
+    except (UnknownOutcomeError, _FileError):
         raise
+    except (FilesystemError, BadVolumeError, DeviceError, Fatal) as error:
+        raise StoreError(f"{directory}: {in_words(error)}") from None
 
 
-def _is_unfinished(names: set[str]) -> bool:
-    return "0.img" not in names and f"0.img{UNFINISHED}" in names
-
-
-def _make_room(directory: Path) -> None:
-    """Take away what an init that was killed has left. Raises StoreError if there is a store, or an init at work."""
-    names = {path.name for path in directory.iterdir()}
-    there = sorted(filter(IMAGE.fullmatch, names))
-    unfinished = sorted(name for name in names if IMAGE.fullmatch(name.removesuffix(UNFINISHED)) and name not in there)
-    if there and not _is_unfinished(names):
-        raise StoreError(f"{directory / there[0]}: is there already")
-    for name in unfinished:
-        try:
-            FileDevice(directory / name).close()
-        except BusyError as error:
-            raise StoreError(str(error)) from None
-        except DeviceError:
-            pass  # cut short: nobody has it open
-    if unfinished:
-        complain(f"{directory}: an init was interrupted here, what it left is replaced")
-    for name in (*there, *reversed(unfinished)):  # 0.img.unfinished says what the others are
-        (directory / name).unlink()
-
-
-def sync_directory(directory: Path) -> None:
-    """Make the names in it durable."""
-    file = os.open(directory, os.O_RDONLY)
-    try:
-        os.fsync(file)
-    finally:
-        os.close(file)
-
-
-def in_words(error: Exception) -> str:
-    """What went wrong; the original's own ways to end are named as such."""
-    return f"the original would not survive this: {error}" if isinstance(error, Fatal) else str(error)
+@contextmanager
+def cluster_in(directory: Path, semantics: Semantics = REPAIRED, *, read_only: bool = False) -> Iterator[Cluster]:
+    """Open a store for one command, and name the nodes that it did without. Raises StoreError."""
+    connection = Connection(Directory(directory, must_write=not read_only), semantics, read_only=read_only)
+    with Cluster(connection, auto_resync=False) as cluster, named_errors(directory):
+        yield cluster
+        for node, warning in cluster.warnings.items():
+            complain(f"node {node} {warning}")
 
 
 def name_in_json(name: bytes) -> dict[str, str | None]:
@@ -269,11 +160,9 @@ def interrupted(what_became_of_it: str) -> Iterator[None]:
 
 
 @contextmanager
-def writing(store: Store, filesystem: Filesystem) -> Iterator[None]:
-    """What becomes durable in here has tids that no node has, not even one that is away."""
+def writing(store: Store, filesystem: Filesystem) -> Iterator[None]:  # noqa: ARG001 - released parameters
+    """Report Ctrl-C as an unknown outcome."""
     with interrupted("while it was written: it is done as a whole, or not at all"):
-        if None in store.volumes:  # who knows what it has
-            filesystem.tid = max(filesystem.tid, store.run(begin_epoch(store.volumes)))
         yield
 
 
@@ -294,7 +183,7 @@ def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
     """
     file = file.resolve()
     if _is_an_image(file, store):
-        raise StoreError(f"{file}: is an image of the store")
+        raise _FileError(f"{file}: is an image of the store")
     special = file.exists() and not file.is_file()
     part = file if special else file.with_name(f".{os.getpid()}.part")
     try:
@@ -307,12 +196,12 @@ def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
             if not special:
                 part.unlink(missing_ok=True)
     except OSError as error:
-        raise StoreError(f"{file}: {error.strerror}") from None
+        raise _FileError(f"{file}: {error.strerror}") from None
 
 
 def _is_an_image(file: Path, store: Path) -> bool:
     """Whether it is one of the store's images, or would be taken for one."""
-    if file.parent == store.resolve() and IMAGE.fullmatch(file.name.removesuffix(UNFINISHED)):
+    if file.parent == store.resolve() and IMAGE.fullmatch(file.name.removesuffix(UNFINISHED).removesuffix(OLD)):
         return True
     return file.exists() and any(path is not None and path.samefile(file) for path in images(store))
 
@@ -327,22 +216,22 @@ def pieces_of(content: IO[bytes], size: int, file: str) -> Iterator[bytes]:
                 break
             yield piece
     except OSError as error:
-        raise StoreError(f"{file}: {error.strerror}") from None
+        raise _FileError(f"{file}: {error.strerror}") from None
     if done != size:
-        raise StoreError(f"{file}: changed while it was read, nothing was stored")
+        raise _FileError(f"{file}: changed while it was read, nothing was stored")
 
 
 @contextmanager
 def source(file: str) -> Iterator[tuple[IO[bytes], int]]:
     """A file, or - for standard input, and its size in bytes. What cannot be measured is copied. Raises StoreError."""
     if file == "-" and sys.stdin is None:
-        raise StoreError("standard input: is closed")
+        raise _FileError("standard input: is closed")
     with ExitStack() as stack:
         try:
             content: IO[bytes] = (
                 sys.stdin.buffer if file == "-" else stack.enter_context(open(file, "rb"))  # noqa: PTH123 - any bytes
             )
-            if not _is_plain(content):
+            if not has_size(content):
                 copy = stack.enter_context(tempfile.TemporaryFile())
                 shutil.copyfileobj(content, copy)
                 copy.seek(0)
@@ -351,17 +240,8 @@ def source(file: str) -> Iterator[tuple[IO[bytes], int]]:
             size = content.seek(0, os.SEEK_END) - start
             content.seek(start)
         except OSError as error:
-            raise StoreError(f"{file}: {error.strerror}") from None
+            raise _FileError(f"{file}: {error.strerror}") from None
         yield content, size
-
-
-def _is_plain(content: IO[bytes]) -> bool:
-    """Whether it is a file whose size is known; those of /proc say 0."""
-    try:
-        status = os.fstat(content.fileno())
-    except (OSError, AttributeError):
-        return content.seekable()
-    return stat.S_ISREG(status.st_mode) and status.st_size > 0
 
 
 class Counter:

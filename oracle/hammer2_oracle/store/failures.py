@@ -1,115 +1,29 @@
-"""What is kept with a store from one command to the next: who was told to fail, who is behind, who cannot read all."""
+"""The released location of ``hammer2_cluster.api.notes``."""
 
-import fcntl
-import json
-import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
-from enum import Enum
-from pathlib import Path
-from typing import Final
+from hammer2_cluster.api.notes import (
+    ABSENT,
+    CAUSES,
+    FILE,
+    UNREADABLE,
+    How,
+    change,
+    forget,
+    kept,
+    remember,
+    remembered,
+    struck,
+)
 
-from hammer2_cluster.device.device import Device
-from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.layout import RESERVED_BYTES
-
-FILE: Final = "failures.json"
-CAUSES: Final = "causes.json"
-"""For nodes that have missed a write: what they missed the first one by."""
-UNREADABLE: Final = "unreadable.json"
-"""For nodes that could not read something, though they are in step: the first of it (L1388-1393)."""
-
-
-class How(Enum):
-    """In which way a node fails."""
-
-    DISCONNECT = "disconnect"
-    READ = "read"
-    WRITE = "write"
-    FULL = "full"
-    STALL = "stall"
-
-
-ABSENT: Final[dict[How | None, str]] = {How.DISCONNECT: "disconnected", How.STALL: "it does not answer"}
-"""Those of which no command waits for anything, and what is said of them."""
-_FAULTS: Final = {
-    How.READ: Fault(Kind.READ_ERROR, range(RESERVED_BYTES, 2**64)),  # the headers can be read: it is known who it is
-    How.WRITE: Fault(Kind.WRITE_ERROR),
-    How.FULL: Fault(Kind.FULL),
-}
-
-
-def kept(directory: Path) -> dict[int, How]:
-    """The nodes that fail, and how. Raises ValueError if the file that says so was tampered with."""
-    path = directory / FILE
-    try:
-        said = json.loads(path.read_text(encoding="utf-8"))
-        return {int(node): How(how) for node, how in said.items()}
-    except FileNotFoundError:
-        return {}
-    except (OSError, ValueError, AttributeError, TypeError) as error:
-        raise ValueError(f"{path}: {error}") from None
-
-
-def change(directory: Path, node: int, how: How | None) -> None:
-    """Let a node fail like this from now on, or be well again if None. Raises OSError, and as kept."""
-    with _alone(directory):
-        failures = {node: how.value for node, how in kept(directory).items()}
-        failures.pop(node, None)
-        _write(directory / FILE, failures if how is None else failures | {node: how.value})
-
-
-@contextmanager
-def _alone(directory: Path) -> Iterator[None]:
-    """Nobody else changes what is kept with a store meanwhile; whoever wants to waits."""
-    file = os.open(directory, os.O_RDONLY)
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(file)
-
-
-def _write(path: Path, said: Mapping[int, str]) -> None:
-    if not said:
-        path.unlink(missing_ok=True)
-        return
-    part = path.with_suffix(".part")
-    part.write_text(json.dumps({str(node): text for node, text in sorted(said.items())}), encoding="utf-8")
-    part.replace(path)
-
-
-def remembered(directory: Path, file: str) -> dict[int, str]:
-    """What is known of nodes, in CAUSES or UNREADABLE. What cannot be read is not known."""
-    try:
-        said = json.loads((directory / file).read_text(encoding="utf-8"))
-        return {int(node): str(why) for node, why in said.items()}
-    except (OSError, ValueError, AttributeError):
-        return {}
-
-
-def remember(directory: Path, file: str, news: dict[int, str]) -> None:
-    """Remember something of nodes of which nothing was known; where it cannot be written, it is not remembered."""
-    _replace(directory, file, lambda before: news | before)
-
-
-def forget(directory: Path, well: Iterable[int]) -> None:
-    """These nodes have everything, and can read it."""
-    well = {*well}
-    for file in (CAUSES, UNREADABLE):
-        _replace(directory, file, lambda before: {node: why for node, why in before.items() if node not in well})
-
-
-def _replace(directory: Path, file: str, changed: Callable[[dict[int, str]], dict[int, str]]) -> None:
-    with suppress(OSError), _alone(directory):
-        before = remembered(directory, file)
-        if (after := changed(before)) != before:
-            _write(directory / file, after)
-
-
-def struck(device: Device, how: How | None) -> Device:
-    """The device as it is while its node fails so, but is there."""
-    if how is None:
-        return device
-    fault = _FAULTS[how]
-    return FaultyDevice(device, faults=[Fault(fault.kind, fault.where)])
+__all__ = [
+    "ABSENT",
+    "CAUSES",
+    "FILE",
+    "UNREADABLE",
+    "How",
+    "change",
+    "forget",
+    "kept",
+    "remember",
+    "remembered",
+    "struck",
+]

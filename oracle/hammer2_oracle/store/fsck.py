@@ -4,8 +4,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import click
-
 from hammer2_cluster.device.device import Device, ReadError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.fsck import Kind, damaged_headers, fsck, used_bytes
@@ -14,6 +12,7 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_oracle.store import failures
 from hammer2_oracle.store.directory import Counter, byte_progress, members_in, name_in_json
+from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
 
 UNREADABLE_KINDS: Final = {Kind.UNREADABLE, Kind.CHECK, Kind.BAD_TABLE}
@@ -73,13 +72,14 @@ def in_json(found: Difference) -> dict[str, object]:
 
 def show(nodes: list[Checked], differing: list[Difference]) -> None:
     """What was found, for people."""
+    screen = Screen()
     for node, blocks, problems, damaged in nodes:
         for problem in problems:
-            click.echo(f"node {node}: {problem}")
+            screen.line(f"node {node}: {problem}")
         for slot in damaged:
-            click.echo(f"node {node}: volume header {slot} is not valid; others are, no harm is done")
-        click.echo(f"node {node}: {counted(blocks, 'block')}, {counted(len(problems), 'problem')}")
+            screen.line(f"node {node}: volume header {slot} is not valid; others are, no harm is done")
+        screen.line(f"node {node}: {counted(blocks, 'block')}, {counted(len(problems), 'problem')}")
     for found in differing:
         where = "; ".join(f"node{'s' * (len(group) > 1)} {', '.join(map(str, group))}" for group in found.groups)
         of = f"{shown(found.of.label)}, tid {found.of.mirror_tid}"
-        click.echo(f"{of}: {shown(found.name)} is not the same on {where}")
+        screen.line(f"{of}: {shown(found.name)} is not the same on {where}")

@@ -3,15 +3,13 @@
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
-from hammer2_cluster.core.retry import Patience
-from hammer2_cluster.filesystem.directory import FilesystemError, about, printable, with_name
+from hammer2_cluster.api.repair import NodeReport
+from hammer2_cluster.filesystem.directory import about, printable
 from hammer2_cluster.replication import replacements
-from hammer2_cluster.replication.failures import ROOT
 from hammer2_cluster.service import Service
-from hammer2_oracle.store.directory import StoreError, members_in
-from hammer2_oracle.store.failures import UNREADABLE, remembered
+from hammer2_oracle.store.directory import cluster_in
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_proofs.support.progress import progress_display
 
@@ -19,53 +17,25 @@ SECONDS: Final = 0.5
 """Between two looks whether somebody has given up."""
 
 
-class Node(NamedTuple):
-    """What became of a node."""
-
-    node: int
-    in_step: bool
-    why: str
-    """Why it is not, or nothing."""
-    passes: int
-    copied: int
-    """Blocks."""
-    removed: int
-    """Elements."""
-    skipped: int
-    """Elements that were the same, with all that is below them."""
-    removed_snapshots: list[str]
-    """Those that it has given up to make room."""
+Node = NodeReport
 
 
-def resynchronize(directory: Path) -> list[Node]:
-    """Open a session, which starts the synchronization threads of all nodes that need it, and wait for them.
+def resynchronize(directory: Path, replace: int | None = None, size: int | None = None) -> list[Node]:
+    """Resync a store, after giving node ``replace`` a new image of ``size`` bytes if asked. Raises StoreError."""
+    done: list[Node] = []
+    with cluster_in(directory) as cluster, progress_display("resync") as update:
 
-    Raises StoreError without a quorum; KeyboardInterrupt says what has been done.
-    """
-    with members_in(directory, must_write=True) as members:
-        devices = [None if why else device for device, why in zip(members.devices, members.trouble, strict=True)]
+        def tell(nodes: list[Node]) -> None:
+            done[:] = nodes
+            update(text="; ".join(_in_words(node) for node in nodes if not node.in_step))
+
         try:
-            service = Service(devices, trouble=members.trouble)
-        except FilesystemError as error:
-            raise StoreError(f"{directory}: {error}") from None
-        try:
-            service.run(0, service.clients[0].session.open, Patience(again=False, ticks=20 * service.grace))
-            with progress(service) as tell:
-                wait_for_all(service, tell)
-                for node in remembered(directory, UNREADABLE):  # one by one: each may have what another cannot read
-                    service.failures.cannot_be_read(node, ROOT)
-                    wait_for_all(service, tell)
-            return nodes_of(service)
-        except FilesystemError as error:
-            causes = {n: cause.value for n, cause in service.failures.causes.copy().items()}
-            causes |= {n: trouble for n, trouble in enumerate(service.trouble) if trouble}
-            failed = [with_name(f"node {n}", cause) for n, cause in sorted(causes.items())]
-            raise StoreError("; ".join([f"{directory}: {error}", *failed])) from None
+            return (
+                cluster.resync(progress=tell) if replace is None else cluster.replace(replace, size=size, progress=tell)
+            )
         except KeyboardInterrupt:
-            done = "; ".join(_in_words(node) for node in nodes_of(service) if node.passes)
-            raise KeyboardInterrupt(f"{done or 'nothing was copied'}; it can be taken up again") from None
-        finally:
-            service.close()
+            copied = "; ".join(_in_words(node) for node in done if node.passes)
+            raise KeyboardInterrupt(f"{copied or 'nothing was copied'}; it can be taken up again") from None
 
 
 def wait_for_all(service: Service, tell: Callable[[], None]) -> None:

@@ -1,14 +1,21 @@
 """What ``hammer2-cluster store status`` prints."""
 
 import json
+from pathlib import Path
 
 import click
 
+from hammer2_cluster.api import notes
+from hammer2_cluster.api.directory import Directory
+from hammer2_cluster.api.errors import StoreError
+from hammer2_cluster.api.health import COMMIT_SECONDS, Status, assess, observed
 from hammer2_cluster.filesystem.directory import printable
 from hammer2_cluster.local import NodeStatus, Store
+from hammer2_cluster.store.members import in_one_line
 from hammer2_oracle.decision.explanation import access_in_words, explain, quorum_tid
 from hammer2_oracle.store.directory import name_in_json
 from hammer2_oracle.store.failures import How
+from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_spec.configuration import ABSENT, Configuration, Slot
 from hammer2_spec.notation import format_focus
@@ -26,6 +33,20 @@ def configuration_of(nodes: list[NodeStatus]) -> Configuration:
     return Configuration(slots, newest.inode.pfs_nmasters if newest else 0, None, 0)
 
 
+def show(directory: Path, semantics: Semantics, as_json: bool) -> bool:
+    """Print the status of a store, and return whether it is healthy. Raises StoreError if no node opens."""
+    media = Directory(directory)
+    with observed(media, semantics, COMMIT_SECONDS) as (store, health):
+        if store is None:
+            raise StoreError(f"{directory}: {in_one_line([node.problem for node in health.nodes])}")
+        for node, trouble in enumerate(store.trouble):
+            if trouble:
+                complain(f"node {node} takes no part: {trouble}")
+        missed, unreadable = media.notes(notes.CAUSES), media.notes(notes.UNREADABLE)
+        report(store, semantics, as_json, notes.kept(directory), missed, unreadable, health)
+        return health.healthy
+
+
 def report(
     store: Store,
     semantics: Semantics,
@@ -33,6 +54,7 @@ def report(
     failing: dict[int, How],
     missed: dict[int, str],
     unreadable: dict[int, str],
+    health: Status | None = None,
 ) -> None:
     """Print the state of all nodes and the verdict about the root.
 
@@ -40,6 +62,7 @@ def report(
     they could not read.
     """
     nodes, snapshots = store.status(), store.snapshots()
+    health = health or assess(store, {n: f"told to fail: {how.value}" for n, how in failing.items()}, unreadable)
     configuration = configuration_of(nodes)
     explanation = explain(configuration, semantics)
     verdict, agreed, needed, parts, focus_why = explanation[:5]
@@ -54,6 +77,7 @@ def report(
             "generation": node.generation,
             "size": node.size,
             "free": node.free,
+            "problem": health.nodes[n].problem or None,
         }
         for n, node in enumerate(nodes)
     ]
@@ -78,8 +102,10 @@ def report(
             "focus_why": focus_why,
             "error": verdict.error,
             "queue": queue,
-            "readable": bool(verdict.flags & CLUSTER_RDOK),
-            "writable": bool(verdict.flags & CLUSTER_WROK),
+            "readable": bool(verdict.flags & CLUSTER_RDOK) and health.readable,
+            "writable": bool(verdict.flags & CLUSTER_WROK) and health.writable,
+            "healthy": health.healthy,
+            "conflict": health.conflict or None,
         }
         click.echo(json.dumps(report))
         return
@@ -93,7 +119,10 @@ def report(
         screen.line(line, "" if parts[n].counted else "dim")
     screen.line(f"quorum    {explanation.quorum_why}")
     screen.line(f"focus     {format_focus(verdict.focus)}: {focus_why}", "bold")
-    screen.line(f"access    {access_in_words(explanation)}")
+    access = access_in_words(explanation)
+    if verdict.flags & CLUSTER_WROK and not health.writable:
+        access = "read only: too few masters can write" if health.readable else "none"
+    screen.line(f"access    {access}")
     waiting = ", ".join(f"node {entry['node']}" for entry in queue)
     screen.line(f"queue     {f'{waiting}, from the root' if waiting else 'nothing to resynchronize'}")
     for entry in queue:
@@ -102,3 +131,5 @@ def report(
             screen.line(f"          node {entry['node']} {what}: {entry['why']}")
     if snapshots:
         screen.line(f"snapshots {', '.join(printable(label) for label in snapshots)}")
+    problems = "; ".join(f"node {node.node}: {node.problem}" for node in health.nodes if node.problem)
+    screen.line(f"health    {health.conflict or problems or 'ok'}")

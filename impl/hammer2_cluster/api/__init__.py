@@ -1,0 +1,1 @@
+"""The Python API. Import its names from ``hammer2_cluster``, which loads them on first use."""

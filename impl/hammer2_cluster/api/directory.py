@@ -1,0 +1,232 @@
+"""A store in a directory: one image file per node, 0.img, 1.img, ... in slot order."""
+
+import os
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from hammer2_cluster.api import notes
+from hammer2_cluster.api.errors import StoreError
+from hammer2_cluster.api.media import Media, format_like, unique_id
+from hammer2_cluster.api.timed_device import TimedDevice
+from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.device.device import BusyError, Device, DeviceError
+from hammer2_cluster.device.file import FileDevice, sync_directory
+from hammer2_cluster.filesystem.directory import FilesystemError
+from hammer2_cluster.local import Store
+from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.members import Members, members_of
+from hammer2_cluster.store.volume_header import VolumeHeader
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vocabulary import MAXCLUSTER
+
+IMAGE: Final = re.compile(r"([0-7])\.img")
+UNFINISHED: Final = ".unfinished"
+"""Behind the name of an image that init is still making."""
+REPLACEMENT: Final = ".replacement"
+"""The suffix of a new image while it is formatted."""
+OLD: Final = ".old"
+"""The suffix of a replaced image until its successor is complete."""
+
+
+def images(directory: Path) -> list[Path | None]:
+    """The images of a store by slot, None in gaps. Raises StoreError if there is none."""
+    try:
+        paths = list(directory.iterdir())
+    except OSError as error:
+        raise StoreError(f"{directory}: {error.strerror}") from None
+    if _is_unfinished({path.name for path in paths}):
+        raise StoreError(f"{directory}: init was interrupted here, or is at work; run it again")
+    found = {int(match[1]): path for path in paths if (match := IMAGE.fullmatch(path.name))}
+    if not found:
+        raise StoreError(f"{directory}: no images, expected 0.img, 1.img, ...")
+    return [found.get(slot) for slot in range(max(found) + 1)]
+
+
+@contextmanager
+def members_in(directory: Path, *, must_write: bool, observing: bool = False) -> Iterator[Members]:
+    """The images of a store, open and locked, and why one takes no part. Raises StoreError if someone has one open.
+
+    must_write: False lets images take part that can only be read. observing: take no locks, and never write.
+    """
+    paths = images(directory)
+    try:
+        failing = notes.kept(directory)
+    except ValueError as error:
+        raise StoreError(str(error)) from None
+    with ExitStack() as stack:
+        devices: list[Device | None] = []
+        why: list[str] = []
+        for slot, path in enumerate(paths):
+            how = failing.get(slot)
+            devices.append(None)
+            why.append(notes.ABSENT.get(how, ""))
+            try:
+                if path is not None and how not in notes.ABSENT:  # a process that hangs may have it open for ever
+                    make = partial(_file, path, must_write, observing)
+                    device = TimedDevice(make, str(path)) if len(paths) > 1 else make()  # one node: no thread (C08)
+                    stack.callback(device.close)
+                    devices[-1] = notes.struck(device, how)
+            except BusyError as error:
+                raise StoreError(str(error)) from None
+            except DeviceError as error:
+                why[-1] = str(error)
+        members = at_once(members_of(devices))
+        for slot, trouble in enumerate(why):
+            members.trouble[slot] = trouble or members.trouble[slot]
+        yield members
+
+
+def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
+    try:
+        return FileDevice(path, writable=not observing, locked=not observing)
+    except DeviceError as error:
+        if must_write or observing or isinstance(error, BusyError):
+            raise
+        return FileDevice(path, writable=False)
+
+
+def initialize(
+    directory: Path, types: Sequence[int], size: int, semantics: Semantics, warn: Callable[[str], None] = lambda _: None
+) -> None:
+    """Make a store: a directory, an image of ``size`` bytes for each type. Raises StoreError with nothing made.
+
+    The images have other names until all of them are complete; what an interrupted run has left is replaced.
+    """
+    if not 1 <= len(types) <= MAXCLUSTER:
+        raise StoreError(f"a cluster has 1 to {MAXCLUSTER} nodes, not {len(types)}")
+    made_directory = not directory.exists()
+    new_parents = [parent for parent in directory.resolve().parents if not parent.exists()]
+    made: list[FileDevice] = []
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        _make_room(directory, warn)
+        made.extend(FileDevice.make(directory / f"{slot}.img{UNFINISHED}", size) for slot in range(len(types)))
+        Store.make(made, types, unique_id, semantics=semantics).close()
+        for device in reversed(made):  # 0.img is the last to appear: without it, the others are unfinished too
+            device.path.replace(device.path.with_suffix(""))
+        sync_directory(directory)
+        for new in (directory.resolve(), *new_parents):
+            with suppress(PermissionError):  # a directory that cannot be read cannot be synced
+                sync_directory(new.parent)
+    except BaseException as error:
+        for device in made:
+            device.close()
+            device.path.unlink(missing_ok=True)
+            device.path.with_suffix("").unlink(missing_ok=True)
+        if made_directory and directory.is_dir() and not any(directory.iterdir()):
+            directory.rmdir()
+        if isinstance(error, OSError):
+            raise StoreError(f"{error.filename or directory}: {error.strerror}") from None
+        if isinstance(error, (ValueError, DeviceError, FilesystemError, Fatal)):
+            raise StoreError(in_words(error)) from None
+        raise
+
+
+def _is_unfinished(names: set[str]) -> bool:
+    return "0.img" not in names and f"0.img{UNFINISHED}" in names
+
+
+def _make_room(directory: Path, warn: Callable[[str], None]) -> None:
+    """Take away what an init that was killed has left. Raises StoreError if there is a store, or an init at work."""
+    names = {path.name for path in directory.iterdir()}
+    there = sorted(filter(IMAGE.fullmatch, names))
+    unfinished = sorted(name for name in names if IMAGE.fullmatch(name.removesuffix(UNFINISHED)) and name not in there)
+    if there and not _is_unfinished(names):
+        raise StoreError(f"{directory / there[0]}: is there already")
+    for name in unfinished:
+        try:
+            FileDevice(directory / name).close()
+        except BusyError as error:
+            raise StoreError(str(error)) from None
+        except DeviceError:
+            pass  # cut short: nobody has it open
+    if unfinished:
+        warn(f"{directory}: an init was interrupted here, what it left is replaced")
+    for name in (*there, *reversed(unfinished)):  # 0.img.unfinished says what the others are
+        (directory / name).unlink()
+
+
+def in_words(error: Exception) -> str:
+    """What went wrong; the original's own ways to end are named as such."""
+    return f"the original would not survive this: {error}" if isinstance(error, Fatal) else str(error)
+
+
+class Directory(Media):
+    """Image files in a directory."""
+
+    def __init__(self, path: Path, *, must_write: bool = True) -> None:
+        """Use the store at a path. Unless ``must_write``, read-only images take part."""
+        self._path: Final = path
+        self._must_write: Final = must_write
+
+    def open(self) -> AbstractContextManager[Members]:
+        """See ``Media``."""
+        return members_in(self._path, must_write=self._must_write)
+
+    def observe(self) -> AbstractContextManager[Members]:
+        """See ``Media``."""
+        return members_in(self._path, must_write=False, observing=True)
+
+    def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
+        """See ``Media``. Raises StoreError."""
+        path, new, old = (self._path / f"{node}.img{suffix}" for suffix in ("", REPLACEMENT, OLD))
+        if path.is_symlink() or (path.exists() and not path.is_file()):
+            raise StoreError(f"{path.name}: is no plain file; what it stands for has to be replaced")
+        try:
+            new.unlink(missing_ok=True)
+            with closing(FileDevice.make(new, size)) as device:
+                format_like(device, node, peer)
+            if path.exists() and not old.exists():
+                try:
+                    old.hardlink_to(path)
+                except OSError:  # without hard links, the node is absent for a moment
+                    path.replace(old)
+                sync_directory(self._path)
+            new.replace(path)
+            sync_directory(self._path)
+            notes.change(self._path, node, None)
+        except (OSError, ValueError, DeviceError) as error:
+            raise StoreError(f"{path.name}: {getattr(error, 'strerror', error)}") from None
+        finally:
+            with suppress(OSError):
+                new.unlink()
+
+    def retire(self, node: int) -> None:
+        """See ``Media``."""
+        with suppress(OSError):
+            (self._path / f"{node}.img{OLD}").unlink()
+
+    @contextmanager
+    def old_devices(self) -> Iterator[list[Device]]:
+        """See ``Media``."""
+        with ExitStack() as stack:
+            devices: list[Device] = []
+            for path in sorted(self._path.glob(f"?.img{OLD}")):
+                with suppress(DeviceError):
+                    devices.append(
+                        stack.enter_context(closing(TimedDevice(partial(_file, path, False, True), str(path))))
+                    )
+            yield devices
+
+    def _injected(self) -> dict[int, str]:
+        with suppress(ValueError):  # opening reports it
+            return {n: f"told to fail: {how.value}" for n, how in notes.kept(self._path).items()}
+        return {}
+
+    def notes(self, topic: str) -> dict[int, str]:
+        """See ``Media``. Injected failures and missing permissions make a node unwritable, too."""
+        noted = notes.remembered(self._path, topic)
+        if topic != notes.UNWRITABLE:
+            return noted
+        denied = [n for n, path in enumerate(images(self._path)) if path and not os.access(path, os.W_OK)]
+        return noted | dict.fromkeys(denied, "its image is read-only") | self._injected()
+
+    def note(self, topic: str, news: dict[int, str], cleared: Iterable[int] = ()) -> None:
+        """See ``Media``. An injected failure is no fault of the medium."""
+        if news and topic != notes.CAUSES:
+            news = {n: news[n] for n in news.keys() - self._injected().keys()}
+        notes.remember(self._path, topic, news, cleared)

@@ -1,0 +1,68 @@
+"""Create, open, inspect and rescue stores."""
+
+from os import PathLike
+from pathlib import Path
+
+from hammer2_cluster.api.cluster import Cluster, check_timeout
+from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.directory import Directory, initialize
+from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
+from hammer2_cluster.api.media import Devices, unique_id
+from hammer2_cluster.api.reader import Rescue
+from hammer2_cluster.device.device import check_size
+from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.local import Store
+from hammer2_cluster.store.layout import INDIRECT_RADIX
+from hammer2_cluster.store.volume_header import check_geometry
+from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+
+
+def create(
+    path: str | PathLike[str] | None = None,
+    *,
+    masters: int = 3,
+    slaves: int = 0,
+    size: int = 64 << 20,
+    timeout: float | None = None,
+) -> Cluster:
+    """Create a store in a directory, or in memory without one. Raises ValueError, StoreError.
+
+    size: of each image, a multiple of 64 KiB from 512 KiB to 8 GiB.
+    """
+    if masters < 1 or slaves < 0 or masters + slaves > MAXCLUSTER:
+        raise ValueError(f"a cluster has at least 1 master and at most {MAXCLUSTER} nodes, not {masters} + {slaves}")
+    check_timeout(timeout)
+    check_size(size)
+    check_geometry(size, INDIRECT_RADIX, 0, masters + slaves)
+    types = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves
+    if path is not None:
+        initialize(Path(path), types, size, REPAIRED)
+        return open(path, timeout=timeout)
+    devices = [MemoryDevice(size) for _ in types]
+    Store.make(devices, types, unique_id)
+    return Cluster(Connection(Devices(devices)), timeout=timeout)
+
+
+def open(  # noqa: A001 - like gzip.open
+    path: str | PathLike[str], *, timeout: float | None = None, read_only: bool = False
+) -> Cluster:
+    """Open the store in a directory, and lock it against other processes. Raises StoreError.
+
+    timeout: the default for each operation in seconds, or None for no limit.
+    read_only: refuse changes, and accept images that cannot be written.
+    """
+    check_timeout(timeout)
+    media = Directory(Path(path).absolute(), must_write=not read_only)
+    return Cluster(Connection(media, read_only=read_only), timeout=timeout)
+
+
+def status(path: str | PathLike[str]) -> Status:
+    """Return the health of a store, even while another process has it open. Raises StoreError."""
+    with observed(Directory(Path(path)), pause=COMMIT_SECONDS) as (_, found):
+        return found
+
+
+def rescue(image: str | PathLike[str]) -> Rescue:
+    """Open one image file read-only, without a quorum. Its files may be stale. Raises StoreError."""
+    return Rescue(Path(image))

@@ -1,0 +1,121 @@
+"""The read operations, shared by a cluster and by the rescue of one image."""
+
+import io
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from pathlib import Path
+from typing import IO, Final, Self
+
+from hammer2_cluster.api.connection import peek
+from hammer2_cluster.api.errors import DamagedError, StoreError
+from hammer2_cluster.device.device import DeviceError
+from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.filesystem.view import Listing, View
+from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED, BadVolumeError
+
+Name = str | bytes
+"""1 to 255 bytes without a zero byte. Text is stored as UTF-8."""
+
+
+def encoded(name: Name) -> bytes:
+    """Return a name as it is stored."""
+    if not isinstance(name, str | bytes):
+        raise TypeError(f"a name is str or bytes, not {type(name).__name__}")
+    return name.encode("utf-8", "surrogateescape") if isinstance(name, str) else name
+
+
+def _decoded(name: bytes) -> str:
+    return name.decode("utf-8", "surrogateescape")
+
+
+def _label(snapshot: Name | None) -> bytes | None:
+    return None if snapshot is None else encoded(snapshot)
+
+
+class Reader(ABC):
+    """Files and snapshots. Reads raise NotFoundError or DamagedError, and never return damaged data."""
+
+    @abstractmethod
+    def _view(self, timeout: float | None) -> AbstractContextManager[View]:
+        """Hold the version to read."""
+
+    @abstractmethod
+    def close(self) -> None:
+        """Release the images."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def get(self, name: Name, *, snapshot: Name | None = None, timeout: float | None = None) -> bytes:
+        """Return the content of a file. Use ``download`` for a large one."""
+        self.download(name, content := io.BytesIO(), snapshot=snapshot, timeout=timeout)
+        return content.getvalue()
+
+    def download(
+        self,
+        name: Name,
+        target: IO[bytes],
+        *,
+        snapshot: Name | None = None,
+        timeout: float | None = None,
+        progress: Callable[[int], None] | None = None,
+    ) -> None:
+        """Stream a file to a buffered binary file. ``progress`` is called with the length of each piece."""
+
+        def write(piece: bytes) -> None:
+            target.write(piece)
+            if progress is not None:
+                progress(len(piece))
+
+        with self._view(timeout) as view:
+            view.copy(encoded(name), write, _label(snapshot))
+
+    def size(self, name: Name, *, snapshot: Name | None = None, timeout: float | None = None) -> int:
+        """Return the size of a file in bytes."""
+        with self._view(timeout) as view:
+            return view.size(encoded(name), _label(snapshot))
+
+    def listing(self, *, snapshot: Name | None = None, timeout: float | None = None) -> Listing:
+        """Return the sizes of the files, and the names of those whose inode is lost. Names are bytes here."""
+        with self._view(timeout) as view:
+            return view.listing(_label(snapshot))
+
+    def names(self, *, snapshot: Name | None = None, timeout: float | None = None) -> list[str]:
+        """Return the sorted names of all files, including damaged ones."""
+        sizes, damaged, is_complete = self.listing(snapshot=snapshot, timeout=timeout)
+        if not is_complete:
+            raise DamagedError("a directory block is damaged on every node present; listing() returns the other files")
+        return sorted(map(_decoded, (*sizes, *damaged)))
+
+    def snapshots(self, *, timeout: float | None = None) -> list[str]:
+        """Return the sorted labels of the snapshots."""
+        with self._view(timeout) as view:
+            return [*map(_decoded, view.labels())]
+
+
+class Rescue(Reader):
+    """One image, read without a quorum and never written. Its files may be stale, or never acknowledged."""
+
+    def __init__(self, image: Path) -> None:
+        """Open an image. Raises StoreError."""
+        try:
+            self._device: Final = FileDevice(image, writable=False)
+        except DeviceError as error:
+            raise StoreError(str(error)) from None
+        try:
+            self._version: Final = View({0: peek(self._device, NOTHING_CONFIRMED)})
+        except (BadVolumeError, DamagedError) as error:
+            self.close()
+            raise StoreError(f"{image}: {error}") from None
+        self.tid: Final = self._version.tid
+
+    def _view(self, timeout: float | None) -> AbstractContextManager[View]:  # noqa: ARG002 - it waits for no other node
+        return nullcontext(self._version)
+
+    def close(self) -> None:
+        """Release the image."""
+        self._device.close()

@@ -1,0 +1,148 @@
+"""The snapshot catalog: hidden inodes in the live tree that say which snapshots exist.
+
+A record is written, committed and resynchronized like a file, which orders snapshots with all other writes. The PFS
+that holds a snapshot's content on a node counts only while a record names it.
+
+Snapshots from before the catalog have no record. They exist until a tombstone says otherwise, so nothing is migrated.
+"""
+
+from collections.abc import Mapping
+from hashlib import blake2b
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.objects import Pfs
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.filesystem.directory import check, edit_inode, find, inode_of, remove_key
+from hammer2_cluster.filesystem.pfs import super_root
+from hammer2_cluster.filesystem.replicas import Copies, Replicas, leading
+from hammer2_cluster.operations.life_cycle import from_chain
+from hammer2_cluster.operations.locking import resolve, unlock
+from hammer2_cluster.operations.snapshot import snapshot
+from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.store.chain import StoredChain
+from hammer2_cluster.store.chains import UUID_BYTES, StoredChains
+from hammer2_cluster.store.inode_data import REGULAR_FILE, InodeData
+from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, MAXCLUSTER, OpFlag, PfsSubtype, PfsType, Resolve
+
+RECORDS: Final = (MAXCLUSTER, DIRHASH_VISIBLE - 1)
+"""The keys of records: that of the snapshot's PFS, without the visible bit."""
+DELETED: Final = bytes(UUID_BYTES)
+"""The cluster id in a tombstone."""
+_CATALOGED: Final = 1
+"""The size field of a snapshot's root if it needs a record, and of a record that must leave a tombstone."""
+
+
+class Snapshot(NamedTuple):
+    """A snapshot that exists."""
+
+    label: bytes
+    copies: Copies
+    """Its readable roots, the newest first. There may be none on the nodes present."""
+
+
+class Catalog(NamedTuple):
+    """The snapshots of one version, by the key of their PFS."""
+
+    snapshots: dict[int, Snapshot]
+    obsolete: dict[int, Copies]
+    """Roots of snapshots that were deleted or never committed."""
+    uncataloged: set[int]
+    """Keys at which a node may hold a snapshot from before the catalog."""
+
+    foreign: set[int]
+    """Keys of other PFSs that are not snapshots."""
+
+    def key_of(self, label: bytes) -> int | None:
+        """Return the key of a snapshot, or None if it does not exist."""
+        return next((key for key, it in self.snapshots.items() if it.label == label), None)
+
+    def record(self, key: int, label: bytes, clid: bytes) -> InodeData | None:
+        """Return the record to store for a snapshot, or None if a deletion needs no tombstone."""
+        if clid == DELETED and key not in self.uncataloged:
+            return None
+        size = _CATALOGED * (key in self.uncataloged)
+        return InodeData(type=REGULAR_FILE, op_flags=OpFlag.DIRECTDATA, size=size, pfs_clid=clid, name=label)
+
+
+async def read_catalog(replicas: Replicas, live: Copies, roots: Mapping[int, Copies]) -> Catalog:
+    """Match the records of a live tree with the nodes' PFS roots. An unreadable record deletes nothing."""
+    records, gaps = await replicas.children(live, *RECORDS)
+    catalog = Catalog({}, {}, set(), set())
+    for key in sorted({*roots, *(key | DIRHASH_VISIBLE for key in records)} - {leading(live).key}):
+        hidden, held = key & ~DIRHASH_VISIBLE, roots.get(key, {})
+        inodes = await _inodes(replicas, held)
+        if any(inode.pfs_subtype != PfsSubtype.SNAPSHOT for inode in inodes.values()):
+            catalog.foreign.add(key)
+            continue
+        old = [inode for inode in inodes.values() if inode.size != _CATALOGED]
+        if content := await replicas.content(records.get(hidden, {})):
+            deciding = InodeData.read(content)
+        elif hidden in records or any(first <= hidden <= last for first, last in gaps) or not inodes:
+            unknown = InodeData(name=await replicas.name(records.get(hidden, held)), pfs_clid=b"unknown")
+            deciding = next(iter(inodes.values()), unknown)
+            if not inodes and hidden not in records and not gaps and _needs_record(await _raw(replicas, held)):
+                deciding = InodeData()
+        else:
+            deciding = old[0] if old else InodeData()
+        if old or deciding.size == _CATALOGED or not inodes:
+            catalog.uncataloged.add(key)
+        if deciding.pfs_clid == DELETED:
+            catalog.obsolete[key] = held
+        else:
+            copies = {n: held[n] for n, inode in inodes.items() if inode.pfs_clid == deciding.pfs_clid}
+            catalog.snapshots[key] = Snapshot(deciding.name, copies)
+            catalog.obsolete[key] = {n: held[n] for n in inodes if n not in copies}
+    return catalog
+
+
+async def _inodes(replicas: Replicas, held: Copies) -> dict[int, InodeData]:
+    newest_first = sorted(held.items(), key=lambda item: -item[1].mirror_tid)
+    blocks = {n: await replicas.read(n, entry) for n, entry in newest_first}
+    return {n: InodeData.read(block.data) for n, block in blocks.items() if block.is_good}
+
+
+async def _raw(replicas: Replicas, held: Copies) -> list[bytes]:
+    return [(await replicas.read(n, entry)).data for n, entry in held.items()]
+
+
+def _needs_record(damaged_roots: list[bytes]) -> bool:
+    return any(data and InodeData.read(data).size == _CATALOGED for data in damaged_roots)
+
+
+async def drop_copy(root: StoredChain, key: int) -> None:
+    """Remove a snapshot's PFS from the node of a live root, in memory. Raises FilesystemError."""
+    chains = StoredChains([])
+    on = Straight(chains, REPAIRED)
+    cparent = await super_root(on, chains, root.volume)
+    try:
+        await remove_key(on, cparent, key)
+    finally:
+        await unlock(on, cparent)
+
+
+async def make_copy(root: StoredChain, label: bytes, semantics: Semantics) -> bytes:
+    """Snapshot a flushed root on its node, in memory, and return the snapshot's cluster id. Raises FilesystemError."""
+    volume = root.volume
+
+    def derived_id(_hmp: int, field: int) -> bytes:
+        """Give all nodes the same id without a message between them."""
+        origin = volume.header.clid, root.bref.mirror_tid, label, field
+        return blake2b(repr(origin).encode(), digest_size=UUID_BYTES).digest()
+
+    chains = StoredChains([*[None] * volume.hmp, volume], uuids=derived_id)
+    on = Straight(chains, semantics)
+    await chains.lock(root, Resolve.ALWAYS)
+    alone = from_chain(on, root)
+    alone.pmp = Pfs(0, [PfsType.MASTER] * MAXCLUSTER, 1)
+    resolve(on, alone)
+    check(await snapshot(on, alone, label.decode("utf-8", "surrogateescape")), alone)
+    await unlock(on, alone)
+    cparent = await super_root(on, chains, volume)
+    made = deref((await find(on, cparent, label))[0])
+    inode = inode_of(made)
+    inode.pfs_nmasters, inode.size = deref(root.pmp).pfs_nmasters, _CATALOGED
+    await edit_inode(on, made, inode)
+    await unlock(on, made)
+    await unlock(on, cparent)
+    return inode.pfs_clid

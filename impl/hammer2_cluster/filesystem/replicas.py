@@ -1,0 +1,189 @@
+"""Read a flushed tree from the media of several nodes, taking each block from any copy that passes its check code.
+
+Block tables differ between nodes, so copies are matched by key and tid, never by their place on the medium.
+"""
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from hammer2_cluster.device.device import ReadError
+from hammer2_cluster.filesystem.directory import DamagedError, NotFoundError, shown
+from hammer2_cluster.filesystem.file_data import BLOCK_BYTES
+from hammer2_cluster.store.blockref import Entry
+from hammer2_cluster.store.chain import table_in
+from hammer2_cluster.store.chains import dirhash
+from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.store.volume import Volume, entries_in
+from hammer2_spec.vocabulary import DIRHASH_LOMASK, DIRHASH_VISIBLE, KEY_MAX, BrefType
+
+Copies = dict[int, Entry]
+"""One element by node. The first entry decides its version; other versions only lend the blocks that they share."""
+Range = tuple[int, int]
+"""The first and the last key."""
+UNNAMED: Final = b"damaged-0x"
+"""Followed by its key, this stands for a file whose name is lost."""
+
+
+class Block(NamedTuple):
+    """The result of reading one copy."""
+
+    data: bytes
+    is_good: bool
+
+
+class Children(NamedTuple):
+    """The elements directly below an inode."""
+
+    found: dict[int, Copies]
+    gaps: list[Range]
+    """Keys whose block table no node can read."""
+
+
+def leading(copies: Copies) -> Entry:
+    """Return the entry that decides an element's version."""
+    return next(iter(copies.values()))
+
+
+def identity(entry: Entry) -> tuple[object, ...]:
+    """Return the fields that all copies of an element share. An inode's check code covers its node's own table."""
+    return entry.type, entry.key, entry.mirror_tid, entry.length, entry.type == BrefType.DATA and entry.check
+
+
+def super_root_entry(volume: Volume) -> Entry:
+    """Return the super-root as of the volume's header."""
+    return table_in(BrefType.VOLUME, bytes(volume.header.sroot))[0]
+
+
+class Replicas:
+    """A reader over several nodes."""
+
+    def __init__(self, read: Callable[[int, Entry], Awaitable[Block]]) -> None:
+        """Use ``read`` to fetch a block from a node."""
+        self.read: Final = read
+
+    @classmethod
+    def of(cls, volumes: Mapping[int, Volume], poll: Callable[[], None] = lambda: None) -> "Replicas":
+        """Read these volumes directly, noting damage in ``Volume.unreadable``. Nothing may write to them meanwhile."""
+
+        async def read(n: int, entry: Entry) -> Block:
+            poll()
+            volume = volumes[n]
+            try:
+                data, error = await volume.read(entry)
+                why = "check code is wrong" if error else ""
+            except ReadError as failure:
+                data, why = bytearray(), str(failure)
+            if why and not volume.unreadable:
+                kind = BrefType(entry.type).name.lower()
+                volume.unreadable = f"{kind} {entry.key:#x} at block {entry.offset:#x}: {why}"
+            return Block(bytes(data), not why)
+
+        return cls(read)
+
+    async def content(self, copies: Copies) -> bytes | None:
+        """Return a good copy of a block, or None. All copies are read, so that damage is noticed early."""
+        blocks = [await self.read(n, entry) for n, entry in copies.items()]
+        return next((block.data for block in blocks if block.is_good), None)
+
+    async def children(self, copies: Copies, first: int = 0, last: int = KEY_MAX) -> Children:
+        """Merge the nodes' tables below an inode, within a range of keys."""
+        tid = leading(copies).mirror_tid
+        found: dict[int, Copies] = {}
+        gaps = [(first, last)]
+        for n, top in sorted(copies.items(), key=lambda item: item[1].mirror_tid != tid):
+            entries, unread = await self._below(n, top, first, last)
+            if top.mirror_tid == tid:
+                gaps = [(max(a, c), min(b, d)) for a, b in gaps for c, d in unread if a <= d and c <= b]
+                found = {entry.key: {n: entry} for entry in entries} | found
+            for entry in entries:
+                if entry.key in found and identity(leading(found[entry.key])) == identity(entry):
+                    found[entry.key][n] = entry
+        return Children(dict(sorted(found.items())), gaps)
+
+    async def _below(self, n: int, top: Entry, first: int, last: int) -> tuple[list[Entry], list[Range]]:
+        entries: list[Entry] = []
+        unread: list[Range] = []
+        tables = [top]
+        while tables:
+            table = tables.pop()
+            block = await self.read(n, table)
+            if not block.is_good:
+                unread.append((first, last) if table is top else (table.key, table.last))
+                continue
+            for entry in entries_in(table.type, block.data):
+                if entry.key <= last and first <= entry.last:
+                    (tables if entry.type == BrefType.INDIRECT else entries).append(entry)
+        return entries, unread
+
+    async def roots(self, super_roots: Mapping[int, Entry]) -> dict[int, Copies]:
+        """Return every node's PFS roots by key, whatever their versions."""
+        roots: dict[int, Copies] = {}
+        for n, top in super_roots.items():
+            for entry in (await self._below(n, top, DIRHASH_VISIBLE, KEY_MAX))[0]:
+                roots.setdefault(entry.key, {})[n] = entry
+        return roots
+
+    async def name(self, copies: Copies) -> bytes:
+        """Return an inode's name. The key is a hash of the name, so it can confirm one from a damaged inode."""
+        if (content := await self.content(copies)) is not None:
+            return InodeData.read(content).name
+        key = leading(copies).key
+        for n, entry in copies.items():
+            if data := (await self.read(n, entry)).data:
+                for name in _near(InodeData.read(data).name):
+                    if dirhash(name) | DIRHASH_LOMASK == key | DIRHASH_VISIBLE | DIRHASH_LOMASK:
+                        return name
+        return UNNAMED + b"%x" % key
+
+    async def find(self, directory: Copies, name: bytes) -> Copies:
+        """Return a file's inode, which may be damaged. Raises NotFoundError, DamagedError."""
+        found, gaps = await self.children(directory, dirhash(name), dirhash(name) | DIRHASH_LOMASK)
+        if name.startswith(UNNAMED):
+            with suppress(ValueError):
+                key = int(name.removeprefix(UNNAMED), 16) | DIRHASH_VISIBLE
+                found |= (await self.children(directory, key, key)).found
+        names = {await self.name(copies): copies for copies in found.values()}
+        for candidate in (name, *(UNNAMED + b"%x" % key for key in found)):
+            if candidate in names:
+                return names[candidate]
+        if gaps:
+            raise DamagedError(f"the directory block for {shown(name)} is damaged on every node present")
+        raise NotFoundError(f"there is no {shown(name)}")
+
+    async def inode(self, file: Copies) -> bytes:
+        """Return the block of a file's inode. Raises DamagedError."""
+        if (content := await self.content(file)) is None:
+            raise _damaged(await self.name(file), "its inode")
+        return content
+
+    async def pieces(self, file: Copies) -> AsyncIterator[bytes]:
+        """Yield a file's content block by block. Raises DamagedError."""
+        content = await self.inode(file)
+        inode = InodeData.read(content)
+        if is_direct(content):
+            yield content[TABLE_AT : TABLE_AT + inode.size]
+            return
+        blocks, gaps = await self.children(file)
+        if gaps:
+            raise _damaged(inode.name, "its block table")
+        for offset in range(0, inode.size, BLOCK_BYTES):
+            data = await self.content(blocks[offset]) if offset in blocks else b""
+            if data is None:
+                raise _damaged(inode.name, f"the block at byte {offset}")
+            length = min(BLOCK_BYTES, inode.size - offset)
+            yield data[:length].ljust(length, b"\0")
+
+
+def _damaged(name: bytes, part: str) -> DamagedError:
+    return DamagedError(
+        f"{shown(name)} is damaged: no node present has a good copy of {part}; "
+        "reconnect a node that has one, or remove or overwrite the file"
+    )
+
+
+def _near(name: bytes) -> Iterator[bytes]:
+    """Yield the name, then all names that differ from it in one byte."""
+    yield name
+    for at in range(len(name)):
+        yield from (name[:at] + bytes([byte]) + name[at + 1 :] for byte in range(1, 256))

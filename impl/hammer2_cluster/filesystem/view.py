@@ -1,0 +1,106 @@
+"""The files and snapshots of one flushed version, read from whichever nodes have good copies."""
+
+from collections.abc import Callable, Mapping
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from hammer2_cluster.filesystem.catalog import Catalog, read_catalog
+from hammer2_cluster.filesystem.directory import DamagedError, NotFoundError, shown
+from hammer2_cluster.filesystem.pfs import LABEL
+from hammer2_cluster.filesystem.replicas import Copies, Replicas, leading, super_root_entry
+from hammer2_cluster.store.chains import at_once, dirhash
+from hammer2_cluster.store.inode_data import InodeData
+from hammer2_cluster.store.volume import Volume
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE
+
+
+class Listing(NamedTuple):
+    """The files of a directory."""
+
+    sizes: dict[bytes, int]
+    damaged: list[bytes]
+    """Files without a readable inode."""
+    is_complete: bool
+    """False if a directory block is lost, and with it an unknown number of names."""
+
+
+class View:
+    """One version. It is valid until the next write to the volumes."""
+
+    def __init__(
+        self, volumes: Mapping[int, Volume], tid: int | None = None, poll: Callable[[], None] = lambda: None
+    ) -> None:
+        """View version ``tid``, by default the newest, calling ``poll`` before each read. Raises DamagedError."""
+        self.replicas: Final = Replicas.of(volumes, poll)
+        self.roots: Final = at_once(self.replicas.roots({n: super_root_entry(it) for n, it in volumes.items()}))
+        live = self.roots.get(dirhash(LABEL), {})
+        self.tid: Final = max((entry.mirror_tid for entry in live.values()), default=0) if tid is None else tid
+        self.live: Final = dict(sorted(live.items(), key=lambda item: item[1].mirror_tid != self.tid))
+        if not live or leading(self.live).mirror_tid != self.tid:
+            raise DamagedError("no node present has a readable root directory")
+
+    @cached_property
+    def catalog(self) -> Catalog:
+        """The snapshots of this version."""
+        return at_once(read_catalog(self.replicas, self.live, self.roots))
+
+    def labels(self) -> list[bytes]:
+        """Return the labels of the snapshots, sorted."""
+        return sorted(snapshot.label for snapshot in self.catalog.snapshots.values())
+
+    def _directory(self, label: bytes | None) -> Copies:
+        if label is None or label == LABEL:
+            return self.live
+        if (key := self.catalog.key_of(label)) is None:
+            raise NotFoundError(f"there is no snapshot {shown(label)}")
+        if not (copies := self.catalog.snapshots[key].copies):
+            raise DamagedError(f"no node present can read the snapshot {shown(label)}; reconnect one, or delete it")
+        return copies
+
+    def find(self, name: bytes, label: bytes | None = None) -> Copies:
+        """Return the inode of a live file, or of one in a snapshot. Raises NotFoundError, DamagedError."""
+        return at_once(self.replicas.find(self._directory(label), name))
+
+    def size(self, name: bytes, label: bytes | None = None) -> int:
+        """Return the size of a file in bytes. Raises NotFoundError, DamagedError."""
+        return InodeData.read(at_once(self.replicas.inode(self.find(name, label)))).size
+
+    def copy(self, name: bytes, write: Callable[[bytes], object], label: bytes | None = None) -> None:
+        """Pass a file to ``write`` block by block. Raises NotFoundError, DamagedError."""
+        at_once(self._copy(self.find(name, label), write))
+
+    async def _copy(self, file: Copies, write: Callable[[bytes], object]) -> None:
+        async for piece in self.replicas.pieces(file):
+            write(piece)
+
+    def listing(self, label: bytes | None = None) -> Listing:
+        """List the live files, or those of a snapshot. Raises NotFoundError, DamagedError."""
+        files, gaps = at_once(self.replicas.children(self._directory(label), DIRHASH_VISIBLE))
+        sizes, damaged = {}, []
+        for file in files.values():
+            if (content := at_once(self.replicas.content(file))) is None:
+                damaged.append(at_once(self.replicas.name(file)))
+            else:
+                inode = InodeData.read(content)
+                sizes[inode.name] = inode.size
+        return Listing(dict(sorted(sizes.items())), sorted(damaged), not gaps)
+
+    def readable(self) -> dict[tuple[bytes, bytes], bool]:
+        """Read everything, and return by label and name whether it is whole. The empty name is the directory."""
+        whole: dict[tuple[bytes, bytes], bool] = {}
+        seen: dict[object, bool] = {}
+        for label, root in ((LABEL, self.live), *self.catalog.snapshots.values()):
+            files, gaps = at_once(self.replicas.children(root, DIRHASH_VISIBLE)) if root else ({}, [(0, 0)])
+            whole[label, b""] = not gaps
+            for file in files.values():
+                if (copies := tuple(file.items())) not in seen:
+                    seen[copies] = self._is_whole(file)
+                whole[label, at_once(self.replicas.name(file))] = seen[copies]
+        return whole
+
+    def _is_whole(self, file: Copies) -> bool:
+        try:
+            at_once(self._copy(file, len))
+        except DamagedError:
+            return False
+        return True

@@ -1,0 +1,81 @@
+"""Repair media without changing any version. Nothing else may use the devices meanwhile.
+
+A damaged block is overwritten only with bytes that pass its own check code. That needs no quorum, keeps the block
+shared between snapshots, and cannot destroy a good copy, even if it is interrupted.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from hammer2_cluster.device.device import DeviceError
+from hammer2_cluster.filesystem.replicas import Replicas, identity, super_root_entry
+from hammer2_cluster.store import flush
+from hammer2_cluster.store.blockref import Entry
+from hammer2_cluster.store.check_codes import matches
+from hammer2_cluster.store.volume import Volume, entries_in
+from hammer2_spec.vocabulary import BrefType
+
+_SPLICES: Final = (512, 256, 8)
+"""Sizes of the pieces tried from a donor whose table differs: a sector, a name, a field."""
+
+
+async def _walk(volume: Volume, poll: Callable[[], None] = lambda: None) -> list[tuple[Entry, bool]]:
+    """Return every table entry that can be reached, and whether its block is good."""
+    read = Replicas.of({0: volume}, poll).read
+    entries = [super_root_entry(volume)]
+    is_good: dict[int, bool] = {}
+    for entry in entries:  # grows meanwhile
+        if entry.data_off not in is_good:
+            data, is_good[entry.data_off] = await read(0, entry)
+            entries.extend(entries_in(entry.type, data) if is_good[entry.data_off] else ())
+    return [(entry, is_good[entry.data_off]) for entry in entries]
+
+
+def _candidates(entry: Entry, damaged: bytes, donor: bytes) -> Iterator[bytes]:
+    yield donor
+    for size in _SPLICES if damaged and entry.type != BrefType.DATA else ():
+        for at in range(0, len(donor), size):
+            if donor[at : at + size] != damaged[at : at + size]:
+                yield damaged[:at] + donor[at : at + size] + damaged[at + size :]
+
+
+async def scrub(volumes: Sequence[Volume], poll: Callable[[], None] = lambda: None) -> int:
+    """Rewrite damaged blocks from the other volumes' copies, and return how many were rewritten."""
+    read = Replicas.of(dict(enumerate(volumes))).read
+    rewritten: set[tuple[int, int]] = set()
+    before = -1
+    while before < len(rewritten):  # a repaired table reveals more blocks
+        before = len(rewritten)
+        donors, damaged = defaultdict(list), []
+        for n, volume in enumerate(volumes):
+            for entry, is_good in dict.fromkeys(await _walk(volume, poll)):
+                if is_good:
+                    donors[identity(entry)].append((n, entry))
+                elif (n, entry.data_off) not in rewritten:
+                    damaged.append((n, entry))
+        for n, entry in damaged:
+            for donor in donors[identity(entry)]:
+                if await _rewrite(volumes[n], entry, (await read(n, entry)).data, (await read(*donor)).data):
+                    rewritten.add((n, entry.data_off))
+                    break
+    return len(rewritten)
+
+
+async def _rewrite(volume: Volume, entry: Entry, damaged: bytes, donor: bytes) -> bool:
+    with suppress(DeviceError):
+        for content in _candidates(entry, damaged, donor):
+            if volume.is_settled and content and matches(entry.methods, entry.check, content):
+                await volume.device.write(entry.offset, content)
+                await volume.device.sync()
+                return True
+    return False
+
+
+async def recount(volume: Volume) -> None:
+    """Free the blocks that leaked when a damaged table was removed, if all tables are readable. Raises DeviceError."""
+    entries = await _walk(volume)
+    if all(is_good or entry.type == BrefType.DATA for entry, is_good in entries):
+        volume.freemap.recount(entry.data_off for entry, _ in entries)
+        await flush.sync_beside(volume)

@@ -1,0 +1,78 @@
+"""Run nodes and clients in the calling thread, on one of the simulator's schedules."""
+
+from collections.abc import Callable, Coroutine, Hashable, Iterator
+from typing import Any, TypeVar
+
+from hammer2_cluster.runners.simulated import Pick, Simulation, Stuck
+
+Result = TypeVar("Result")
+
+
+class Inline(Simulation):
+    """A runner without threads. Background clients run only while an operation waits for them, or in ``catch_up``."""
+
+    def __init__(self, count: int) -> None:
+        """Create ``count`` nodes."""
+        super().__init__(count)
+        self.poll: Callable[[], None] = lambda: None
+        """Called between rounds. If it raises, the runner must be closed, which acts like a crash."""
+
+    def run(self, me: Hashable, operation: Coroutine[Any, Any, Result], pick: Pick | None = None) -> Result:
+        """Run an operation, then let every node finish the steps that it was sent."""
+        self._drain()
+        self.start(me, operation)
+        while not self.has_ended(me):
+            self.poll()
+            if pick is not None:
+                self.happen(pick)
+            elif not (self._round(background=False) or self._round(background=True)):
+                if (tick := self._next_tick()) is None:
+                    raise Stuck(self.who_waits())
+                self.now = tick
+        self._drain()
+        result: Result = self.result(me)
+        return result
+
+    def catch_up(self) -> None:
+        """Run the background clients until all of them wait."""
+        for _ in self.rounds():
+            pass
+
+    def rounds(self) -> Iterator[None]:
+        """Catch up, yielding after each round."""
+        while self._round(background=True):
+            self.poll()
+            yield
+
+    def _drain(self) -> None:
+        while self._round(background=False):
+            pass
+
+    def _round(self, *, background: bool) -> bool:
+        """Empty every node's queue, then deliver the answers. Return whether anything happened."""
+        happened = False
+        for node in self.nodes:
+            while node.number not in self.stalled and node.carry_on():
+                happened = True
+        for me, client in self._clients.items():
+            if (client.serves and not background) or me in self.paused:
+                continue
+            for mail in client.mail:
+                while mail:
+                    client.on.receive(mail.popleft())
+                    happened = True
+            if self._can_go_on(client):
+                self._go_on(client)
+                happened = True
+            if client.serves and client.raised is not None:
+                raise client.raised
+        return happened
+
+    def wake(self) -> None:
+        """Do nothing: every round checks every client."""
+
+    def close(self) -> None:
+        """Abandon all steps and operations."""
+        for node in self.nodes:
+            node.disconnect()
+        super().close()
