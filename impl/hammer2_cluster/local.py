@@ -8,7 +8,7 @@ from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Pfs
 from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.filesystem import pfs
-from hammer2_cluster.filesystem.directory import FilesystemError, UnavailableError, about, shown
+from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError, about, shown
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.pfs import Root, create_pfs, find_root, root_chain
 from hammer2_cluster.filesystem.view import View
@@ -166,6 +166,8 @@ class Store:
     def mount(self, label: bytes = LABEL) -> Filesystem:
         """Mount a PFS on the nodes that are in sync. Raises NotFoundError, UnavailableError."""
         evidence = self.evidence()
+        if label != LABEL and self._roots and label not in self.snapshots():  # a lagging node may still hold it
+            raise NotFoundError(f"no node has a PFS {shown(label)}")
         root, left_out = self.run(pfs.assemble(self.on, self.chains, label))
         if label == LABEL:
             evidence.require(max(chain.bref.mirror_tid for _, chain in root.members()))

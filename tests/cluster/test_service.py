@@ -4,13 +4,14 @@ import threading
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
 import pytest
 from hypothesis import settings
 
-from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, fail_after
+from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, Patience, fail_after
 from hammer2_cluster.device.device import Device, WriteError
 from hammer2_cluster.device.faults import FOR_EVER, Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
@@ -28,7 +29,7 @@ from hammer2_cluster.store.volume_header import generations
 from hammer2_cluster.store.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
-from tests.support.store_kit import Ids, flush_half_way, tree_of
+from tests.support.store_kit import Ids, flush_half_way, reopen, tree_of
 from tests.support.stress import HostileDay, nothing, read_all
 
 NIGHTLY = settings.get_current_profile_name() == "nightly"
@@ -429,12 +430,28 @@ def test_who_listens_to_a_listing_or_a_file_only_for_a_while_leaves_no_locks_beh
         assert not service.failures.causes
 
 
-def test_a_service_takes_no_snapshots_and_says_so() -> None:
-    with serving(new_devices()) as service:
-        for change in (lambda: service.clients[0].filesystem.snapshot(b"s"), service.clients[0].filesystem.flush):
-            with pytest.raises(FilesystemError, match="takes no snapshots"):
-                service.write(0, change)
+def test_a_snapshot_is_a_write_of_the_service() -> None:
+    with serving(devices := new_devices()) as service:
+        files = service.clients[0].filesystem
+        for label in (b"kept", b"deleted"):
+            service.write(0, partial(files.snapshot, label))
+        service.write(0, partial(files.remove_snapshot, b"deleted"))
+        with pytest.raises(FilesystemError, match="flushes each write by itself"):
+            service.write(0, files.flush)
         put(service, b"c", BIG)
+    assert reopen(devices).snapshots() == [b"kept"]
+
+
+def test_a_read_that_outlasts_its_timeout_does_not_blame_the_quorum() -> None:
+    with serving(new_devices()) as service:
+
+        async def list_for_ever():
+            while True:
+                async for _ in service.clients[0].filesystem.names():
+                    pass
+
+        with pytest.raises(TimeoutError, match=r"timed out after 0\.05 s"):
+            service.read(0, list_for_ever, Patience(again=False, ticks=5))
 
 
 def test_a_service_that_is_closed_writes_nothing_more() -> None:

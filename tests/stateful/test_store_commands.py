@@ -44,7 +44,7 @@ def said_by(command: str, store: Path, *arguments: str | bytes, stdin: bytes = b
     """What a command has to say."""
     said = run(command, store, *arguments, stdin=stdin)
     SAID[command, said.exit_code] += 1
-    assert said.exit_code in (0, 1, 2), said.output
+    assert said.exit_code in (0, 1, 2, 3), said.output
     return said
 
 
@@ -74,7 +74,7 @@ class Lives(RuleBasedStateMachine):
         said = said_by(command, self.store, *arguments, stdin=content or b"")
         if said.exit_code == 0:
             self.files[name] = {content}
-        elif "perhaps" in said.stderr:
+        elif said.exit_code == 3:
             self.files[name] = {*before, content}
         elif command == "rm" and "there is no" in said.stderr:
             self.found(self.files, name, None)
@@ -139,14 +139,14 @@ class Lives(RuleBasedStateMachine):
         if said.exit_code == 0:
             assert label not in self.snapshots or not self.snapshots[label].is_certain
             self.snapshots[label] = Frozen(files, True)
-        elif "perhaps" in said.stderr:
+        elif said.exit_code == 3:
             self.snapshots[label] = Frozen(files, False)
 
     def thaw(self, label: bytes) -> None:
         said = said_by("snapshot", self.store, label, "--delete")
         if said.exit_code == 0:
             self.snapshots.pop(label, None)
-        elif "perhaps" in said.stderr and label in self.snapshots:
+        elif said.exit_code == 3 and label in self.snapshots:
             self.snapshots[label] = self.snapshots[label]._replace(is_certain=False)
         elif "there is no" in said.stderr:
             assert label not in self.snapshots or not self.snapshots[label].is_certain

@@ -52,6 +52,8 @@ class Connection:
         self._clients: Final = clients
         self.poll: Callable[[], None] = lambda: None
         """Called often during long work. It raises to end the work."""
+        self.patience = FAIL
+        """Bounds the wait for locks in simulated ticks, if the engine has other clients."""
         self.warnings: Final[dict[int, str]] = {}
         """For nodes that an operation had to do without: the reason."""
         self._engine: Engine[Inline] | None = None
@@ -131,7 +133,7 @@ class Connection:
         """Settle the last version on a majority, and record any new media. Raises UnavailableError."""
 
         def run() -> None:
-            self.engine.run(0, self.engine.clients[0].session.record_replacements, FAIL)
+            self.engine.run(0, self.engine.clients[0].session.record_replacements, self.patience)
 
         self._with_quorum(run)
 
@@ -147,14 +149,14 @@ class Connection:
             """Only pass the session's check that the version cannot be lost."""
 
         try:
-            self.engine.read(0, nothing, FAIL)
+            self.engine.read(0, nothing, self.patience)
         except UnavailableError as error:
             if type(error) is not UnavailableError or self._engine is None:
                 raise
             # No session can open, so an unacknowledged version on a minority cannot win: a majority decides.
             self.reset()
             self.engine.failures.evidence = self.engine.failures.evidence._replace(newest=0)
-            self.engine.read(0, nothing, FAIL)
+            self.engine.read(0, nothing, self.patience)
 
     def volumes(self, tid: int) -> dict[int, Volume]:
         """Return the members' volumes. Those that have failed are read as of their media."""
@@ -179,7 +181,7 @@ class Connection:
             is_made = True
 
         try:
-            engine.write(0, make, FAIL)
+            engine.write(0, make, self.patience)
         except (Unwritten, TimedOutError) as error:
             if is_made:
                 why = self._causes() if isinstance(error, Unwritten) else error

@@ -5,11 +5,12 @@ from contextlib import suppress
 from dataclasses import astuple
 from typing import Final, NamedTuple
 
+import icontract
+
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, StoreError
 from hammer2_cluster.api.health import missing_snapshots
-from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.filesystem.directory import about, printable, shown
@@ -132,9 +133,10 @@ class Repair:
             with suppress(BadVolumeError, DeviceError):  # the final audit reports it
                 at_once(recount(at_once(open_volume(device, confirmed_tid=connection.confirmed_tid()))))
 
-    @slow_contracts.ensure(lambda result: all(it.in_step != bool(it.why) for it in result), "a failure has a reason")
+    @icontract.ensure(lambda result: all(it.in_step != bool(it.why) for it in result), "a failure has a reason")
     def resync(self) -> list[NodeReport]:
         """Bring every node present up to date, and repair its damage. Raises UnavailableError."""
+        self._connection.scrub()  # first: a lagging node may hold the last good copy of a block
         self._catch_up()
         if problems := self._audit():
             self._fix()
@@ -167,7 +169,7 @@ class Repair:
                 return f"it has the only good copy of {shown(label + b'/' + name)}"
         return ""
 
-    @slow_contracts.ensure(lambda self, node: node not in self._in_sync(), "the new medium has no vote yet")
+    @icontract.ensure(lambda self, node: node not in self._in_sync(), "the new medium has no vote yet")
     def swap(self, node: int, size: int | None) -> None:
         """Give a node an empty medium, once the others hold all its data. Raises StoreError, UnavailableError."""
         connection = self._connection

@@ -82,6 +82,7 @@ class Filesystem:
         commit: commits the changes in memory through a session, and returns their tid.
         """
         self._commit: Final = commit
+        self._has_committed = False
         self._on: Final = on
         self._journal: Final = journal
         self._chains: Final = chains
@@ -290,7 +291,7 @@ class Filesystem:
         if self._commit is None:
             await self._sync_members()
         elif any(chain.flags & CHAIN_FLUSH_MASK for chain in self._members() if not chain.volume.failed):
-            self.tid = self._commit()
+            self.tid, self._has_committed = self._commit(), True
         self._begin()
 
     async def _sync_members(self) -> None:
@@ -350,8 +351,10 @@ class Filesystem:
     @asynccontextmanager
     async def _own_write(self) -> AsyncIterator[None]:
         """Commit the enclosed change apart from all others."""
-        if self._commit is not None and not any(chain.flags & CHAIN_FLUSH_MASK for chain in self._members()):
-            self.tid = self._commit()  # opening the session later would sync the super-root before the commit
+        if self._commit is not None and not self._has_committed:
+            # Opening the session later would sync the super-root ahead of the commit.
+            self._fail_who_missed_something()
+            self.tid, self._has_committed = self._commit(), True
         await self.flush()
         yield
         await self.flush()

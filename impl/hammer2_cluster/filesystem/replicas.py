@@ -45,6 +45,11 @@ def leading(copies: Copies) -> Entry:
     return next(iter(copies.values()))
 
 
+def with_lenders(directory: Copies, others: Copies) -> Copies:
+    """Add other directories, on nodes that lack this one, as sources of the files that they share with it."""
+    return directory | {n: entry for n, entry in others.items() if n not in directory}
+
+
 def identity(entry: Entry) -> tuple[object, ...]:
     """Return the fields that all copies of an element share. An inode's check code covers its node's own table."""
     return entry.type, entry.key, entry.mirror_tid, entry.length, entry.type == BrefType.DATA and entry.check
@@ -83,7 +88,9 @@ class Replicas:
 
     async def content(self, copies: Copies) -> bytes | None:
         """Return a good copy of a block, or None. All copies are read, so that damage is noticed early."""
-        blocks = [await self.read(n, entry) for n, entry in copies.items()]
+        blocks = [
+            await self.read(n, entry) for n, entry in copies.items() if identity(entry) == identity(leading(copies))
+        ]
         return next((block.data for block in blocks if block.is_good), None)
 
     async def children(self, copies: Copies, first: int = 0, last: int = KEY_MAX) -> Children:

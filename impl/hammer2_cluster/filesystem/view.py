@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.filesystem.catalog import Catalog, read_catalog
 from hammer2_cluster.filesystem.directory import DamagedError, NotFoundError, shown
 from hammer2_cluster.filesystem.pfs import LABEL
-from hammer2_cluster.filesystem.replicas import Copies, Replicas, leading, super_root_entry
+from hammer2_cluster.filesystem.replicas import Copies, Replicas, leading, super_root_entry, with_lenders
 from hammer2_cluster.store.chains import at_once, dirhash
 from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.volume import Volume
@@ -55,7 +55,7 @@ class View:
             raise NotFoundError(f"there is no snapshot {shown(label)}")
         if not (copies := self.catalog.snapshots[key].copies):
             raise DamagedError(f"no node present can read the snapshot {shown(label)}; reconnect one, or delete it")
-        return copies
+        return with_lenders(copies, self.live)
 
     def find(self, name: bytes, label: bytes | None = None) -> Copies:
         """Return the inode of a live file, or of one in a snapshot. Raises NotFoundError, DamagedError."""

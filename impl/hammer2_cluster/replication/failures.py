@@ -11,7 +11,8 @@ from dataclasses import replace
 from enum import Enum
 from typing import Final
 
-from hammer2_cluster.core import slow_contracts
+import icontract
+
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device, FullError, WriteError
@@ -273,8 +274,9 @@ class Failures:
         await make_root(on, self._chains, volume, mine)
         return deref(await find_root(on, self._chains, volume, self._label))
 
-    @slow_contracts.ensure(lambda self, n: not self._control.state.nodes[n].eligible, "a new medium takes no writes")
-    @slow_contracts.ensure(
+    @icontract.require(lambda n, new: new.hmp == n, "the medium was opened for this node")
+    @icontract.ensure(lambda self, n: not self._control.state.nodes[n].eligible, "a new medium takes no writes")
+    @icontract.ensure(
         lambda self, n: n >= self._control.setup.masters or self._control.state.nodes[n].blank, "and has no vote"
     )
     def _lose_media(self, n: int, new: Volume) -> None:

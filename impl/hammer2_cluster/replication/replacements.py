@@ -8,7 +8,8 @@ node one that is called as the node's medium. An older medium of that node, put 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from hammer2_cluster.core import slow_contracts
+import icontract
+
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
@@ -73,7 +74,7 @@ def is_pending(control: Control, c: int) -> bool:
     return replacement_pending(control.setup, control.state, c)
 
 
-@slow_contracts.ensure(
+@icontract.ensure(
     lambda control, result: all(n < control.setup.masters for n in result), "only the media of masters are recorded"
 )
 def to_record(client: Client, control: Control) -> list[int]:

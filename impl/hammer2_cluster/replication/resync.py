@@ -14,14 +14,17 @@ from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from typing import Final, TypeVar
 
+import icontract
+
 from hammer2_cluster.core.objects import Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import DeviceError, DisconnectedError, FullError, ReadError
 from hammer2_cluster.filesystem.catalog import RECORDS, Catalog, Snapshot, read_catalog
 from hammer2_cluster.filesystem.directory import DamagedError, UnavailableError, with_name
 from hammer2_cluster.filesystem.pfs import Root
-from hammer2_cluster.filesystem.replicas import Block, Copies, Replicas, leading, super_root_entry
+from hammer2_cluster.filesystem.replicas import Block, Copies, Replicas, leading, super_root_entry, with_lenders
 from hammer2_cluster.replication import checkpoint, reclaim, tree_diff
+from hammer2_cluster.replication.contracts import is_confirmed
 from hammer2_cluster.replication.control import Control, Copying
 from hammer2_cluster.replication.failures import Cause, Failures, Point, overlap
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
@@ -159,6 +162,8 @@ class Resync:
         on.longest_step = patience
         self._checkpoint_every: Final = checkpoint_every
 
+    @icontract.require(lambda self: self._begun is None, "one pass at a time")
+    @icontract.ensure(lambda self: self._begun is None and not self._has_turn(), "writers no longer wait for it")
     async def run(self) -> Progress:
         """Passes, as part of whatever session there is, until the node is in step. Raises Interrupted."""
         self.progress = Progress()
@@ -436,15 +441,18 @@ class Resync:
             return Block(bytes(data), not error)
 
         block = await self._at(n, read)
-        if not block.is_good and not begun.are_all:
-            self.failures.cannot_be_read(n, path[:-1])
-            raise _Unreadable
+        if not block.is_good:
+            # A repair queues no other: two nodes that have lost the same block would take turns for ever.
+            if n != self.target and self.target not in self.failures.unreadable:
+                self.failures.cannot_be_read(n, path[:-1])
+            if not begun.are_all:
+                raise _Unreadable
         return block
 
     async def _copy(self, c: int, begun: _Sources, live: Copies) -> SnapshotCopy | None:
         """Copy the live tree, and stage the snapshots if there are any."""
         if self._reads_all or self.target in self.failures.unreadable:
-            live = live | (await self._pin_all(begun)).get(leading(live).key, {}) | live
+            live = with_lenders(live, (await self._pin_all(begun)).get(leading(live).key, {}))
         if not self._has_room and begun.has_snapshots and self.control.state.clients[c].phase is Phase.READY:
             await self._drop_deleted(await read_catalog(self._replicas(()), live, await self._pin_all(begun)))
         await self._copy_below((), live)
@@ -452,7 +460,7 @@ class Resync:
             return None
         begun.outage = ""
         roots = await self._pin_all(begun)
-        return await self._stage(live | roots.get(leading(live).key, {}) | live, roots)
+        return await self._stage(with_lenders(live, roots.get(leading(live).key, {})), roots)
 
     async def _drop_deleted(self, catalog: Catalog) -> None:
         """Free the space of snapshots whose deletion is committed, ahead of the copy."""
@@ -483,7 +491,7 @@ class Resync:
                 await copy.share(entry)
         for snapshot in wanted:
             with suppress(DamagedError):  # the loss stays local: the catalog goes on naming the snapshot
-                await copy.stage(snapshot.copies, self._pmp.pfs_types[n])
+                await copy.stage(with_lenders(snapshot.copies, live), self._pmp.pfs_types[n])
         if copy.is_incomplete or not all(it.copies for it in catalog.snapshots.values()):
             self._must_have_heard_all()
         self.progress.copied += copy.copied
@@ -635,8 +643,15 @@ class Resync:
                 await flush.sync(root.volume, tid)
                 if root.volume.failed is not None:
                     raise root.volume.failed
-                if not control.attempt("SyncFinish", n, when=lambda: not is_overtaken()):
+                if not self._admit(root, tid, lambda: not is_overtaken()):
                     self.failures.disconnected(n, Cause.STALL)  # what was flushed is undone when it is mounted
                     raise _Overtaken
 
         await self._at(n, flush_all)
+
+    @icontract.require(lambda root, tid: root.bref.mirror_tid == tid, "the whole tree was flushed as that version")
+    @icontract.require(lambda root, tid: is_confirmed(root.volume, tid), "the copy is durable")
+    @icontract.ensure(lambda self, root: self not in root.volume.pins, "the old version is released")
+    def _admit(self, root: StoredChain, tid: int, when: Callable[[], bool]) -> bool:  # noqa: ARG002 - for the contracts
+        """Let the target vote again, unless the pass was overtaken."""
+        return self.control.attempt("SyncFinish", self.target, when=when)

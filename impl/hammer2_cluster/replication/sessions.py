@@ -11,6 +11,8 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import Any, Final, TypeVar
 
+import icontract
+
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Cancelled
@@ -18,6 +20,7 @@ from hammer2_cluster.device.device import WriteError
 from hammer2_cluster.filesystem.directory import FilesystemError, UnavailableError
 from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.replication import replacements
+from hammer2_cluster.replication.contracts import is_durable, is_promised
 from hammer2_cluster.replication.control import Control, Copying, Turn
 from hammer2_cluster.replication.failures import Cause, Failures
 from hammer2_cluster.runners.front_end import FrontEnd
@@ -119,6 +122,9 @@ class Session:
 
     # ---- opening
 
+    @icontract.require(lambda self: self._root.refs > 0, "the client holds the root")
+    @icontract.ensure(lambda self: is_promised(self._control, self._c), "a majority has promised the epoch")
+    @icontract.ensure(lambda self: is_durable(self._control, self._c), "the recovered version is on a majority")
     async def open(self, brought: dict[int, int] | None = None) -> None:
         """Be promised an epoch by a majority, and bring the last version into it. Raises UnavailableError.
 
@@ -462,6 +468,8 @@ class Session:
         node = state.nodes[i]
         return node.eligible and epoch_of(node.volatile_tid) <= state.clients[self._c].epoch
 
+    @icontract.require(lambda self: self.client.phase in (Phase.WRITE, Phase.IDLE), "a write has begun, or was cut off")
+    @icontract.ensure(lambda self: is_durable(self._control, self._c), "an acknowledged write is on a majority")
     async def _commit(self, decided: bytes | None) -> None:
         """Deliver and flush on the nodes that have done what a majority did, and acknowledge. Raises Unwritten."""
         epoch, tid = self._epoch(), self._tid()

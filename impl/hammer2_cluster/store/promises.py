@@ -7,6 +7,7 @@ is kept whatever becomes of what the node has in memory.
 from collections.abc import Sequence
 from typing import Final
 
+import icontract
 from fastcrc import crc32
 
 from hammer2_cluster.device.device import MIN_BLOCK_BYTES, Device, ReadError, WriteError
@@ -30,6 +31,7 @@ async def read_promise(device: Device) -> int:
     return int.from_bytes(said[len(_MAGIC) :], "little")
 
 
+@icontract.require(lambda epoch: epoch > 0, "0 stands for no promise")
 async def write_promise(device: Device, epoch: int) -> None:
     """Durable when this returns. Raises WriteError."""
     said = _MAGIC + epoch.to_bytes(_EPOCH_BYTES, "little")

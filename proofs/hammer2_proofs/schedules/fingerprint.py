@@ -29,6 +29,7 @@ from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.replication.control import Control
+from hammer2_cluster.replication.engine import Served
 from hammer2_cluster.replication.failures import Failures
 from hammer2_cluster.replication.resync import Progress, Resync
 from hammer2_cluster.replication.sessions import Session
@@ -58,7 +59,7 @@ ITERATORS: Final = frozenset(map(type, _EXAMPLES)) | {enumerate, zip, map, filte
 FIXED: Final = frozenset(
     {
         World, Simulation, Nodes, StoredChains, Control, Recorded, Failures, Judge, Client, Filesystem, FaultyDevice,
-        nullcontext, types.ModuleType,
+        Served, nullcontext, types.ModuleType,
     }
 )  # fmt: skip
 """One each in a world, or one for each node or client: what changes in them is visited from the top."""
@@ -256,7 +257,7 @@ HANDLERS: Final[dict[type, Handler]] = {
     Suspended: lambda canon, it: ("suspended", canon(it.ready), it.wakes),  # and why, for people
     FrontEnd: _once(_front_end),
     Node: _node,
-    Medium: lambda _, it: it.digest,
+    Medium: lambda _, it: (it.digest, it.synced.digest),
     Children: _once(lambda canon, it: ("children", *map(canon, it.all()))),
     ChainLock: _object(ChainLock),
     StoredChain: _object(StoredChain),

@@ -2,11 +2,11 @@
 
 import ast
 import inspect
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from textwrap import dedent
-from typing import Any, Final
+from typing import Final
 
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.replication.control import Control
@@ -15,6 +15,9 @@ from hammer2_cluster.replication.resync import Resync
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
 from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.store import flush, promises
+from hammer2_proofs.schedules import restart
+from hammer2_proofs.schedules.media import images
 from hammer2_proofs.schedules.scenarios import EVERY
 from hammer2_proofs.schedules.world import Scenario
 
@@ -29,36 +32,42 @@ class Plant:
     """A method, and the words in it that become others."""
 
     why: str
-    owner: type
+    owner: object
     method: str
     changes: tuple[tuple[str, str], ...]
     scenario: Scenario
     shows: str = ""
     """Of those below: what the judge must say."""
 
-    @contextmanager
-    def planted(self) -> Iterator[None]:
-        """The mistake is made as long as this lasts."""
-        before = inspect.getattr_static(self.owner, self.method)
-        setattr(self.owner, self.method, self._changed(before))
-        try:
-            yield
-        finally:
-            setattr(self.owner, self.method, before)
+    def planted(self) -> AbstractContextManager[None]:
+        """Inject the bug for the duration of a ``with`` block."""
+        images(self.scenario.masters, self.scenario.slaves)  # cached, and made without the bug
+        return edited(self.owner, self.method, self.changes)
 
-    def _changed(self, method: Callable[..., Any]) -> Callable[..., Any]:
-        """Raises ValueError if the words do not stand there exactly once."""
-        text = dedent(inspect.getsource(method))
-        for old, new in self.changes:
-            if text.count(old) != 1:
-                raise ValueError(f"{self.owner.__name__}.{self.method} has {text.count(old)} times: {old}")
-            text = text.replace(old, new)
-        tree = ast.parse(text)
-        ast.increment_lineno(tree, method.__code__.co_firstlineno - 1)
-        namespace = dict(method.__globals__)
-        exec(compile(tree, inspect.getfile(method), "exec"), namespace)  # noqa: S102 - our own text, a few words changed
-        changed: Callable[..., Any] = namespace[self.method]
-        return changed
+
+@contextmanager
+def edited(owner: object, name: str, changes: tuple[tuple[str, str], ...]) -> Iterator[None]:
+    """Replace text in a function of a class or module. Raises ValueError unless it occurs exactly once.
+
+    The function's own contracts are off meanwhile, so that the checker has to find the bug.
+    """
+    decorated = inspect.getattr_static(owner, name)
+    function = inspect.unwrap(decorated)
+    code, text = function.__code__, dedent(inspect.getsource(function))
+    for old, new in changes:
+        if text.count(old) != 1:
+            raise ValueError(f"{function.__qualname__} has {text.count(old)} times: {old}")
+        text = text.replace(old, new)
+    module = compile(ast.increment_lineno(ast.parse(text), code.co_firstlineno - 1), code.co_filename, "exec")
+    function.__code__ = next(it for it in module.co_consts if inspect.iscode(it) and it.co_name == name)
+    setattr(owner, name, function)
+    restart.RESULTS.clear()
+    try:
+        yield
+    finally:
+        function.__code__ = code
+        setattr(owner, name, decorated)
+        restart.RESULTS.clear()
 
 
 HALVES: Final = {
@@ -140,7 +149,7 @@ PLANTS: Final[dict[str, Plant]] = {
         "a node that came back votes as soon as its resynchronization has begun",
         Resync,
         "_snapshot",
-        (("root.volume.pin(self)", 'root.volume.pin(self); self.control.attempt("SyncFinish", self.target)'),),
+        (("return root.entry()", 'self.control.attempt("SyncFinish", self.target); return root.entry()'),),
         COMES_BACK,
         "on its media, and the control state says",
     ),
@@ -148,7 +157,7 @@ PLANTS: Final[dict[str, Plant]] = {
         "a node that came back is declared to be in step, and nothing is copied",
         Resync,
         "_copy_below",
-        (("for one in theirs:", "for one in []:"),),
+        (("theirs.values()", "[]"),),
         COMES_BACK,
         "tid 1.1 is no write, and on node 1 it is write 0",
     ),
@@ -163,7 +172,7 @@ PLANTS: Final[dict[str, Plant]] = {
     "copies-without-blocks": Plant(
         "of a file that is too long for its inode nothing is copied but that",
         Resync,
-        "_copy_below",
+        "_update",
         (("if one.type == BrefType.INODE:", "if False:"),),
         EVERY["a-replaced-file-is-copied"],
         "tid 1.1 is no write, and bytes that nobody has written, and on node 1 it is write 0",
@@ -236,6 +245,22 @@ PLANTS: Final[dict[str, Plant]] = {
         (("await flush.sync(volume, tid)", "pass"),),
         ONE_WRITE,
         "node 0 has tid 0.1 with no write on its media, and the control state says 1.0 with no write",
+    ),
+    "header-stays-in-the-cache": Plant(
+        "a write is acknowledged before the device has synced its header",
+        flush,
+        "confirm",
+        (("await volume.device.sync()", "pass"),),
+        ONE_WRITE,
+        "after a power loss lacks write 0",
+    ),
+    "promise-stays-in-the-cache": Plant(
+        "a promise is given before the device has synced it",
+        promises,
+        "write_promise",
+        (("await device.sync()", "pass"),),
+        EVERY["power-loss-and-restart"],
+        "is used again after a restart",
     ),
     "believes-in-its-write": Plant(
         "a write that is gone is acknowledged when its client has a quorum again",

@@ -8,15 +8,17 @@ from typing import Any, Final
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.filesystem.directory import FilesystemError
 from hammer2_cluster.replication.control import Control
 from hammer2_cluster.runners.node import Node
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains
 from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_cluster.store.volume import Volume
-from hammer2_proofs.schedules.media import STRANGE, WRITES, Medium, after_power_loss, names_at
+from hammer2_proofs.schedules.media import MARKS, STRANGE, WRITES, Medium, after_power_loss, names_at
+from hammer2_proofs.schedules.restart import restarted
 from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, SPACE
-from hammer2_spec.protocol.state import UNLIMITED, Phase, Setup, State, majority, replacement, syncing
+from hammer2_spec.protocol.state import UNLIMITED, Phase, Setup, State, replacement, syncing
 from hammer2_spec.vocabulary import ChainFlag
 
 SPECIFIED: Final = {action.name: action for action in (*ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, *SPACE)}
@@ -44,7 +46,7 @@ class Outcome(Enum):
     """Nothing of it is ever seen."""
 
 
-WRITE: Final = ("write", "replace")
+WRITE: Final = ("write", "replace", *MARKS)
 """The operations that are writes."""
 
 
@@ -176,7 +178,7 @@ class Judge:
             raise Violation(self._control.broken)
         self._follow()
         self.disabled_nodes_write_nothing()
-        seen = (*(medium.digest for medium in self._media), self.known, self.refused)
+        seen = (*((medium.digest, medium.synced.digest) for medium in self._media), self.known, self.refused)
         if seen != self._seen:
             self._seen = seen
             self.nothing_is_lost()
@@ -250,13 +252,14 @@ class Judge:
 
         And nothing that was refused. What is new has nothing, and makes no majority. Raises Violation.
         """
-        needed = majority(self._control.setup)
+        masters = self._control.setup.masters
+        needed = masters // 2 + 1
         contents: dict[int, int] = {}
         filled = []
         for n, medium in enumerate(self._media):
             if (version := after_power_loss([medium])) is not None:
                 tid, content = version
-                filled.append(n)
+                filled += [n] * (n < masters)
                 if contents.setdefault(tid, content) != content:
                     one, other = shown(contents[tid]), shown(content)
                     raise Violation(f"tid {shown_tid(tid)} is {one}, and on node {n} it is {other}")
@@ -265,6 +268,24 @@ class Judge:
                 if (found := after_power_loss([self._media[n] for n in left])) is not None:
                     names = ", ".join(map(str, left))
                     self._must_be_right(found.content, self.known, f"what is left on nodes {names}")
+
+                if (found := after_power_loss([self._media[n].synced for n in left])) is not None:
+                    self._must_be_right(found.content, self.known, f"what nodes {left} have after a power loss")
+
+    def restart_loses_nothing(self) -> None:
+        """After a power loss, a session on any majority gets a new epoch and reads all that is known."""
+        masters, (state, epochs, _) = self._control.setup.masters, self._control.now
+        won = max((epochs[it.epoch] for it in state.clients if it.phase not in (Phase.IDLE, Phase.ELECT)), default=0)
+        for left in combinations(range(masters), masters // 2 + 1):
+            try:
+                epoch, found = restarted(
+                    [it if n in left or n >= masters else None for n, it in enumerate(self._media)]
+                )
+            except FilesystemError as error:
+                raise Violation(f"nodes {left} cannot restart: {error}") from error
+            if epoch <= won:
+                raise Violation(f"epoch {epoch} is used again after a restart of nodes {left}")
+            self._must_be_right(found, self.known, f"what nodes {left} serve after a restart")
 
     # ---- at the end
 

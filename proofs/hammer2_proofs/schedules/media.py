@@ -1,6 +1,7 @@
 """Devices of small worlds: they begin with one image, keep what is written over it, and know what they hold."""
 
 from collections.abc import Callable, Iterator, Sequence
+from copy import copy
 from functools import cache
 from hashlib import sha256
 from itertools import count, pairwise
@@ -8,16 +9,19 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.device.device import check_block
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.filesystem.filesystem import mount
+from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.local import Store
 from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chain import table_in
-from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.chains import at_once, dirhash
 from hammer2_cluster.store.check_codes import matches
 from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
 from hammer2_cluster.store.making import format_volume
 from hammer2_cluster.store.volume import entries_in
 from hammer2_cluster.store.volume_header import VolumeHeader, confirmed_tid, generations
-from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, PfsType
+from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, EMBEDDED_BYTES, BrefType, PfsType
 
 SIZE: Final = 1 << 19
 PAGE: Final = 1 << 10
@@ -34,6 +38,12 @@ STRANGE: Final = 1 << WRITES
 """For what is no write: bytes that nobody has written there, or none where there should be some."""
 
 
+EXTRA: Final = b"c"
+"""The name of a third file, and the label of the snapshot."""
+MARKS: Final = {"create": 2, "remove": 3, "snapshot": 4, "delete snapshot": 5}
+"""These operations set their byte of FILE to this value in the same write, which tells what else must exist."""
+
+
 class Version(NamedTuple):
     """What one generation on a medium holds."""
 
@@ -43,7 +53,7 @@ class Version(NamedTuple):
 
 
 class Medium:
-    """A device in memory that shares its image with others: only the pages that were written are its own."""
+    """A device with a volatile cache. It shares its first image with others, and owns only the pages written."""
 
     size: Final = SIZE
 
@@ -58,6 +68,23 @@ class Medium:
         self._pages: dict[int, bytes] = {}
         self._digest: bytes | None = None
 
+        self._synced: Medium | None = None
+
+    @property
+    def synced(self) -> "Medium":
+        """The medium as of its last sync."""
+        return self._synced or self
+
+    def copy(self) -> "Medium":
+        """Return an independent medium with the same content."""
+        twin = copy(self)
+        twin._pages, twin.written = dict(self._pages), lambda: None  # noqa: SLF001 - of this class
+        return twin
+
+    def lose_cache(self) -> None:
+        """Forget all writes since the last sync."""
+        self._pages, self._digest, self._synced = dict(self.synced._pages), None, None  # noqa: SLF001 - of this class
+
     def _page(self, n: int) -> bytes:
         return self._pages.get(n) or self._image[n * PAGE : (n + 1) * PAGE]
 
@@ -70,12 +97,14 @@ class Medium:
         """As Device.write."""
         check_block(SIZE, offset, len(data))
         self.written()
+        self._synced = self._synced or self.copy()
         self._digest = None
         for start, end in pairwise(range(0, len(data) + 1, PAGE)):
             self._pages[(offset + start) // PAGE] = bytes(data[start:end])
 
     async def sync(self) -> None:
-        """What is written is there."""
+        """Make all writes durable."""
+        self._synced = None
 
     def close(self) -> None:
         """Nothing to release."""
@@ -91,13 +120,18 @@ class Medium:
         return self._digest
 
 
+def images(masters: int, slaves: int = 0) -> tuple[bytes, ...]:
+    """Return the first images of the nodes: the file without any write, and no session yet."""
+    return _images(masters, slaves)
+
+
 @cache
-def images(masters: int) -> tuple[bytes, ...]:
-    """What new nodes have on their media: the file, and no write in it."""
-    memories = [MemoryDevice(SIZE) for _ in range(masters)]
-    numbers = count(1)
-    store = Store.make(memories, [PfsType.MASTER] * masters, lambda: next(numbers).to_bytes(16, "big"))
-    filesystem = store.mount()
+def _images(masters: int, slaves: int) -> tuple[bytes, ...]:
+    types, numbers = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, count(1)
+    memories = [MemoryDevice(SIZE) for _ in types]
+    to_all = REPAIRED._replace(believed_writes=not slaves)  # so that slaves start in sync
+    store = Store.make(memories, types, lambda: next(numbers).to_bytes(16, "big"), semantics=to_all)
+    filesystem = store.run(mount(store.on, store.chains, LABEL))
     store.run(filesystem.put(FILE, [bytes(WRITES)], WRITES))
     store.run(filesystem.flush())
     return tuple(bytes(memory.content) for memory in memories)
@@ -124,14 +158,30 @@ def version_at(medium: Medium, header: VolumeHeader) -> Version | None:
     """What a header leads to; nothing on a medium that is new. Raises LookupError if that cannot be believed."""
     key = medium.digest, bytes(header.sroot)
     if key not in _VERSIONS:
-        found = (
-            content_in(_content_of(medium, inode))
-            for inode in _inodes(medium, BrefType.VOLUME, bytes(header.sroot))
-            if InodeData.read(inode).name == FILE
-        )
-        _VERSIONS[key] = next(found, None)
+        _VERSIONS[key] = _writes_at(medium, key[1])
     content = _VERSIONS[key]
     return None if content is None else Version(header.mirror_tid, content)
+
+
+def _writes_at(medium: Medium, sroot: bytes) -> int | None:
+    """Return the writes in the live file, with STRANGE unless the extra file and the snapshot match its marks."""
+    [top] = _entries(BrefType.VOLUME, sroot)
+    trees = {key: _children(medium, root) for key, root in _children(medium, _block(medium, top)).items()}
+    live, frozen = trees.get(dirhash(LABEL), {}), trees.get(dirhash(EXTRA))
+    if dirhash(FILE) not in live:
+        return None
+    data = _content_of(medium, live[dirhash(FILE)])
+    created, removed, taken, deleted = (data[:WRITES].count(mark) for mark in MARKS.values())
+    has_record = dirhash(EXTRA) & ~DIRHASH_VISIBLE in live
+    is_right = (dirhash(EXTRA) in live) == created - removed and has_record == (frozen is not None) == taken - deleted
+    if frozen is not None:
+        then = _content_of(medium, frozen[dirhash(FILE)])
+        is_right &= not content_in(then) & ~content_in(data) and then.count(MARKS["snapshot"]) == taken - 1
+    return content_in(data) | (not is_right) * STRANGE
+
+
+def _children(medium: Medium, inode: bytes) -> dict[int, bytes]:
+    return {entry.key: _block(medium, entry) for entry in _entries(BrefType.INODE, inode)}
 
 
 _NAMES: Final[dict[tuple[bytes, bytes], frozenset[bytes]]] = {}

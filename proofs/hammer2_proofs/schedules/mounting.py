@@ -36,17 +36,17 @@ def mount(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:
     return Mounted(chains, root, deref(on.run(find_root(on, chains, deref(chains.volumes[0]), LABEL))).inode)
 
 
-def mounted(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:
+def mounted(devices: Sequence[Device], nodes: Sequence[Waiting], slaves: int = 0) -> Mounted:
     """What ``mount`` would return, for devices that hold the images of a new world."""
-    reader = _Reader(BytesIO(_pickled(len(devices))))
+    reader = _Reader(BytesIO(_pickled(len(devices), slaves)))
     reader.outside = [*devices, *nodes]
     found: Mounted = reader.load()
     return found
 
 
 @cache
-def _pickled(count: int) -> bytes:
-    devices, nodes = [Medium(image) for image in images(count)], [NeverWaits() for _ in range(count)]
+def _pickled(count: int, slaves: int) -> bytes:
+    devices, nodes = [Medium(image) for image in images(count - slaves, slaves)], [NeverWaits() for _ in range(count)]
     writer = _Writer(file := BytesIO(), pickle.HIGHEST_PROTOCOL)
     writer.outside = [*devices, *nodes]
     writer.dump(mount(devices, nodes))

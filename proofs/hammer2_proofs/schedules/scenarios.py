@@ -37,6 +37,12 @@ STANDARD: Final = (
     Scenario("two-writes-count-as-one", (WW,), 1, ("write-error",), masters=2, told_apart=1),
     Scenario("a-write-is-made-again", (W,), 2, ("write-error",), masters=2, watched=True, delays=0, again=True),
     Scenario("two-writes-are-made-again", (W, W), 1, ("write-error",), masters=2, watched=True, delays=0, again=True),
+    Scenario("power-loss-and-restart", (W,), 1, ("power-loss", "sync-error"), watched=True, delays=0, restarts=True),
+    Scenario("a-slave", (W,), 1, ("gone", "write-error"), masters=2, slaves=1, watched=True, delays=0, restarts=True),
+    Scenario("four-masters", (W,), 2, ("write-error",), masters=4, delays=0, restarts=True),
+    Scenario("a-file-is-removed", (("create", "remove"),), 1, ("write-error",), watched=True, delays=0),
+    Scenario("a-snapshot-is-copied", (("snapshot",),), 1, ("write-error", "cancel"), watched=True, delays=0),
+    Scenario("a-snapshot-is-deleted", (("snapshot", "delete snapshot"),), 1, ("write-error",), watched=True, delays=0),
 )
 """For every day."""
 

@@ -16,6 +16,7 @@ from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.local import LABEL
 from hammer2_cluster.operations import life_cycle
 from hammer2_cluster.operations.lookups import lookup_done
+from hammer2_cluster.replication.engine import Served
 from hammer2_cluster.replication.failures import Cause, Failures
 from hammer2_cluster.replication.resync import Resync
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
@@ -27,7 +28,19 @@ from hammer2_cluster.runners.simulated import Event, Simulation
 from hammer2_cluster.store import lock_order
 from hammer2_cluster.store.write_digest import Journal
 from hammer2_proofs.schedules.judge import Judge, Outcome, Recorded, Violation
-from hammer2_proofs.schedules.media import FILE, FILLING, LONG, OTHER, WRITES, Medium, content_in, images, new_image
+from hammer2_proofs.schedules.media import (
+    EXTRA,
+    FILE,
+    FILLING,
+    LONG,
+    MARKS,
+    OTHER,
+    WRITES,
+    Medium,
+    content_in,
+    images,
+    new_image,
+)
 from hammer2_proofs.schedules.mounting import mounted
 from hammer2_spec.protocol.state import INGREDIENTS
 from hammer2_spec.semantics import REPAIRED, Semantics
@@ -44,7 +57,7 @@ class Move(NamedTuple):
     something to do. gone: the node goes away. back: it is there again. new-medium: it is given up, for an empty medium
     is in the place of its own. read-error, write-error, sync-error, full: a step of the node, of which a read, write
     or sync fails, or finds the device full. no-room: a step that finds the volume full.
-    cancel: the client's operation is cancelled.
+    cancel: the client's operation is cancelled. power-loss: the node goes away, and loses its device's cache.
     """
 
     what: str
@@ -88,7 +101,18 @@ def _client(text: str) -> Hashable:
     return int(text) if text.isdigit() else text
 
 
-FAULTS: Final = ("late", "gone", "new-medium", "read-error", "write-error", "sync-error", "full", "no-room", "cancel")
+FAULTS: Final = (
+    "late",
+    "gone",
+    "new-medium",
+    "read-error",
+    "write-error",
+    "sync-error",
+    "full",
+    "no-room",
+    "cancel",
+    "power-loss",
+)
 ANY: Final = ("late", "gone", "write-error", "sync-error", "cancel")
 """A node that is full fails as one that cannot write; that, and media that are replaced, are explored apart."""
 _DEVICE_FAULTS: Final = {
@@ -110,7 +134,7 @@ class Scenario:
     name: str
     programs: tuple[tuple[str, ...], ...]
     """The operations of each client: "write", "replace" (a write too: another file takes its place), "read",
-    "lock" or "lock twice" (the root, and nothing else), "record" (that media are new)."""
+    "lock" or "lock twice" (the root, and nothing else), "record" (that media are new), or one of MARKS."""
     faults: int = 0
     """How many there may be."""
     kinds: tuple[str, ...] = ANY
@@ -137,6 +161,10 @@ class Scenario:
     reduced: bool = True
     """A step that nobody waits for is taken at once, before all others."""
 
+    slaves: int = 0
+    restarts: bool = False
+    """In every state, the power of all nodes fails, and the real code restarts on each majority."""
+
     @property
     def bounds(self) -> str:
         """In words."""
@@ -150,6 +178,8 @@ class Scenario:
             "answers in flight" if self.in_flight else "answers at once",
         ]
         more += ["at every call of a device"] if self.every_call else []
+        more += [f"slaves besides: {self.slaves}"] if self.slaves else []
+        more += ["a power loss and restart in every state"] if self.restarts else []
         more += ["pauses between operations"] if self.pausing else []
         more += ["writes that are made again"] if self.again else []
         more += [] if self.told_apart is None else [f"writes told apart: {self.told_apart}"]
@@ -195,16 +225,16 @@ class World:
         """At its beginning: every client has begun its program, and waits."""
         self.scenario: Final = scenario
         masters = scenario.masters
-        self.sim = Simulation(masters, instant_answers=not scenario.in_flight)
+        self.sim = Simulation(masters + scenario.slaves, instant_answers=not scenario.in_flight)
         nodes = self.sim.nodes
-        self.media = [Medium(image) for image in images(masters)]
+        self.media = [Medium(image) for image in images(masters, scenario.slaves)]
         self.devices = [FaultyDevice(cast("Device", it), node) for it, node in zip(self.media, nodes, strict=True)]
-        self.chains, self.root, inode = mounted(self.devices, nodes)
+        self.chains, self.root, inode = mounted(self.devices, nodes, scenario.slaves)
         without = scenario.without
         of_operations = without in Semantics._fields and without not in INGREDIENTS
         self.semantics = REPAIRED._replace(**{without: False}) if of_operations else REPAIRED
         straight = Straight(self.chains, REPAIRED)
-        tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in self.root.array[:masters]]
+        tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in self.root.array[: len(nodes)]]
         count = len(scenario.programs)
         losses = scenario.faults if "new-medium" in scenario.kinds else 0
         most_writes = sum(map(len, scenario.programs)) + scenario.again * scenario.faults
@@ -232,7 +262,7 @@ class World:
         for volume in self.chains.volumes:
             if volume is not None:
                 lock_order.watch(volume)
-        self.watchers = [self._watch(n) for n in range(masters if scenario.watched else 0)]
+        self.watchers = [self._watch(n) for n in range(len(nodes) if scenario.watched else 0)]
         for c, program in enumerate(scenario.programs):
             self.sim.start(c, self._program(c, program))
 
@@ -247,7 +277,7 @@ class World:
         root = straight.run(life_cycle.copy(straight, self.root))
         on.keep(root)
         session = Session(on, c, root, journal, self.control, self.failures, GRACE)
-        return Client(on, session, Filesystem(on, self.chains, LABEL, root, []), journal, root)
+        return Client(on, session, Served(on, self.chains, LABEL, root, []), journal, root)
 
     def _watch(self, n: int) -> Watcher:
         me = f"sync{n}"
@@ -275,6 +305,8 @@ class World:
                 "lock twice": partial(self._lock, c, 2),
                 "record": self.clients[c].session.record_replacements,
             }
+            if operation in MARKS:
+                work[operation] = self._writing(c, j, partial(_marked, operation))
             self.clients[c].on.begin()  # a cancel ends one operation, and not the rest of the program
             if self.scenario.pausing:
                 self.pausing.add(c)
@@ -356,10 +388,8 @@ class World:
             [late] = busy
             if ("late" in kinds or late in self.slow) and self.sim.somebody_sleeps:
                 moves.append(Move("late", late))
-        if "gone" in kinds:
-            moves += [Move("gone", n) for n, node in enumerate(self.sim.nodes) if node.connected]
-        if "new-medium" in kinds:
-            moves += [Move("new-medium", n) for n, node in enumerate(self.sim.nodes) if node.connected]
+        for kind in ("gone", "new-medium", "power-loss"):
+            moves += [Move(kind, n) for n, node in enumerate(self.sim.nodes) if kind in kinds and node.connected]
         moves += self._strikes(STRIKES, events)
         if "cancel" in kinds:
             moves += [Move("cancel", client=c) for c in range(len(self.clients)) if not self.sim.has_ended(c)]
@@ -397,6 +427,8 @@ class World:
         self._nobody_has_died()
         if judged:
             self.judge.after()
+            if self.scenario.restarts:
+                self.judge.restart_loses_nothing()
 
     def _happen(self, move: Move) -> None:
         match move.what:
@@ -404,9 +436,11 @@ class World:
                 self.left_faults -= move.node not in self.slow
                 self.slow.add(move.node)
                 self.sim.take(Event("tick"))
-            case "gone":
+            case "gone" | "power-loss":
                 self.left_faults -= 1
                 self.failures.disconnected(move.node)
+                if move.what == "power-loss":
+                    self.media[move.node].lose_cache()
             case "new-medium":
                 self.left_faults -= 1
                 self.failures.disconnected(move.node, Cause.REPLACED)
@@ -472,7 +506,7 @@ class World:
         """Nothing can happen any more: whoever waits is stuck; locks and references balance. Raises Violation."""
         all_ended = all(self.sim.has_ended(c) for c in range(len(self.clients)))
         self.judge.nobody_is_stuck("" if all_ended else self.sim.who_waits())
-        roots = [self.failures.root(n) for n in range(self.scenario.masters)]
+        roots = [self.failures.root(n) for n in range(len(self.media))]
         self.judge.nothing_is_held(roots, [client.root for client in self.clients])
         tried = [n for n, it in enumerate(self.watchers) if it.is_within_bounds() and not it.has_given_up]
         self.judge.nobody_is_left_behind(tried)
@@ -487,6 +521,19 @@ async def _content_of(filesystem: Filesystem) -> bytes:
 
 async def _overwrite(filesystem: Filesystem, k: int) -> None:
     await filesystem.write(FILE, k, b"\1")
+
+
+async def _marked(operation: str, filesystem: Filesystem, k: int) -> None:
+    match operation:
+        case "create":
+            await filesystem.put(EXTRA, [], 0)
+        case "remove":
+            await filesystem.remove(EXTRA)
+        case "snapshot":
+            await filesystem.snapshot(EXTRA)
+        case _:
+            await filesystem.remove_snapshot(EXTRA)
+    await filesystem.write(FILE, k, bytes([MARKS[operation]]))
 
 
 async def _replace(filesystem: Filesystem, k: int) -> None:

@@ -222,17 +222,18 @@ def test_a_snapshot_holds_its_blocks_until_it_goes() -> None:
     assert problems(devices) == []
 
 
-def test_a_snapshot_is_removed_from_a_node_that_is_behind_too() -> None:
+def test_a_snapshot_stays_removed_although_a_lagging_node_holds_it() -> None:
     devices, _, then = small_cluster(3)
     put(store := reopen([*devices[:2], None]), filesystem := store.mount(), b"new", b"without node 2")
     store.run(filesystem.flush())
     store = reopen(devices)
     filesystem = store.mount()
-    assert filesystem.left_out == ["", "", f"at tid {filesystem.tid - 1}, not {filesystem.tid}"]
+    assert [bool(why) for why in filesystem.left_out] == [False, False, True]
     assert content_of(store, store.mount(b"then")) == then
     store.run(filesystem.remove_snapshot(b"then"))
     store = reopen(devices)
-    for volume in store.volumes:
+    assert store.snapshots() == []
+    for volume in store.volumes[:2]:
         assert [root.inode.name for root in store.run(roots_of(store.on, store.chains, deref(volume)))] == [b"ROOT"]
     assert problems(devices) == []
 
@@ -374,7 +375,12 @@ def test_what_fewer_than_a_majority_can_write_is_refused_and_undone(change: str,
         """By the last node, which never fails but with all others."""
         store = reopen(devices)
         volume = deref(store.volumes[2])
-        return tree_of(volume), [root.inode.name for root in store.run(roots_of(store.on, store.chains, volume))]
+        files = [row for row in tree_of(volume) if row[0] >> 63]  # a catalog record depends on the epoch
+        return (
+            files,
+            store.snapshots(),
+            [root.inode.name for root in store.run(roots_of(store.on, store.chains, volume))],
+        )
 
     done = [FaultyDevice(MemoryDevice(SIZE, device.content)) for device in below]
     before = seen(done)

@@ -48,7 +48,7 @@ def test_what_all_nodes_have_done_is_the_same_whatever_their_tables_look_like() 
     devices, _, _ = small_cluster(3)
     copies = [at_once(files_on(device, NOTHING_CONFIRMED)) for device in devices]
     assert {of.label for of in copies[0]} == {LABEL, b"then"}
-    assert all(len(files) == 14 for files in copies[0].values())
+    assert sorted(map(len, copies[0].values())) == [14, 15], "the live tree has the snapshot's record too"
     assert compared([*devices]) == []
 
 
@@ -90,5 +90,5 @@ def test_fsck_says_which_synchronized_nodes_differ(tmp_path: Path) -> None:
     assert [line for line in lines if line.startswith("node")] == [f"node {n}: {lines[n][8:]}" for n in range(3)]
     assert all(" 0 problems" in line for line in lines[:3])
     assert sorted(lines[3:]) == [
-        f"'ROOT', tid 1: {name} is not the same on nodes 0, 1; node 2" for name in ("'one'", "'other'")
+        f"'ROOT', tid {2**32 + 1}: {name} is not the same on nodes 0, 1; node 2" for name in ("'one'", "'other'")
     ]

@@ -16,6 +16,7 @@ from hammer2_cluster.replication import tree_diff
 from hammer2_cluster.replication.failures import Cause
 from hammer2_cluster.replication.resync import Interrupted, Progress, is_out_of_step, sessions_by_epoch
 from hammer2_cluster.replication.resync_worker import ATTEMPTS, SynchronizationThread
+from hammer2_cluster.replication.scrub import scrub
 from hammer2_cluster.replication.sessions import RECOVERIES
 from hammer2_cluster.replication.tree_diff import elements_at
 from hammer2_cluster.store import flush
@@ -629,11 +630,11 @@ def test_what_sources_can_read_only_together_is_copied_in_one_run() -> None:
     cluster.sim.settle()
     with_unreadable_data(cluster, (0, 0), (1, 1), (0, 2), (1, 3))
     cluster.mount_again(2)
-    assert cluster.sim.run("task 2", cluster.resync(2).run()).passes == 5
+    assert cluster.sim.run("task 2", cluster.resync(2).run()).passes == 2
     assert cluster.control.state.nodes[2].eligible
 
 
-def test_what_no_source_can_read_ends_a_resynchronization() -> None:
+def test_a_block_that_no_source_can_read_is_copied_as_damaged() -> None:
     cluster = Cluster(tasks=3)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"2", b"".join(BLOCKS)))
@@ -641,13 +642,13 @@ def test_what_no_source_can_read_ends_a_resynchronization() -> None:
     with_unreadable_data(cluster, (0, 1), (1, 1))
     cluster.mount_again(2)
     task = cluster.resync(2)
-    with pytest.raises(Interrupted, match=r"node 0: .* check code is wrong"):
-        cluster.sim.run("task 2", task.run())
-    assert not cluster.control.state.nodes[2].eligible
+    cluster.sim.run("task 2", task.run())
+    assert len(problems(cluster.devices[2:])) == 1
     memory = cluster.devices[1].below
     assert isinstance(memory, MemoryDevice)
     memory.content[memory.content.index(BLOCKS[1][1:]) - 1] ^= 1
-    cluster.sim.run("task 2", task.run())
+    assert at_once(scrub(cluster.chains.volumes)) == 2
+    assert not problems(cluster.devices)
     assert cluster.control.state.nodes[2].eligible, "one of them can read it again, and is asked again"
 
 

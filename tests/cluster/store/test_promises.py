@@ -87,7 +87,7 @@ def test_a_new_epoch_is_above_all_that_anybody_there_has_heard_of() -> None:
     at_once(write_promise(cluster.devices[1], 7))
     volumes = cluster.chains.volumes
     assert at_once(begin_epoch([None, *volumes[1:]])) == 8 << 32
-    assert [at_once(read_promise(device)) for device in cluster.devices] == [0, 8, 8]
+    assert [at_once(read_promise(device)) for device in cluster.devices] == [1, 8, 8]
     assert at_once(begin_epoch([volumes[0], None, volumes[2]])) == 9 << 32
 
 

@@ -21,6 +21,8 @@ from hammer2_spec.semantics import REPAIRED
 from tests.support.paths import ROOT
 from tests.support.store_command_kit import COMMAND, good, refused, run
 
+FIRST = 2**32 + 1
+"""The tid of the first write of the first session."""
 HOW_TO = ROOT / "docs" / "how-to" / "run-a-cluster-on-files.md"
 
 
@@ -76,7 +78,7 @@ def test_rm_removes_and_a_snapshot_remembers(store: Path) -> None:
     good("rm", store, "a")
     assert good("ls", store).split() == [b"3", b"b"]
     assert good("ls", store, "--snapshot", "then").split() == [b"6", b"a"]
-    assert "node 0 has a PFS 'then'" in refused("snapshot", store, "then")
+    assert "the label 'then' is taken" in refused("snapshot", store, "then")
     good("snapshot", store, b"\xff")
     assert json.loads(good("status", store, "--json"))["snapshots"] == [
         {"name": "then", "name_hex": b"then".hex()},
@@ -93,16 +95,16 @@ def test_status_tells_quorum_and_focus(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"x")
     status = json.loads(good("status", store, "--json"))
     assert [node["type"] for node in status["nodes"]] == ["master", "master", "master", "slave"]
-    assert [node["tid"] for node in status["nodes"]] == [1, 1, 1, 0]
-    assert status["quorum"] == {"reached": True, "tid": 1, "votes": 3, "needed": 2}
+    assert [node["tid"] for node in status["nodes"]] == [FIRST, FIRST, FIRST, FIRST - 1]
+    assert status["quorum"] == {"reached": True, "tid": FIRST, "votes": 3, "needed": 2}
     assert (status["focus"], status["readable"], status["writable"]) == (0, True, True)
     text = good("status", store).decode()
-    assert "reached: 3 for tid 1, 2 needed" in text
+    assert f"reached: 3 for tid {FIRST}, 2 needed" in text
     assert "focus     slot 0" in text
 
 
-def test_a_slave_is_written_by_resynchronization_alone_unless_the_repair_is_taken_away(tmp_path: Path) -> None:
-    """In the original every write goes to every member; what status says of the slave is true either way."""
+def test_a_slave_is_written_by_resynchronization_alone_under_any_semantics(tmp_path: Path) -> None:
+    """In the original every write goes to every member; a session leaves slaves out."""
     said = {}
     for semantics in ("repaired", "-believed_writes"):
         directory = tmp_path / semantics
@@ -111,10 +113,8 @@ def test_a_slave_is_written_by_resynchronization_alone_unless_the_repair_is_take
             assert CliRunner().invoke(main, arguments).exit_code == 0
         slave = json.loads(good("status", directory, "--json"))["nodes"][2]
         said[semantics] = (slave["type"], slave["tid"], slave["counted"], slave["state"])
-    assert said == {
-        "repaired": ("slave", 0, False, "at tid 0, behind the quorum's tid 1 (L495)"),
-        "-believed_writes": ("slave", 1, True, "at the quorum's tid 1 (L493-495)"),
-    }
+    behind = ("slave", FIRST - 1, False, f"at tid {FIRST - 1}, behind the quorum's tid {FIRST} (L495)")
+    assert [*said.values()] == [behind, behind]
 
 
 @pytest.mark.slow
@@ -270,9 +270,10 @@ def test_a_disk_that_is_full_below_the_images_is_one_line_and_loses_nothing(stor
     good("put", store, "-", "a", stdin=b"before" * 1000)
     (tmp_path / "big").write_bytes(random.Random(1).randbytes(2 << 20))
     result = bash("ulimit -f 1024; $0 put $1 $2 a", COMMAND, store, tmp_path / "big")
-    assert result.returncode == 2
+    assert result.returncode == 3
     (line,) = result.stderr.splitlines()
-    assert "not written: " in line
+    assert "unknown outcome" in line
+    assert not json.loads(good("status", store, "--json"))["writable"]
     assert re.search(r"0\.img: block 0x[0-9a-f]+: File too large", line)
     assert good("get", store, "a") == b"before" * 1000
     assert b" 0 problems" in good("fsck", store)
@@ -400,7 +401,7 @@ def test_get_never_overwrites_an_image_of_the_store(store: Path, tmp_path: Path)
     assert (store / "beside").read_bytes() == b"content"
 
 
-def test_a_snapshot_that_would_come_back_with_nodes_that_are_away_is_not_deleted(tmp_path: Path) -> None:
+def test_a_snapshot_stays_deleted_when_most_of_its_first_holders_return(tmp_path: Path) -> None:
     store = tmp_path / "store"
     good("init", store, "--masters", "5", "--size", "1M")
     good("put", store, "-", "f", stdin=b"old")
@@ -412,15 +413,10 @@ def test_a_snapshot_that_would_come_back_with_nodes_that_are_away_is_not_deleted
     good("resync", store)
     for node in ("0", "1"):
         good("fail", store, node, "--how", "disconnect")
-    kept = run("snapshot", store, "daily", "--delete")
-    assert kept.exit_code == 2
-    assert kept.stderr.endswith("'daily' would come back with nodes that are not there now: 0, 1\n")
-    good("reconnect", store, "0")
-    run("snapshot", store, "daily", "--delete")
-    good("reconnect", store, "1")
+    assert run("snapshot", store, "daily", "--delete").exit_code == 0
+    for node in ("0", "1"):
+        good("reconnect", store, node)
     good("resync", store)
-    assert "no quorum" in refused("get", store, "f", "--snapshot", "daily")
-    good("snapshot", store, "daily", "--delete")
     assert "there is no snapshot 'daily'" in refused("get", store, "f", "--snapshot", "daily")
 
 
@@ -442,4 +438,4 @@ def test_a_snapshot_that_was_deleted_while_a_node_was_away_does_not_vote_for_a_n
     assert run("get", store, "f", "--snapshot", "daily").stdout_bytes == b"new"
     for node in ("0", "1"):
         good("fail", store, node, "--how", "disconnect")
-    assert run("get", store, "f", "--snapshot", "daily").exit_code == 2
+    assert run("get", store, "f", "--snapshot", "daily").stdout_bytes == b"new"

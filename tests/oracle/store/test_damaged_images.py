@@ -47,7 +47,7 @@ def test_reading_commands_need_no_more_than_to_read(store: Path, monkeypatch: py
         patch.setattr(os, "open", read_only)  # what a user who may not write sees; root may always
         assert good("get", store, "a") == b"flushed"
         assert good("ls", store) == b"           7 a\n"
-        assert b"reached: 3 for tid 1" in good("status", store)
+        assert b"reached: 3 for tid 4294967297" in good("status", store)
         assert good("fsck", store).count(b" 0 problems") == 4
         assert "0.img: Permission denied; " in refused("rm", store, "a")
     good("fsck", store)
@@ -64,7 +64,7 @@ def test_half_of_the_masters_is_no_majority(tmp_path: Path, masters: int) -> Non
     good("put", directory, "-", "a", stdin=b"of all")
     for node in range(masters // 2, masters):
         good("fail", directory, str(node), "--how", "write")
-    assert "not written" in run("put", directory, "-", "a", stdin=b"of half").stderr
+    assert "no quorum" in run("put", directory, "-", "a", stdin=b"of half").stderr
     for node in range(masters // 2, masters):
         good("reconnect", directory, str(node))
     assert run("get", directory, "a").stdout_bytes == b"of all"
@@ -116,9 +116,9 @@ def test_a_node_that_drops_out_on_the_way_is_named_by_every_command(store: Path,
         copytree(store, copy)
         result = run(name, copy, *arguments)
         assert result.exit_code == 0
-        assert re.fullmatch(f"hammer2-cluster: node 1 was not written: {why}\n", result.stderr)
+        assert re.fullmatch(f"hammer2-cluster: node 1 was not heard on everything: {why}\n", result.stderr)
         nodes = json.loads(run("status", copy, "--json").stdout)["nodes"]
-        assert [node["tid"] for node in nodes] == [3, 2, 3, 0]
+        assert [node["tid"] >> 32 for node in nodes] == [3, 3, 3, 1], "a damaged inode is removed without reading it"
 
 
 @pytest.mark.parametrize("what", ["ROOT", "super-root"])
@@ -137,7 +137,7 @@ def test_a_node_whose_top_is_bad_has_a_row_that_says_so(store: Path, what: str) 
     assert result.exit_code == 0
     row = next(line for line in result.stdout.splitlines() if line.startswith("node 2 "))
     assert re.search(rf"  inode 0x[0-9a-f]+ at block {offset:#x}: CHECK error$", row)
-    assert "reached: 2 for tid 1, 2 needed" in result.stdout
+    assert "reached: 2 for tid 8589934593, 2 needed" in result.stdout
     assert "snapshots then" in result.stdout
     result = run("get", store, "a")
     assert (result.exit_code, result.stdout_bytes) == (0, b"content")
@@ -146,7 +146,7 @@ def test_a_node_whose_top_is_bad_has_a_row_that_says_so(store: Path, what: str) 
     )
 
 
-def test_a_snapshot_is_made_without_a_node_that_cannot_say_which_ones_it_has(store: Path) -> None:
+def test_a_snapshot_is_made_on_a_node_where_another_one_is_damaged(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"content")
     good("snapshot", store, "first")
     with opened(store, REPAIRED, must_write=False) as cluster:
@@ -156,13 +156,13 @@ def test_a_snapshot_is_made_without_a_node_that_cannot_say_which_ones_it_has(sto
     content[offset + 100] ^= 1
     (store / "0.img").write_bytes(content)
     result = run("snapshot", store, "second")
-    why = rf"node 0 was not written: inode \w+ at block {offset:#x}: CHECK error"
+    why = rf"node 0 was not heard on everything: inode \w+ at block {offset:#x}: check code is wrong"
     assert (result.exit_code, result.stdout) == (0, "")
     assert re.fullmatch(f"hammer2-cluster: {why}\n", result.stderr)
-    assert good("get", store, "a", "--snapshot", "second") == b"content"
-    result = run("snapshot", store, "second")  # what cannot be done names it as well
-    assert result.exit_code == 2
-    assert re.fullmatch(f"hammer2-cluster: {why}\nhammer2-cluster: .*: node 1 has a PFS 'second'\n", result.stderr)
+    assert run("rescue", store, "0", "a", "--snapshot", "second").stdout == "content"
+    assert "is taken" in refused("snapshot", store, "second")
+    good("resync", store)
+    assert run("rescue", store, "0", "a", "--snapshot", "first").stdout == "content"
 
 
 def test_fsck_says_which_header_is_damaged_and_that_it_does_no_harm(store: Path) -> None:
@@ -184,7 +184,7 @@ def test_where_the_newest_header_is_lost_the_one_before_is_read_aloud_and_nothin
     result = run("get", store, "a")
     said = f"hammer2-cluster: node 0 was not heard on everything: {doubt}\n"
     assert (result.exit_code, result.stdout, result.stderr) == (0, "old", said)
-    assert refused("rm", store, "a") == f"{store}: all nodes: {doubt}"
+    assert refused("rm", store, "a") == f"{store}: no quorum: all nodes: {doubt}"
     result = run("fsck", store)
     assert result.exit_code == 1
     assert re.fullmatch(f"node 0: block 0x(0|2000): lost: {doubt}", result.stdout.splitlines()[0])
@@ -277,12 +277,11 @@ def test_the_names_of_new_images_are_durable(tmp_path: Path, monkeypatch: pytest
     synced: list[set[str]] = []
 
     def fsync(file: int) -> None:
-        assert os.path.samestat(os.fstat(file), (tmp_path / "s").stat())
-        synced.append({path.name for path in (tmp_path / "s").iterdir()})
+        synced.append({entry.name for entry in os.scandir(file)})
 
     monkeypatch.setattr(os, "fsync", fsync)
-    good("init", tmp_path / "s", "--masters", "2", "--size", "512K")
-    assert synced == [{"0.img", "1.img"}]
+    good("init", tmp_path / "new" / "s", "--masters", "2", "--size", "512K")
+    assert synced == [{"0.img", "1.img"}, {"s"}, {"new"}]
 
 
 def test_an_init_at_work_is_not_disturbed_by_another(tmp_path: Path) -> None:

@@ -1,0 +1,1 @@
+"""One state machine over the real store: locks, changes, failures and repairs, checked against a dictionary."""

@@ -1,0 +1,133 @@
+"""Clients that run beside the API's own, one event at a time, so that any rule can interrupt them."""
+
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
+from functools import partial
+from random import Random
+from typing import Any, Final
+
+from hammer2_cluster.core.retry import Cancelled, Patience
+from hammer2_cluster.filesystem.directory import ExistsError, FilesystemError, NotFoundError, lock_again
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.operations.lookups import lookup_done
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.sessions import LOST, Unwritten
+from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.runners.simulated import Event
+from hammer2_proofs.schedules.judge import unaccounted
+from hammer2_proofs.stateful.model import Change, Model, require
+from hammer2_spec.vocabulary import Lookup
+
+CLIENTS: Final = (1, 2)
+_MOST_EVENTS: Final = 100_000
+
+
+async def _make(change: Change, files: Filesystem) -> None:
+    name = change.name.encode()
+    match change.kind:
+        case "put":
+            await files.put(name, [change.data], len(change.data))
+        case "overwrite":
+            await files.write(name, 0, change.data)
+        case "remove":
+            await files.remove(name)
+        case "rename":
+            await files.rename(name, change.other.encode())
+        case "snapshot":
+            await files.snapshot(name)
+        case _:
+            await files.remove_snapshot(name)
+
+
+class Clients:
+    """The extra clients of one engine. They die with it."""
+
+    def __init__(self, engine: Engine[Inline], model: Model, chance: Random) -> None:
+        """Report outcomes to ``model``, and draw schedules from ``chance``."""
+        self.engine: Final = engine
+        self._runner: Final = engine.runner
+        self._model: Final = model
+        self._chance: Final = chance
+        self._holds_locks = False
+
+    def _start(self, operation: Callable[[int], Coroutine[Any, Any, None]]) -> None:
+        self._check()
+        for c in [*filter(self._runner.has_ended, CLIENTS)][:1]:
+            self._runner.paused.discard(c)
+            self._runner.start(c, operation(c))
+
+    def _patience(self) -> Patience:
+        return Patience(again=self._chance.random() < 0.3, ticks=20 * self.engine.grace)
+
+    def lock(self, *, shared: bool) -> None:
+        """Let an idle client lock the root directory until ``finish``."""
+        self._holds_locks = True
+        self._start(partial(self._lock, Lookup.SHARED if shared else 0))
+
+    async def _lock(self, flags: int, c: int) -> None:
+        on, _, _, root = self.engine.clients[c]
+
+        async def hold() -> None:
+            locked = await lock_again(on, root, flags)
+            await on.wait(lambda: not self._holds_locks, "the rule that unlocks")
+            await lookup_done(on, locked)
+
+        with suppress(FilesystemError, Cancelled):
+            await on.perform(hold, LOST, self._patience())
+
+    def modify(self, change: Change) -> None:
+        """Let an idle client begin a change."""
+        self._start(partial(self._modify, change))
+
+    async def _modify(self, change: Change, c: int) -> None:
+        on, session, files, _ = self.engine.clients[c]
+        self._model.begin(change)
+        try:
+            await on.perform(session.writing(partial(_make, change, files)), LOST, self._patience())
+        except (NotFoundError, ExistsError):
+            self._model.answered(change, succeeded=False)
+        except (Unwritten, Cancelled, GeneratorExit):
+            self._model.unknown(change)
+        except FilesystemError:
+            self._model.refused(change)
+        else:
+            self._model.answered(change, succeeded=True)
+
+    def advance(self, events: int) -> None:
+        """Let random events happen, including those of the resync workers, then pause the clients."""
+        self._runner.paused.clear()
+        for _ in range(events):
+            if not (possible := [event for event in self._runner.events() if event.what != "tick"]):
+                break
+            self._runner.take(self._chance.choice(possible))
+        self._runner.paused.update(CLIENTS)
+        self._check()
+
+    def interleave(self) -> None:
+        """Sometimes let another node or client move during a call of a device."""
+        if self._chance.random() < 0.1 and (free := [*filter(self._runner.is_free_for, self._runner.events())]):
+            self._runner.take(self._chance.choice(free))
+
+    def finish(self, *, cancel: bool) -> None:
+        """Run or cancel the clients to their end. No lock or reference may remain (C02, C22, C25)."""
+        runner, engine = self._runner, self.engine
+        self._holds_locks = False
+        runner.paused.clear()
+        for c in CLIENTS if cancel else ():
+            runner.cancel(c)
+        runner.stalled.clear()
+        runner.happened.clear()
+        runner.settle(self._pick)
+        self._check()
+        roots = [engine.failures.root(n) for n, node in enumerate(engine.control.state.nodes) if node.eligible]
+        held = [*unaccounted([root.volume for root in roots], roots, [client.root for client in engine.clients])]
+        require(not held, f"idle clients hold {held}")
+
+    def _pick(self, events: Sequence[Event]) -> Event:
+        require(len(self._runner.happened) < _MOST_EVENTS, "the clients and the resync workers never come to rest")
+        return self._chance.choice(events)
+
+    def _check(self) -> None:
+        for client, error in self._runner.died():
+            if client != 0:  # the API has reported its own
+                raise error

@@ -1,0 +1,91 @@
+"""Disks in memory with a volatile write cache, on one power supply."""
+
+from collections.abc import Callable
+from random import Random
+from typing import Final, cast
+
+from hammer2_cluster.api.media import Devices
+from hammer2_cluster.device.crash import Write, apply, random_losses
+from hammer2_cluster.device.faults import FaultyDevice
+from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.layout import PROMISE_OFFSET
+from hammer2_cluster.store.promises import read_promise
+
+SIZE: Final = 1 << 20
+
+
+class PowerCut(BaseException):
+    """The machine stops. No ``except Exception`` of the store sees this."""
+
+
+class Disk(MemoryDevice):
+    """``content`` is what reads see; ``stable`` is what has been synced."""
+
+    def __init__(self, rack: "Rack", image: bytes | bytearray | None = None) -> None:
+        """Start with an image, or empty."""
+        super().__init__(SIZE, image)
+        self._rack: Final = rack
+        self.stable: Final = MemoryDevice(SIZE, image)
+        self._cache: Final[list[Write]] = []
+
+    async def write(self, offset: int, data: bytes | bytearray) -> None:
+        """Write to the cache."""
+        self._rack.draw_power()
+        before = at_once(read_promise(self)) if offset == PROMISE_OFFSET else 0
+        await super().write(offset, data)
+        self._cache.append(Write(offset, bytes(data)))
+        if before and at_once(read_promise(self)) <= before:
+            self._rack.repeated_promises += 1
+
+    async def sync(self) -> None:
+        """Empty the cache."""
+        self._rack.draw_power()
+        for write in self._cache:
+            await self.stable.write(*write)
+        self._cache.clear()
+
+    def lose_cache(self, chance: Random) -> None:
+        """Keep, lose or tear each cached write."""
+        apply(self.stable.content, self._cache, next(random_losses(self._cache, chance.getrandbits(32), 1)))
+        self._cache.clear()
+        self.content[:] = self.stable.content
+
+    def rot(self, marker: bytes) -> None:
+        """Damage every block that contains a marker."""
+        for content in (self.content, self.stable.content):
+            content[:] = content.replace(marker, b"#" + marker[1:])
+
+
+class Rack(Devices):
+    """The disks of a store."""
+
+    def __init__(self, images: tuple[bytes, ...]) -> None:
+        """Start with these images."""
+        super().__init__([FaultyDevice(Disk(self, image)) for image in images])
+        self.fuse: int | None = None
+        """Writes and syncs left until the power fails."""
+        self.meanwhile: Callable[[], None] = lambda: None
+        """Runs during a write or sync, as other threads would."""
+        self.repeated_promises = 0
+        """Promises that were not above the one on their disk."""
+
+    def new_device(self, size: int) -> FaultyDevice:  # noqa: ARG002 - all disks have one size
+        """Return an empty disk."""
+        return FaultyDevice(Disk(self))
+
+    def port(self, n: int) -> FaultyDevice:
+        """Return the fault injector in front of a node's disk."""
+        return cast("FaultyDevice", self.devices[n])
+
+    def disk(self, n: int) -> Disk:
+        """Return a node's disk."""
+        return cast("Disk", self.port(n).below)
+
+    def draw_power(self) -> None:
+        """Count one write or sync. Raises PowerCut."""
+        if self.fuse is not None:
+            if not self.fuse:
+                raise PowerCut
+            self.fuse -= 1
+        self.meanwhile()

@@ -1,0 +1,123 @@
+"""The specification that the machine checks: a linearizable dictionary with snapshots."""
+
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+Contents = dict[tuple[str, str], bytes]
+"""By snapshot label and file name. The live files have the empty label; the empty name marks a snapshot."""
+
+
+class Violation(AssertionError):
+    """The store broke a guarantee."""
+
+
+def require(condition: object, message: str) -> None:
+    """Raise Violation unless the condition holds."""
+    if not condition:
+        raise Violation(message)
+
+
+class Change(NamedTuple):
+    """One request to change the store."""
+
+    number: int
+    kind: str
+    name: str
+    data: bytes
+
+    @property
+    def other(self) -> str:
+        """The new name in a rename."""
+        return "bb" if self.name == "aa" else "aa"
+
+    def applied(self, before: Contents) -> Contents | None:
+        """Return the contents after this change, or None if it fails as not found or existing."""
+        file, snapshot = ("", self.name), (self.name, "")
+        rest = {key: data for key, data in before.items() if key != file}
+        match self.kind:
+            case "put":
+                return before | {file: self.data}
+            case "overwrite" if file in before:
+                return before | {file: self.data + before[file][len(self.data) :]}
+            case "remove" if file in before:
+                return rest
+            case "rename" if file in before and ("", self.other) not in before:
+                return rest | {("", self.other): before[file]}
+            case "snapshot" if snapshot not in before:
+                return before | {snapshot: b""} | {(self.name, name): it for (at, name), it in before.items() if not at}
+            case "delete_snapshot" if snapshot in before:
+                return {key: data for key, data in before.items() if key[0] != self.name}
+        return None
+
+
+class _State(NamedTuple):
+    contents: frozenset[tuple[tuple[str, str], bytes]]
+    done: frozenset[tuple[Change, bool]]
+    """The open changes that have had their turn, and whether each succeeded."""
+
+
+class Model:
+    """Every state that the answers so far allow."""
+
+    def __init__(self, contents: Contents) -> None:
+        """Start with these contents."""
+        self._states = {_State(frozenset(contents.items()), frozenset())}
+        self._open: Final[dict[Change, frozenset[Change]]] = {}
+        """Changes that may yet take effect, each with the unknown outcomes that its acknowledgement settles."""
+        self._unknown: Final[set[Change]] = set()
+
+    def possible(self) -> list[Contents]:
+        """Return all contents that the store may have."""
+        return [dict(contents) for contents in {state.contents for state in self._states}]
+
+    def begin(self, change: Change) -> None:
+        """Allow a change to take effect from now on."""
+        self._open[change] = frozenset(self._unknown)
+        self._expand()
+
+    def _expand(self) -> None:
+        waiting = [*self._states]
+        for contents, done in waiting:  # grows meanwhile
+            for change in self._open.keys() - {change for change, _ in done}:
+                after = change.applied(dict(contents))
+                state = _State(
+                    contents if after is None else frozenset(after.items()), done | {(change, after is not None)}
+                )
+                if state not in self._states:
+                    self._states.add(state)
+                    waiting.append(state)
+
+    def _keep(self, allowed: Callable[[_State], bool], message: str) -> None:
+        self._states = {*filter(allowed, self._states)}
+        require(self._states, message)
+        self._expand()
+
+    def _close(self, *changes: Change) -> None:
+        for change in changes:
+            self._open.pop(change, None)
+            self._unknown.discard(change)
+        self._states = {
+            _State(it, frozenset(one for one in done if one[0] not in changes)) for it, done in self._states
+        }
+
+    def answered(self, change: Change, *, succeeded: bool) -> None:
+        """Record an acknowledgement, or the answer "not found" or "exists"."""
+        wrong = (
+            f"{change.kind} {change.name} {'succeeded' if succeeded else 'failed'}, which no order of changes allows"
+        )
+        self._keep(lambda state: (change, succeeded) in state.done, wrong)
+        self._close(change, *(self._open[change] if succeeded else ()))
+
+    def refused(self, change: Change) -> None:
+        """Record that a change must never take effect."""
+        del self._open[change]
+        self._keep(lambda state: (change, True) not in state.done, f"the refused {change.kind} took effect")
+        self._close(change)
+
+    def unknown(self, change: Change) -> None:
+        """Record that a change may take effect until a later one is acknowledged."""
+        self._unknown.add(change)
+
+    def observed(self, matches: Callable[[Contents], bool], seen: object) -> None:
+        """Record a read."""
+        self._keep(lambda state: matches(dict(state.contents)), f"read {seen}, which the acknowledged changes rule out")
