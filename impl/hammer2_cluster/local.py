@@ -27,7 +27,7 @@ from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_cluster.store.write_digest import Journal
 from hammer2_spec.resolve import majority
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 Result = TypeVar("Result")
@@ -55,7 +55,7 @@ class Store:
     """The nodes of a cluster, and a straight runner on them."""
 
     def __init__(
-        self, volumes: Sequence[Volume | None], trouble: Sequence[str], ids: Ids, semantics: Semantics = REPAIRED
+        self, volumes: Sequence[Volume | None], trouble: Sequence[str], ids: Ids, semantics: Semantics = REPAIRED_2
     ) -> None:
         self.volumes: Final = list(volumes)
         self.trouble: Final = list(trouble)
@@ -75,7 +75,7 @@ class Store:
         ids: Ids,
         *,
         indirect_radixes: Sequence[int] | None = None,
-        semantics: Semantics = REPAIRED,
+        semantics: Semantics = REPAIRED_2,
     ) -> "Store":
         """A new, empty PFS on new volumes. What the devices held is lost.
 
@@ -93,12 +93,12 @@ class Store:
         return store
 
     @classmethod
-    def open(cls, devices: Sequence[Device | None], ids: Ids, semantics: Semantics = REPAIRED) -> "Store":
+    def open(cls, devices: Sequence[Device | None], ids: Ids, semantics: Semantics = REPAIRED_2) -> "Store":
         """The volumes on devices; those that cannot be opened take no part. Raises BadVolumeError if none can."""
         return cls.of(at_once(members_of(devices)), ids, semantics)
 
     @classmethod
-    def of(cls, members: Members, ids: Ids, semantics: Semantics = REPAIRED, *, must_settle: bool = True) -> "Store":
+    def of(cls, members: Members, ids: Ids, semantics: Semantics = REPAIRED_2, *, must_settle: bool = True) -> "Store":
         """As open. must_settle: as in open_volume."""
         store = cls._of(members, ids, semantics, must_settle)
         if not (must_settle and cls._needs_recovery(store)):

@@ -338,7 +338,7 @@ def test_actions_that_threads_take_at_the_same_time_are_all_taken(monkeypatch: p
 
 
 def test_a_store_without_any_node_that_can_be_opened_is_refused() -> None:
-    with pytest.raises(UnavailableError, match="node 0: not there"):
+    with pytest.raises(UnavailableError, match="all nodes: not there"):
         Service([None, None], grace=GRACE)
 
 

@@ -29,7 +29,7 @@ from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.making import format_volume
 from hammer2_cluster.store.write_digest import Journal
 from hammer2_proofs.schedules.judge import unaccounted
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import BrefType
 from tests.support.sim_kit import devices_with, open_on, read_all
 from tests.support.store_kit import tree_of
@@ -62,7 +62,7 @@ class Cluster:
         self._checkpoint_every = checkpoint_every
         self.devices = [FaultyDevice(device, node) for device, node in zip(memories, nodes, strict=True)]
         self.chains = open_on(self.devices, nodes)
-        straight = Straight(self.chains, REPAIRED)
+        straight = Straight(self.chains, REPAIRED_2)
         root, _ = straight.run(assemble(straight, self.chains, LABEL))
         tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in root.array[:count]]
         self.control = Control(tids, masters, clients, writes=writes, judged=True)
@@ -89,7 +89,7 @@ class Cluster:
         self.watchers = [self.watch(n) for n in range(count if watched else 0)]
 
     def _inode(self) -> InodeData:
-        straight, volumes = Straight(self.chains, REPAIRED), self.chains.volumes
+        straight, volumes = Straight(self.chains, REPAIRED_2), self.chains.volumes
         found = (straight.run(find_root(straight, self.chains, volume, LABEL)) for volume in volumes if volume)
         return next(root.inode for root in found if root is not None)
 

@@ -22,7 +22,7 @@ from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume_header import confirmed_tid, generations
 from hammer2_proofs.schedules.judge import unaccounted
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_kit import make, memory, put
 
@@ -112,9 +112,9 @@ class World:
         self.devices = [FaultyDevice(device, node) for device, node in zip(memories, self.sim.nodes, strict=True)]
         self.chains = open_on(self.devices, self.sim.nodes)
         self.volumes = [volume for volume in self.chains.volumes if volume is not None]
-        self.straight = Straight(self.chains, REPAIRED)
+        self.straight = Straight(self.chains, REPAIRED_2)
         self.root, _ = self.straight.run(assemble(self.straight, self.chains, LABEL))
-        self.ons = [self.sim.client(c, self.chains, REPAIRED) for c in range(clients)]
+        self.ons = [self.sim.client(c, self.chains, REPAIRED_2) for c in range(clients)]
         self.roots = [self.straight.run(life_cycle.copy(self.straight, self.root)) for _ in self.ons]
         for on, root in zip(self.ons, self.roots, strict=True):
             on.keep(root)

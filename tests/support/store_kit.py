@@ -16,7 +16,7 @@ from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
 from hammer2_cluster.store.lookup import lookup, next_entry, stored
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import confirmed_tid, generations
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, PfsType, Resolve
 
 Tree = tuple[tuple[int, int, int, bytes, "Tree"], ...]
@@ -46,13 +46,13 @@ def make(
     devices: Sequence[Device],
     types: Sequence[int] | None = None,
     radixes: Sequence[int] | None = None,
-    semantics: Semantics = REPAIRED,
+    semantics: Semantics = REPAIRED_2,
 ) -> Store:
     types = types or [PfsType.MASTER] * len(devices)
     return Store.make(devices, types, Ids(), indirect_radixes=radixes, semantics=semantics)
 
 
-def reopen(devices: Sequence[Device | None], semantics: Semantics = REPAIRED) -> Store:
+def reopen(devices: Sequence[Device | None], semantics: Semantics = REPAIRED_2) -> Store:
     return Store.open(devices, Ids(), semantics)
 
 

@@ -1,6 +1,7 @@
 """Processes that work on a store, and say how far they have come: they are there to be killed."""
 
 import itertools
+import os
 import random
 import signal
 from multiprocessing.connection import Connection
@@ -9,6 +10,7 @@ from pathlib import Path
 from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.service import Service
+from tests.support.store_command_kit import run as run_command
 from tests.support.store_kit import reopen
 
 NAMES = 12
@@ -40,3 +42,21 @@ def resynchronize(directory: Path, tell: "Connection[int, None]") -> None:
     tell.send(service.watchers[2].progress.copied)
     tell.send(-1)
     signal.pause()
+
+
+def run_until_killed(arguments, calls_left, tell) -> None:
+    """Run a store command, and die of SIGKILL after so many writes, syncs and renames."""
+    calls = itertools.count()
+
+    def counted(call):
+        def or_die(*args, **kwargs):
+            if next(calls) == calls_left:
+                os.kill(os.getpid(), signal.SIGKILL)
+            return call(*args, **kwargs)
+
+        return or_die
+
+    for name in ("pwrite", "fsync", "link", "replace", "unlink"):
+        setattr(os, name, counted(getattr(os, name)))
+    assert run_command(*arguments, stdin=b"new" * 300).exit_code == 0
+    tell.send(next(calls))

@@ -149,6 +149,9 @@ class Cluster(Reader):
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
         """Remove a file, even a damaged one."""
         with self._operation(timeout) as connection:
+            if (lost := connection.view().lost_range(encoded(name))) is not None:
+                self._commit(lambda files: files.remove_lost_table(*lost))
+                return
             key = leading(connection.view().find(encoded(name))).key
             self._commit(lambda files: files.replace_entry(key))
 

@@ -22,7 +22,7 @@ from hammer2_cluster.store.members import members_of
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_spec.protocol.reading import quorum_answers
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 
 Change = Callable[[Filesystem], Awaitable[None]]
 _NOT_THE_DEVICE: Final = {cause.value for cause in Cause}
@@ -43,7 +43,7 @@ class Connection:
     """The open media of a store. Not thread-safe."""
 
     def __init__(
-        self, media: Media, semantics: Semantics = REPAIRED, *, read_only: bool = False, clients: int = 1
+        self, media: Media, semantics: Semantics = REPAIRED_2, *, read_only: bool = False, clients: int = 1
     ) -> None:
         """Open and lock the media. Raises StoreError."""
         self.media: Final = media

@@ -19,7 +19,7 @@ from hammer2_cluster.store.promises import read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_spec.resolve import majority
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import PfsType
 
 COMMIT_SECONDS: Final = 0.05
@@ -102,7 +102,9 @@ def _generations(members: Members) -> list[tuple[int, bool] | None]:
 
 
 @contextmanager
-def observed(media: Media, semantics: Semantics = REPAIRED, pause: float = 0) -> Iterator[tuple[Store | None, Status]]:
+def observed(
+    media: Media, semantics: Semantics = REPAIRED_2, pause: float = 0
+) -> Iterator[tuple[Store | None, Status]]:
     """Yield a read-only store, or None if no node opens, and its status.
 
     A commit in progress looks like a fault, so a fault counts once the headers have been still for ``pause`` seconds.

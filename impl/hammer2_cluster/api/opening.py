@@ -14,7 +14,7 @@ from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.local import Store
 from hammer2_cluster.store.layout import INDIRECT_RADIX
 from hammer2_cluster.store.volume_header import check_geometry
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 
@@ -37,7 +37,7 @@ def create(
     check_geometry(size, INDIRECT_RADIX, 0, masters + slaves)
     types = [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves
     if path is not None:
-        initialize(Path(path), types, size, REPAIRED)
+        initialize(Path(path), types, size, REPAIRED_2)
         return open(path, timeout=timeout)
     devices = [MemoryDevice(size) for _ in types]
     Store.make(devices, types, unique_id)

@@ -85,10 +85,8 @@ class Reader(ABC):
             return view.listing(_label(snapshot))
 
     def names(self, *, snapshot: Name | None = None, timeout: float | None = None) -> list[str]:
-        """Return the sorted names of all files, including damaged ones."""
-        sizes, damaged, is_complete = self.listing(snapshot=snapshot, timeout=timeout)
-        if not is_complete:
-            raise DamagedError("a directory block is damaged on every node present; listing() returns the other files")
+        """Return the sorted names of all files, including the damaged entries of ``listing``."""
+        sizes, damaged, _ = self.listing(snapshot=snapshot, timeout=timeout)
         return sorted(map(_decoded, (*sizes, *damaged)))
 
     def snapshots(self, *, timeout: float | None = None) -> list[str]:

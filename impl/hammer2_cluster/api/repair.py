@@ -177,6 +177,9 @@ class Repair:
             raise StoreError(f"there is no node {node}")
         try:
             self._check_size(size)
+            setup = connection.engine.control.setup
+            if sum(n != node and connection.devices[n] is not None for n in range(setup.masters)) < majority(setup):
+                raise StoreError(f"node {node} cannot be replaced, the others need it: no quorum without it")
             if need := self._need_for(node):
                 self.resync()
                 need = self._need_for(node)

@@ -22,7 +22,7 @@ from hammer2_cluster.runners.sequential import Straight
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import UUID_BYTES, StoredChains
 from hammer2_cluster.store.inode_data import REGULAR_FILE, InodeData
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, MAXCLUSTER, OpFlag, PfsSubtype, PfsType, Resolve
 
 RECORDS: Final = (MAXCLUSTER, DIRHASH_VISIBLE - 1)
@@ -113,7 +113,7 @@ def _needs_record(damaged_roots: list[bytes]) -> bool:
 async def drop_copy(root: StoredChain, key: int) -> None:
     """Remove a snapshot's PFS from the node of a live root, in memory. Raises FilesystemError."""
     chains = StoredChains([])
-    on = Straight(chains, REPAIRED)
+    on = Straight(chains, REPAIRED_2)
     cparent = await super_root(on, chains, root.volume)
     try:
         await remove_key(on, cparent, key)
@@ -134,7 +134,7 @@ async def make_copy(root: StoredChain, label: bytes, semantics: Semantics) -> by
     on = Straight(chains, semantics)
     await chains.lock(root, Resolve.ALWAYS)
     alone = from_chain(on, root)
-    alone.pmp = Pfs(0, [PfsType.MASTER] * MAXCLUSTER, 1)
+    alone.pmp = Pfs(0, [PfsType.MASTER, *[PfsType.NONE] * (MAXCLUSTER - 1)], 1)
     resolve(on, alone)
     check(await snapshot(on, alone, label.decode("utf-8", "surrogateescape")), alone)
     await unlock(on, alone)

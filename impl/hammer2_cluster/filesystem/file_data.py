@@ -162,7 +162,7 @@ async def _write_block(on: Runner, fparent: Cluster, offset: int, start: int, pi
     radix = radix_for(length)
     found, _ = await lookup(on, fparent, 0, offset, offset, Lookup.ALWAYS)
     block = await _create_block(on, fparent, offset, radix) if found is None else trusted(found)
-    if need_resize(block, 1 << radix) and rdata(block).bytes < 1 << radix:
+    if need_resize(block, 1 << radix, on.semantics) and rdata(block).bytes < 1 << radix:
         check(await resize(on, None, fparent, block, radix, 0), block)
     else:
         check(await modify(on, block, 0), block)

@@ -45,6 +45,7 @@ from hammer2_cluster.operations.topology import delete, rename
 from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains, dirhash, own
+from hammer2_cluster.store.deletion import delete_table
 from hammer2_cluster.store.freemap import MOST_REFERENCES
 from hammer2_cluster.store.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.store.lock_order import to_be_flushed
@@ -153,6 +154,21 @@ class Filesystem:
                 await unlock(self._on, await create_inode(self._on, cparent, self.pmp, key, inode))
         finally:
             await lookup_done(self._on, cparent)
+
+    async def remove_lost_table(self, first: int, last: int) -> None:
+        """Give up the entries in a range of keys whose directory block no node can read. Raises UnavailableError."""
+
+        async def at_node(i: int) -> bool:
+            root = own(deref(self._root.array[i].chain))
+            async with root.volume.locked(root):
+                await self._on.chains.modify(root, 0)
+                if not (is_done := await delete_table(root, first, last)):  # its tables are laid out differently
+                    self._on.left(root)
+                return is_done
+
+        slots = [i for i in range(self._root.nchains) if self.pmp.pfs_types[i] in WRITABLE_TYPES]
+        if not self._are_enough([i async for i, is_done in self._on.ask(self._root, at_node, slots=slots) if is_done]):
+            raise UnavailableError("too few masters could drop the directory block")
 
     async def rename(self, old: bytes, new: bytes) -> None:
         """Give a file another name. Raises NotFoundError, ExistsError, NoSpaceError, UnavailableError."""

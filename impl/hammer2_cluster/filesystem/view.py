@@ -7,7 +7,15 @@ from typing import Final, NamedTuple
 from hammer2_cluster.filesystem.catalog import Catalog, read_catalog
 from hammer2_cluster.filesystem.directory import DamagedError, NotFoundError, shown
 from hammer2_cluster.filesystem.pfs import LABEL
-from hammer2_cluster.filesystem.replicas import Copies, Replicas, leading, super_root_entry, with_lenders
+from hammer2_cluster.filesystem.replicas import (
+    UNNAMED,
+    Copies,
+    Range,
+    Replicas,
+    leading,
+    super_root_entry,
+    with_lenders,
+)
 from hammer2_cluster.store.chains import at_once, dirhash
 from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.volume import Volume
@@ -19,9 +27,13 @@ class Listing(NamedTuple):
 
     sizes: dict[bytes, int]
     damaged: list[bytes]
-    """Files without a readable inode."""
+    """Files without a readable inode, and a made-up name for each lost directory block."""
     is_complete: bool
     """False if a directory block is lost, and with it an unknown number of names."""
+
+
+def _name_of_gap(gap: Range) -> bytes:
+    return UNNAMED + b"%x-0x%x" % gap
 
 
 class View:
@@ -61,6 +73,11 @@ class View:
         """Return the inode of a live file, or of one in a snapshot. Raises NotFoundError, DamagedError."""
         return at_once(self.replicas.find(self._directory(label), name))
 
+    def lost_range(self, name: bytes) -> Range | None:
+        """Return the keys of the lost directory block that the listing shows under this name, if any."""
+        gaps = at_once(self.replicas.children(self.live)).gaps if name.startswith(UNNAMED) else []
+        return next((gap for gap in gaps if _name_of_gap(gap) == name), None)
+
     def size(self, name: bytes, label: bytes | None = None) -> int:
         """Return the size of a file in bytes. Raises NotFoundError, DamagedError."""
         return InodeData.read(at_once(self.replicas.inode(self.find(name, label)))).size
@@ -75,9 +92,9 @@ class View:
 
     def listing(self, label: bytes | None = None) -> Listing:
         """List the live files, or those of a snapshot. Raises NotFoundError, DamagedError."""
-        files, gaps = at_once(self.replicas.children(self._directory(label), DIRHASH_VISIBLE))
-        sizes, damaged = {}, []
-        for file in files.values():
+        files, gaps = at_once(self.replicas.children(self._directory(label)))
+        sizes, damaged = {}, [*map(_name_of_gap, gaps)]
+        for file in (file for key, file in files.items() if key & DIRHASH_VISIBLE):
             if (content := at_once(self.replicas.content(file))) is None:
                 damaged.append(at_once(self.replicas.name(file)))
             else:

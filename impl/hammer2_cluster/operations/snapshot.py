@@ -22,7 +22,7 @@ from hammer2_cluster.operations.modifying import (
 )
 from hammer2_cluster.operations.topology import detach
 from hammer2_spec import cluster_rules as rules
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import is_repaired
 from hammer2_spec.vocabulary import BrefFlag, Delete, Error, Insert, OpFlag, PfsSubtype, PfsType
 
 UUID_BYTES = 16
@@ -105,7 +105,7 @@ async def _release(on: Runner, made: Made) -> None:
 
 @ocluster_must_be(rules.is_locked)
 @always(
-    lambda on, ocluster, result: on.semantics != REPAIRED or result != 0 or rules.can_be_written(ocluster),
+    lambda on, ocluster, result: not is_repaired(on.semantics) or result != 0 or rules.can_be_written(ocluster),
     "without an Error, enough nodes have it: those that do not are removed",
 )
 async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:

@@ -43,7 +43,7 @@ from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_cluster.store.write_digest import Journal
 from hammer2_spec.protocol.state import majority
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 Result = TypeVar("Result")
@@ -96,7 +96,7 @@ class Engine(Generic[Scheduler]):
         faults: Sequence[Collection[Fault]] = (),
         trouble: Sequence[str] = (),
         label: bytes = LABEL,
-        semantics: Semantics = REPAIRED,
+        semantics: Semantics = REPAIRED_2,
         must_settle: bool = True,
     ) -> None:
         """Open what is there; a node that does not answer in time takes no part.
@@ -171,7 +171,7 @@ class Engine(Generic[Scheduler]):
         there = [n for n, device in enumerate(self.devices) if device is not None]
         found = await self._at_nodes(on, there, lambda n: generations(self._device(n)))
         confirmed = confirmed_tid(found.values())
-        straight = Straight(self.chains, REPAIRED)
+        straight = Straight(self.chains, REPAIRED_2)
 
         async def open_node(n: int) -> _Opened:
             volume = await open_volume(
@@ -260,7 +260,7 @@ class Engine(Generic[Scheduler]):
     def _client(self, c: int, root: Cluster) -> Client:
         journal = self._journals[c]
         on = self.runner.client(c, cast("ChainLayer", journal), self._semantics)
-        own_root = Straight(self.chains, REPAIRED).run(life_cycle.copy(Straight(self.chains, REPAIRED), root))
+        own_root = Straight(self.chains, REPAIRED_2).run(life_cycle.copy(Straight(self.chains, REPAIRED_2), root))
         on.keep(own_root)
         session = Session(on, c, own_root, journal, self.control, self.failures, self.grace)
         return Client(on, session, Served(on, self.chains, self._label, own_root, []), own_root)

@@ -32,7 +32,7 @@ from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.promises import read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import ANY_TID
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag
 
 Point = tuple[int, ...]
@@ -230,7 +230,7 @@ class Failures:
             confirmed_tid=tids[n] if is_certain else max(tids),
             latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
         )
-        straight = Straight(self._chains, REPAIRED)
+        straight = Straight(self._chains, REPAIRED_2)
         root = await find_root(straight, self._chains, volume, self._label)
         is_new = root is None
         if root is None:

@@ -8,13 +8,13 @@ from hammer2_cluster.store import flush
 from hammer2_cluster.store.chains import StoredChains
 from hammer2_cluster.store.volume import Volume
 from hammer2_spec.resolve import majority
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsSubtype
 
 
 async def snapshots_on(chains: StoredChains, volume: Volume) -> list[Root]:
     """Those of a node that nobody has mounted there, the oldest first. Raises UnavailableError."""
-    roots = await roots_of(Straight(chains, REPAIRED), chains, volume)
+    roots = await roots_of(Straight(chains, REPAIRED_2), chains, volume)
     unlocked = [root for root in roots if root.key not in volume.pfs]
     snapshots = [root for root in unlocked if root.inode.pfs_subtype == PfsSubtype.SNAPSHOT]
     return sorted(snapshots, key=lambda root: root.mirror_tid)
@@ -38,5 +38,5 @@ def _is_copy(root: Root, other: Root) -> bool:
 
 async def remove_snapshot(chains: StoredChains, volume: Volume, root: Root) -> None:
     """Take a snapshot off a node, durably; the node's version stays as it is. Raises DeviceError, UnavailableError."""
-    await remove_pfs(Straight(chains, REPAIRED), chains, volume, root.inode.name)
+    await remove_pfs(Straight(chains, REPAIRED_2), chains, volume, root.inode.name)
     await flush.sync_beside(volume)

@@ -476,6 +476,7 @@ class Resync:
         for key in keys:
             await self._at(self.target, partial(drop, key))
         if keys:
+            self._has_room = True
             raise _Overtaken  # the trees that this pass has pinned on the target are gone
 
     async def _stage(self, live: Copies, roots: dict[int, Copies]) -> SnapshotCopy:
@@ -524,7 +525,7 @@ class Resync:
         if gaps:
             if not path:
                 self._must_have_heard_all()
-                raise Interrupted("a directory block is damaged on every node present; use 'store rescue'")
+                raise Interrupted("a directory block is damaged on every node present; remove the entry that ls names")
             await self._mark_lost(path[:-1], inode)
             return
         if not path and any(RECORDS[0] <= key <= RECORDS[1] for key in theirs):

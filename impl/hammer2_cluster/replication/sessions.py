@@ -508,7 +508,8 @@ class Session:
         if self._control.take_first(*((begin, self._c) for begin in begins)) is None:
             raise UnavailableError("too few masters are in step")
         for i in range(self._control.setup.masters, self._root.nchains):
-            self._failures.left_behind(self._c, i)
+            if self._on.semantics.believed_writes:  # the original writes to slaves too (F20)
+                self._failures.left_behind(self._c, i)
         state, epochs, tids = self._control.now
         client = state.clients[self._c]
         epoch, prior = epochs[client.epoch], tids[client.prior_tid]

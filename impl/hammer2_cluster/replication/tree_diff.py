@@ -19,7 +19,7 @@ from hammer2_cluster.store.inode_data import InodeData, is_direct
 from hammer2_cluster.store.insertion import create
 from hammer2_cluster.store.modification import modify
 from hammer2_cluster.store.volume import Volume, entries_in, parent_of
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Delete, Error, Lookup, Resolve
 
 Path = tuple[int, ...]
@@ -186,7 +186,7 @@ async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, b
         try:
             if chain.error:
                 raise root.volume.failed or WriteError(f"{root.volume.name}: what is to be copied cannot be written")
-            copy_edited(REPAIRED, Edited(entry.type, entry.length, bytearray(content)), deref(chain.data))
+            copy_edited(REPAIRED_2, Edited(entry.type, entry.length, bytearray(content)), deref(chain.data))
             chain.bref.methods, chain.check = entry.methods, entry.check
             chain.stamp = UNDER_WAY
         finally:

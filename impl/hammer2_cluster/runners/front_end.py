@@ -29,7 +29,7 @@ from hammer2_cluster.runners.node import Errand, Fenced, Suspended, suspended
 from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
 from hammer2_spec.cluster_rules import is_locked
 from hammer2_spec.resolve import majority
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
 
 Result = TypeVar("Result")
@@ -77,7 +77,7 @@ class FrontEnd:
         me: Hashable,
         nodes: Nodes,
         chains: ChainLayer,
-        semantics: Semantics = REPAIRED,
+        semantics: Semantics = REPAIRED_2,
     ) -> None:
         """One more client.
 

@@ -15,7 +15,7 @@ from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT, Errand, Node, Suspended
 from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 
 MOST_IDLE_TICKS: Final = 100
 """Wake-ups in a row with no step of any node. Who waits for a lock wakes up for ever, to see whether its node hangs."""
@@ -88,7 +88,7 @@ class Simulation:
     def _clock(self) -> int:
         return self.now
 
-    def client(self, me: Hashable, chains: ChainLayer, semantics: Semantics = REPAIRED) -> FrontEnd:
+    def client(self, me: Hashable, chains: ChainLayer, semantics: Semantics = REPAIRED_2) -> FrontEnd:
         """A new client, on a chain layer whose volumes wait as the nodes of this simulation do."""
         on = FrontEnd(me, self.shared, chains, semantics)
         self._clients[me] = _Client(on, [deque() for _ in self.nodes])

@@ -1,9 +1,10 @@
 """Taking chains away: hammer2_chain_delete, and what becomes of them."""
 
 from hammer2_cluster.store.chain import StoredChain
+from hammer2_cluster.store.lookup import first_entry
 from hammer2_cluster.store.modification import clear, modify, setflush
 from hammer2_cluster.store.volume import parent_of
-from hammer2_spec.vocabulary import ChainFlag, Delete
+from hammer2_spec.vocabulary import BrefType, ChainFlag, Delete
 
 
 async def delete(parent: StoredChain, chain: StoredChain, flags: int) -> None:
@@ -26,6 +27,17 @@ async def delete(parent: StoredChain, chain: StoredChain, flags: int) -> None:
     clear(chain, ChainFlag.UPDATE)
     if flags & Delete.PERMANENT:
         destroy(chain)
+
+
+async def delete_table(parent: StoredChain, first: int, last: int) -> bool:
+    """Delete the indirect block for exactly these keys below a locked chain. Return whether there was one."""
+    if parent.error or (child := first_entry(parent, first, last)) is None:
+        return False
+    async with parent.volume.locked(child):
+        if (child.bref.key, child.last) != (first, last):
+            return child.bref.type == BrefType.INDIRECT and await delete_table(child, first, last)
+        await delete(parent, child, Delete.PERMANENT)
+        return True
 
 
 def destroy(top: StoredChain) -> None:

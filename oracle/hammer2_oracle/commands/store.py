@@ -17,7 +17,7 @@ snapshot_option = click.option("--snapshot", "label", metavar="LABEL", help="Rea
 
 
 @click.group
-@semantics_option("repaired")
+@semantics_option("repaired-2")
 @click.pass_context
 def store(ctx: click.Context, semantics: Semantics) -> None:
     """Run a real cluster on file-backed nodes: DIR holds one image per node, 0.img, 1.img, ... in slot order."""

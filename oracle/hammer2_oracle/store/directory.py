@@ -26,7 +26,7 @@ from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_oracle.store import failures
 from hammer2_oracle.terminal.options import complain
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import PfsType
 
 __all__ = ["StoreError", "images", "members_in", "sync_directory", "unique_id"]  # released from here
@@ -113,7 +113,7 @@ def named_errors(directory: Path) -> Iterator[None]:
 
 
 @contextmanager
-def cluster_in(directory: Path, semantics: Semantics = REPAIRED, *, read_only: bool = False) -> Iterator[Cluster]:
+def cluster_in(directory: Path, semantics: Semantics = REPAIRED_2, *, read_only: bool = False) -> Iterator[Cluster]:
     """Open a store for one command, and name the nodes that it did without. Raises StoreError."""
     connection = Connection(Directory(directory, must_write=not read_only), semantics, read_only=read_only)
     with Cluster(connection, auto_resync=False) as cluster, named_errors(directory):

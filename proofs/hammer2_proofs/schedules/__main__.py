@@ -276,6 +276,12 @@ def _all(
     return runs
 
 
+def _largest(scenarios: Sequence[Scenario]) -> str:
+    sizes = [(it.masters + it.slaves, len(it.programs), max(map(len, it.programs)), it.faults) for it in scenarios]
+    words = "; each has at most {} nodes, {} clients, {} operations per client and {} faults"
+    return words.format(*map(max, zip(*sizes, strict=True))) if sizes else ""
+
+
 def _concluded(runs: Sequence[Found], wrong: Sequence[str], wanted: int, *, deep: bool) -> int:
     limited = sum(found.stopped == OUT_OF_TIME and found.scenario in DEEP for found in runs) if deep else 0
     undecided = wanted - limited - sum(found.complete or found.counterexample is not None for found in runs)
@@ -286,7 +292,7 @@ def _concluded(runs: Sequence[Found], wrong: Sequence[str], wanted: int, *, deep
         f"schedules: {sum(found.schedules for found in runs):,} schedules and {sum(found.states for found in runs):,} "
         f"states in {len(runs)} scenarios, {len(wrong)} wrong, {undecided} not covered"
         f"{f', {limited} as far as time carried' if limited else ''}; "
-        f"{sum(found.seconds for found in runs):.0f} CPU-seconds"
+        f"{sum(found.seconds for found in runs):.0f} CPU-seconds{_largest([found.scenario for found in runs])}"
     )
     return REFUTED if wrong else UNDECIDED if undecided else HOLDS
 

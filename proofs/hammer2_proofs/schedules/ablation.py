@@ -41,7 +41,7 @@ from hammer2_proofs.schedules.walks import drawn_for, walk
 from hammer2_proofs.schedules.world import Scenario
 from hammer2_proofs.support.options import report_option, seed_option
 from hammer2_spec.protocol.state import INGREDIENTS, Setup, State
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import Semantics, all_but
 
 MOST_BAD: Final = 1
 """Answers of the layer below the operations that are not the good day's: with one all repairs show."""
@@ -183,7 +183,7 @@ def bite(repair: str, seconds: float, seed: int = 0) -> Tooth:
 def bite_operations(repair: str) -> Tooth:
     """Look for what a repair of the operations is good for, in programs on nodes that answer in every way."""
     began, coverage = time.process_time(), Coverage()
-    without = REPAIRED._replace(**{repair: False})
+    without = all_but(repair)
     found = next(search_operations(cases(PROGRAMS, WORLDS), without, MOST_BAD, coverage), None)
     spent = round(time.process_time() - began, 1)
     if found is None:

@@ -14,7 +14,7 @@ import marshal
 import types
 from collections import Counter, deque
 from collections.abc import Callable, Iterable
-from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, nullcontext
+from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, nullcontext, suppress
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import cache, partial
@@ -251,6 +251,7 @@ HANDLERS: Final[dict[type, Handler]] = {
     partial: _once(lambda canon, it: ("partial", canon(it.func), canon(it.args), canon(it.keywords))),
     _GeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
     _AsyncGeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
+    suppress: lambda canon, it: canon(it._exceptions),
     _Ending: lambda _, __: "between two events no step is being ended",
     Progress: lambda _, __: "counted for people",
     _Question: _once(_question),

@@ -17,7 +17,7 @@ from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.making import open_volume
 from hammer2_proofs.schedules.media import Medium, images
-from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED_2
 
 
 class Mounted(NamedTuple):
@@ -31,7 +31,7 @@ class Mounted(NamedTuple):
 def mount(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:
     """Open these devices, each for its node."""
     chains = StoredChains([at_once(open_volume(device, n, "", nodes[n])) for n, device in enumerate(devices)])
-    on = Straight(chains, REPAIRED)
+    on = Straight(chains, REPAIRED_2)
     root, _ = on.run(assemble(on, chains, LABEL))
     return Mounted(chains, root, deref(on.run(find_root(on, chains, deref(chains.volumes[0]), LABEL))).inode)
 

@@ -43,7 +43,7 @@ from hammer2_proofs.schedules.media import (
 )
 from hammer2_proofs.schedules.mounting import mounted
 from hammer2_spec.protocol.state import INGREDIENTS
-from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED_2, Semantics, all_but
 from hammer2_spec.vocabulary import EMBEDDED_BYTES
 
 GRACE: Final = 50
@@ -232,8 +232,8 @@ class World:
         self.chains, self.root, inode = mounted(self.devices, nodes, scenario.slaves)
         without = scenario.without
         of_operations = without in Semantics._fields and without not in INGREDIENTS
-        self.semantics = REPAIRED._replace(**{without: False}) if of_operations else REPAIRED
-        straight = Straight(self.chains, REPAIRED)
+        self.semantics = all_but(without) if of_operations else REPAIRED_2
+        straight = Straight(self.chains, REPAIRED_2)
         tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in self.root.array[: len(nodes)]]
         count = len(scenario.programs)
         losses = scenario.faults if "new-medium" in scenario.kinds else 0
@@ -242,7 +242,7 @@ class World:
         self.control = Recorded(tids, masters, count, writes=writes, replacements=losses)
         if without in INGREDIENTS:
             self.control.weaken(without)
-        elif without and self.semantics is REPAIRED:
+        elif without and self.semantics is REPAIRED_2:
             raise ValueError(f"there is no repair {without!r}")
         self.failures = Failures(
             self.control, self.sim.shared, self.chains, self.root, inode, self._spoil, self.devices

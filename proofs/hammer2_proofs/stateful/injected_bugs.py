@@ -14,6 +14,7 @@ from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store import flush, promises
 from hammer2_proofs.schedules.injected_bugs import edited
 from hammer2_proofs.stateful.programs import Program, drawn
+from hammer2_proofs.stateful.system import System
 from hammer2_spec.protocol import reading, state
 
 Edit = tuple[object, str, str, str]
@@ -54,6 +55,7 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
 def first_failure(bug: str, seeds: range) -> Program | None:
     """Return the first random program that fails with the bug and passes without it."""
     for program in map(drawn, seeds):
+        System(*program.setup).close()  # caches the first images before the bug can affect them
         with ExitStack() as stack:
             for owner, function, old, new in BUGS[bug]:
                 stack.enter_context(edited(owner, function, ((old, new),)))

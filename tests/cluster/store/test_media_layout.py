@@ -86,6 +86,8 @@ class Reader:
     def files(self, directory: bytes) -> Files:
         found = {}
         for ref, inode in self.entries(directory[0x200:]):
+            if not ref.key >> 63:  # a hidden record
+                continue
             name = self.name(inode)
             hash_ = (crc64.xz(name) | 1 << 63) & 0xFFFFFFFFFFFF0000 | 0x8000
             assert hash_ <= ref.key <= hash_ | 0x7FFF

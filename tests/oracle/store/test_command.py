@@ -103,8 +103,8 @@ def test_status_tells_quorum_and_focus(store: Path) -> None:
     assert "focus     slot 0" in text
 
 
-def test_a_slave_is_written_by_resynchronization_alone_under_any_semantics(tmp_path: Path) -> None:
-    """In the original every write goes to every member; a session leaves slaves out."""
+def test_a_slave_is_written_by_resynchronization_alone_unless_the_repair_is_taken_away(tmp_path: Path) -> None:
+    """In the original every write goes to every member; what status says of the slave is true either way."""
     said = {}
     for semantics in ("repaired", "-believed_writes"):
         directory = tmp_path / semantics
@@ -114,7 +114,7 @@ def test_a_slave_is_written_by_resynchronization_alone_under_any_semantics(tmp_p
         slave = json.loads(good("status", directory, "--json"))["nodes"][2]
         said[semantics] = (slave["type"], slave["tid"], slave["counted"], slave["state"])
     behind = ("slave", FIRST - 1, False, f"at tid {FIRST - 1}, behind the quorum's tid {FIRST} (L495)")
-    assert [*said.values()] == [behind, behind]
+    assert [*said.values()] == [behind, ("slave", FIRST, True, f"at the quorum's tid {FIRST} (L493-495)")]
 
 
 @pytest.mark.slow

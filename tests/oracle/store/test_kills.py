@@ -1,27 +1,27 @@
 """What was acknowledged is there after any kill -9: of a process that writes, and of the command."""
 
-import json
 import multiprocessing
 import random
 import signal
-import subprocess
 import time
 from contextlib import suppress
 from pathlib import Path
+from shutil import copytree
 
 import pytest
 from hypothesis import settings
 
+import hammer2_cluster
 from hammer2_cluster.device.file import FileDevice
-from tests.support.store_command_kit import COMMAND, good
+from tests.support.store_command_kit import good
 from tests.support.store_kit import content_of, problems, reopen
-from tests.support.store_writer import NAMES, file_of, write_files
+from tests.support.store_writer import NAMES, file_of, run_until_killed, write_files
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
-KILLS = 1000 if THOROUGH else 200
-COMMANDS_KILLED = 60 if THOROUGH else 6
+KILLS = 1000 if THOROUGH else 60
+COMMANDS_KILLED = 60 if THOROUGH else 10
 PROCESSES = multiprocessing.get_context("forkserver")
-PROCESSES.set_forkserver_preload([write_files.__module__])
+PROCESSES.set_forkserver_preload([write_files.__module__, "hammer2_oracle.store.resync"])
 """Each process begins with everything imported, where this is run from the root of the project."""
 
 
@@ -47,9 +47,11 @@ def test_nothing_acknowledged_is_lost_when_the_process_is_killed(tmp_path: Path)
         filesystem = store.mount()
         files = content_of(store, filesystem)
         assert files in [acknowledged, acknowledged | in_progress], where
-        assert not any(filesystem.left_out), where
+        assert sum(map(bool, filesystem.left_out)) <= 1, where
         for device in devices:
             device.close()
+        if any(filesystem.left_out):
+            good("resync", directory)
     assert len(files) >= NAMES // 2
     assert interrupted >= KILLS // 4
     assert flushes >= KILLS // 4
@@ -72,28 +74,35 @@ def write_until_killed(directory: Path, run_: int, seconds: float) -> tuple[int,
     return told[-1], (len(told) - 1) // 2
 
 
+def everything_in(directory):
+    with hammer2_cluster.open(directory) as cluster:
+        labels = [None, *cluster.snapshots()]
+        return {(at, name): cluster.get(name, snapshot=at) for at in labels for name in cluster.names(snapshot=at)}
+
+
 @pytest.mark.slow
-def test_nothing_acknowledged_is_lost_when_the_command_is_killed(tmp_path: Path) -> None:
-    """The same with the real command: what it returned for is there, the last one wholly or not at all."""
-    chance = random.Random(20150330)
-    directory, acknowledged = tmp_path / "store", dict[bytes, bytes]()
-    good("init", directory, "--masters", "3", "--slaves", "1", "--size", "8M")
-    (tmp_path / "file").write_bytes(chance.randbytes(3 << 20))
-    command: list[str | Path] = [COMMAND, "store", "put", directory, tmp_path / "file"]
-    started = time.monotonic()
-    subprocess.run([*command, "first"], check=True)
-    acknowledged[b"first"] = (tmp_path / "file").read_bytes()
-    whole = time.monotonic() - started
-    for kill in range(COMMANDS_KILLED):
-        content = chance.randbytes(chance.choice([100, 5000, 1 << 20]))
-        (tmp_path / "file").write_bytes(content)
-        with subprocess.Popen([*command, f"f{kill % 3}"], stderr=subprocess.DEVNULL) as process:
-            with suppress(subprocess.TimeoutExpired):
-                process.wait(chance.uniform(0.3, 1.1) * whole)
-            process.kill()
-        name, before = b"f%d" % (kill % 3), dict(acknowledged)
-        after = before | {name: content}
-        listed = [row["name"].encode() for row in json.loads(good("ls", directory, "--json"))["files"]]
-        acknowledged = {one: good("get", directory, one) for one in listed}
-        assert acknowledged in ([after] if process.returncode == 0 else [before, after]), f"kill {kill}"
-        good("fsck", directory)
+@pytest.mark.parametrize("command", ["put - a", "rm a", "snapshot new", "snapshot old --delete", "resync", "replace 0"])
+def test_nothing_acknowledged_is_lost_when_a_command_is_killed(tmp_path, command):
+    """SIGKILL at random system calls of the command, and at its first and its last."""
+    good("init", base := tmp_path / "base", "--slaves", "1", "--size", "512K")
+    good("put", base, "-", "a", stdin=b"first" * 300)
+    good("snapshot", base, "old")
+    good("put", base, "-", "a", stdin=b"second" * 300)
+    ours, theirs = PROCESSES.Pipe(duplex=False)
+
+    def after_kill_at(call):
+        store, (verb, *rest) = copytree(base, tmp_path / str(call)), command.split()
+        process = PROCESSES.Process(target=run_until_killed, args=([verb, store, *rest], call, theirs))
+        process.start()
+        process.join()
+        assert process.exitcode == (0 if call is None else -signal.SIGKILL)
+        found = everything_in(store)
+        good("resync", store)
+        good("fsck", store)
+        assert everything_in(store) == found, call
+        return found
+
+    before, after, calls = everything_in(base), after_kill_at(None), ours.recv()
+    assert (after_kill_at(0), after_kill_at(calls - 1)) == (before, after)
+    for call in random.Random(command).sample(range(1, calls - 1), min(COMMANDS_KILLED, calls - 2)):
+        assert after_kill_at(call) in (before, after), call

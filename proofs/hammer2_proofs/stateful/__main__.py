@@ -1,0 +1,60 @@
+"""Check the real store with every short sequence of rules, with random longer ones, and with injected bugs."""
+
+import sys
+from collections.abc import Sequence
+
+import click
+
+from hammer2_proofs.stateful.injected_bugs import BUGS, first_failure
+from hammer2_proofs.stateful.programs import SMALL, Program, drawn, exhaustive
+from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import Status
+
+
+def _all_pass(programs: Sequence[Program]) -> bool:
+    with progress_display("programs", len(programs)) as update:
+        for program in programs:
+            if program.failure() is not None:
+                shortest = program.shrunk()
+                print(f"Reproduce with:\n{shortest}\n\nstateful: {shortest.failure()!r}")
+                return False
+            update(1)
+    return True
+
+
+def _finds_all_bugs(seeds: range) -> bool:
+    with progress_display("injected bugs", len(BUGS)) as update:
+        for bug in BUGS:
+            if (program := first_failure(bug, seeds)) is None:
+                print(f"stateful: {len(seeds)} random programs miss the injected bug: {bug}")
+                return False
+            print(f"found by random program {seeds.index(program.setup[2]) + 1}: {bug}", flush=True)
+            update(1)
+    return True
+
+
+@click.command(help=__doc__)
+@click.option("--depth", type=click.IntRange(0, 4), default=2, show_default=True, help="Of the exhaustive search.")
+@click.option("--runs", type=click.IntRange(0, 10**6), default=60, show_default=True, help="Random programs.")
+@click.option("--bugs", is_flag=True, help="Also require that random programs find each injected bug.")
+@seed_option(0)
+def main(depth: int, runs: int, bugs: bool, seed: int) -> None:
+    """Exit with status 1 if a program fails or a bug is missed."""
+    short = [*exhaustive(depth)]
+    try:
+        if not _all_pass([*short, *map(drawn, range(seed, seed + runs))]) or (
+            bugs and not _finds_all_bugs(range(seed, seed + 2000))
+        ):
+            sys.exit(Status.DIFFER)
+    except KeyboardInterrupt:
+        print("stateful: interrupted")
+        sys.exit(Status.UNDECIDED)
+    print(
+        f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 masters, "
+        f"and {runs} random programs on up to 5 nodes (seed {seed})" + f"; {len(BUGS)} injected bugs are found" * bugs
+    )
+
+
+if __name__ == "__main__":
+    main()
