@@ -103,7 +103,7 @@ class Store:
         store = cls._of(members, ids, semantics, must_settle)
         if not (must_settle and cls._needs_recovery(store)):
             return store
-        devices = [volume and volume.device for volume in store.volumes]
+        devices = [volume.device if volume else None for volume in store.volumes]
         # If recovery fails, mounting reports the state of the nodes.
         with suppress(FilesystemError), closing(Engine(Inline(len(devices)), devices)) as engine:
             engine.run(0, engine.clients[0].session.open)

@@ -26,7 +26,7 @@ def has_size(file: IO[bytes]) -> bool:
 
 
 def _as_file(data: Content, stack: ExitStack) -> IO[bytes]:
-    if isinstance(data, str | io.TextIOBase):
+    if isinstance(cast("object", data), str | io.TextIOBase):
         raise TypeError("the content is text; encode it, or open the file in binary mode")
     if isinstance(data, bytes | bytearray | memoryview):
         return io.BytesIO(data)

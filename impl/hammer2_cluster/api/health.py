@@ -98,7 +98,7 @@ async def obstacle(volume: Volume) -> str:
 
 
 def _generations(members: Members) -> list[tuple[int, bool] | None]:
-    return [found and (found.newest.generation, found.is_confirmed) for found in members.found]
+    return [(found.newest.generation, found.is_confirmed) if found else None for found in members.found]
 
 
 @contextmanager

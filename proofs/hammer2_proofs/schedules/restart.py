@@ -24,7 +24,7 @@ RESULTS: Final[dict[tuple[bytes | None, ...], Restarted]] = {}
 
 def restarted(media: Sequence[Medium | None]) -> Restarted:
     """Open a session on copies of the synced state of these media, and read the file. Raises FilesystemError."""
-    key = tuple(medium and medium.synced.digest for medium in media)
+    key = tuple(medium.synced.digest if medium else None for medium in media)
     if key not in RESULTS:
         with closing(Engine(Inline(len(media)), [medium and medium.synced.copy() for medium in media])) as engine:
             _, session, files, _ = engine.clients[0]
