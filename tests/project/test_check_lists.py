@@ -46,6 +46,11 @@ from hammer2_spec.semantics import REPAIRED
 from tests.support.paths import ROOT
 
 COMMANDS = {
+    "recorded-votes": "hammer2-cluster check --records 166007 data/golden/check-public.jsonl.xz "
+    "data/golden/collect-public.jsonl.xz",
+    "check-proofs": "python -m hammer2_proofs.vote prove",
+    "collect-interleavings": "python -m hammer2_proofs.vote explore",
+    "collect-random": "python -m hammer2_proofs.vote random",
     "recorded-calls": "hammer2-cluster check --records 90992 data/golden/resolve-public.jsonl.xz",
     "recorded-traces": "hammer2-cluster check --records 3120 data/golden/traces-public.jsonl.xz",
     "every-small-configuration": "python -m hammer2_proofs.decision.enumeration",

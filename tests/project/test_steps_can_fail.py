@@ -42,7 +42,17 @@ def first_run(number: int) -> list[str]:
 
 DECISION = "impl/hammer2_cluster/decision/resolve.py", "nmasters >= nquorum", "nmasters > nquorum"
 CREATE = "impl/hammer2_cluster/operations/topology.py", "cluster.refs = 1", "cluster.refs = 2"
+CHECK, XOP = "impl/hammer2_cluster/decision/cluster_check.py", "impl/hammer2_cluster/decision/xop.py"
+VOTE = ["-m", "hammer2_proofs.vote"]
 PLANTS = {
+    "recorded-votes": Plant(CHECK, "flags |= NOSOFT", "flags |= 0", program("check", "check.jsonl"), " diverged"),
+    "check-proofs": Plant(
+        CHECK, "return repairs.wait_for_pending or slot", "return slot", [*VOTE, "prove"], ": refuted"
+    ),
+    "collect-interleavings": Plant(
+        XOP, "if gone and not flags", "if gone and flags", [*VOTE, "explore"], "Reproduce with"
+    ),
+    "collect-random": Plant(XOP, "chain.key < cursor:", "chain.key <= cursor:", [*VOTE, "random"], "Reproduce with"),
     "recorded-calls": Plant(*DECISION, program("check", "--records", "300", "resolve.jsonl"), " diverged"),
     "recorded-traces": Plant(*CREATE, program("check", "--records", "300", "traces.jsonl"), "refs"),
     "every-small-configuration": Plant(
@@ -123,7 +133,14 @@ PLANTS = {
 }
 
 
-TAKES_LONG = ("every-small-configuration", "proofs", "mutation")
+TAKES_LONG = (
+    "check-proofs",
+    "collect-interleavings",
+    "collect-random",
+    "every-small-configuration",
+    "proofs",
+    "mutation",
+)
 """Are not run without the mistake as well: what they complain of can only be that."""
 
 
@@ -137,7 +154,7 @@ def copy(tmp_path_factory: pytest.TempPathFactory) -> Path:
     made = tmp_path_factory.mktemp("copy")
     for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "tests"):
         shutil.copytree(ROOT / name, made / name, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("resolve", "traces"):
+    for name in ("resolve", "traces", "check"):
         with lzma.open(ROOT / "data" / "golden" / f"{name}-public.jsonl.xz") as records:
             (made / f"{name}.jsonl").write_bytes(b"".join(islice(records, 0, 3000, 10)))
     return made

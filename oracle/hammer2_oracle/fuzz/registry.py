@@ -3,6 +3,7 @@
 from typing import Final
 
 MACHINES: Final = {
+    "vote": "hammer2_proofs.vote.machine:VoteMachine",
     "resolve": "hammer2_oracle.fuzz.resolve_machine:ResolveMachine",
     "operations": "hammer2_proofs.operations.machine:OperationsMachine",
 }

@@ -1,4 +1,4 @@
-"""The verification step that reproduces every known defect of the 2015 code and protocol design."""
+"""The verification step that reproduces every known defect of the C code and of its protocol design."""
 
 import sys
 from collections.abc import Iterator
@@ -10,8 +10,11 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Case
 from hammer2_proofs.protocol import findings as protocol_findings
+from hammer2_proofs.vote.evaluation import violated
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED, VERSION_2_REPAIRS, all_but
+from hammer2_spec.vote import findings as vote_findings
+from hammer2_spec.vote.repairs import UPSTREAM
 
 
 def problems_of(repair: str) -> Iterator[str]:
@@ -34,6 +37,11 @@ def main() -> Status:
     """Print one line per finding, and a summary."""
     problems = {number: [*problems_of(it.repair)] for number, it in FINDINGS.items()}
     summary = f"{len(problems)} in the 2015 code ({min(problems)} to {max(problems)}), "
+    today = {
+        number: [f"{name} holds" for name, case in it.examples.items() if name not in violated(case, UPSTREAM)]
+        for number, it in vote_findings.FINDINGS.items()
+    }
+    problems, summary = today | problems, f"{len(today)} in today's HAMMER2 ({min(today)} to {max(today)}), {summary}"
     if protocol_findings.is_current():
         rows = protocol_report.by_number(protocol_findings.load())
         problems |= {number: [*protocol_findings.objections(row)] for number, row in rows.items()}

@@ -6,11 +6,13 @@ from typing import NamedTuple
 from hammer2_oracle.reports import findings as findings_report
 from hammer2_oracle.reports import protocol as protocol_report
 from hammer2_oracle.verify.runner import Run
+from hammer2_oracle.vote.explanation import drawn_findings
 from hammer2_proofs.decision import stored_matrix
 from hammer2_proofs.decision.examples import drawn
 from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS
+from hammer2_spec.vote.findings import property_table
 
 
 class PropertyRow(NamedTuple):
@@ -33,6 +35,15 @@ class Counterexample(NamedTuple):
 
 def property_tables(run: Run) -> Iterator[tuple[str, list[PropertyRow]]]:
     """Yield the title and rows of each table."""
+    for step, verdict, title in (
+        ("check-proofs", "proved", "cluster_check"),
+        ("collect-interleavings", "explored", "xop_collect"),
+    ):
+        if run.passed(step):  # which fails unless every property holds when repaired
+            rows = [
+                PropertyRow(it.name, it.upstream == verdict, True) for it in property_table() if it.repaired == verdict
+            ]
+            yield f"{title} (today)", rows
     if run.passed("properties"):
         rows = [
             PropertyRow(it["property"], it["seed"]["standing"] == "holds", it["repaired"]["standing"] == "holds")
@@ -45,6 +56,8 @@ def counterexamples(run: Run) -> Iterator[Counterexample]:
     """Yield the counterexamples by group."""
     if not run.passed("findings"):
         return
+    for number, (title, drawing) in drawn_findings().items():
+        yield Counterexample("today's HAMMER2", number, title, "", drawing)
     stored = stored_matrix.load()
     for number, finding in FINDINGS.items():
         if finding.repair in RESOLVE_REPAIRS:

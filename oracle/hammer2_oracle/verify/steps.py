@@ -21,7 +21,12 @@ def _tool(name: str, *arguments: str) -> tuple[str, ...]:
     return "python", f"tools/{name}.py", *arguments
 
 
+RECORDED_VOTES: Final = ("data/golden/check-public.jsonl.xz", "data/golden/collect-public.jsonl.xz")
 STEPS: tuple[Step, ...] = (
+    Step("recorded-votes", (*CHECK, "166007", *RECORDED_VOTES), 10, Kind.RECORDED, "check and collect", quick=True),
+    Step("check-proofs", _module("vote", "prove"), 60, Kind.PROVED, quick=True),
+    Step("collect-interleavings", _module("vote", "explore"), 40, Kind.EXPLORED),
+    Step("collect-random", _module("vote", "random"), 10, quick=True),
     Step(
         "recorded-calls",
         (*CHECK, "90992", "data/golden/resolve-public.jsonl.xz"),
@@ -54,14 +59,14 @@ STEPS: tuple[Step, ...] = (
         "resolve equals its specification, and quorums intersect",
         ("cvc5",),
     ),
-    Step("properties", _module("decision.matrix"), 60, Kind.PROVED, "resolve, 0 to 8 slots", quick=True),
+    Step("properties", _module("decision.matrix"), 60, Kind.PROVED, "resolve, 0 to 8 slots"),
     Step("mutation", (*PROVE, "--teeth"), 90),
     Step("operations", _module("operations"), 130, Kind.EXPLORED),
-    Step("contracts", _module("contracts.check"), 60, Kind.PROVED, "CrossHair"),
+    Step("contracts", _module("contracts.check"), 90, Kind.PROVED, "CrossHair"),
     Step("calibration", _module("protocol.verification", "calibration"), 8, needs=LLVM, quick=True),
     Step("protocol", _module("protocol.verification", "protocol", "tree"), 180, Kind.EXPLORED, needs=LLVM),
     Step("schedules", _module("schedules"), 120, Kind.EXPLORED, needs=LLVM),
-    Step("findings", ("python", "-m", "hammer2_oracle.verify.defects"), 30, Kind.DEFECTS, quick=True),
+    Step("findings", ("python", "-m", "hammer2_oracle.verify.defects"), 40, Kind.DEFECTS, quick=True),
     Step(
         "tested-claims", (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"), 120
     ),
@@ -76,6 +81,8 @@ STORE_TESTS: Final = (
     "tests/stateful/test_cluster_machine.py",
 )
 DEEP_STEPS: tuple[Step, ...] = (
+    Step("collect-deep", _module("vote", "explore", "--more-faults", "1"), 600, Kind.EXPLORED),
+    Step("vote-mutation", _module("vote", "mutate"), 600),
     Step("operations-deep", _module("operations", "2", "1"), 300, Kind.EXPLORED),
     Step("protocol-findings", _module("protocol.ablations", "--again"), 400, Kind.DEFECTS, needs=LLVM),
     Step("needs", _tool("needs", "--check"), 300, Kind.DEFECTS, needs=LLVM),

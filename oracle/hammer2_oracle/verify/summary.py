@@ -2,10 +2,12 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from textwrap import wrap
+from itertools import zip_longest
+from textwrap import shorten, wrap
 from typing import Final
 
 from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.verify.results import property_tables
 from hammer2_oracle.verify.runner import Run
 from hammer2_oracle.verify.step import WORDS, Kind, Result
 
@@ -40,6 +42,8 @@ def lines(run: Run) -> Iterator[tuple[str, str]]:
     for result in failed[:1]:
         yield f"End of the output of {result.step.name}", "bold"
         yield from ((INDENT + line, "") for line in result.output.splitlines()[-FAILURE_LINES:])
+    if not failed:
+        yield from _properties(run)
     for kind in Kind:
         if results := [it for it in run.results if it.step.kind is kind]:
             yield kind.value, "bold"
@@ -54,6 +58,21 @@ def lines(run: Run) -> Iterator[tuple[str, str]]:
         yield from _wrapped(f"More CPU time than expected: {', '.join(slow)}", "dim")
     yield conclusion(run), "bold red" if run.status else "bold green"
     yield from ((f"Reproduce with: {it.step.shown}", "") for it in failed)
+
+
+def _properties(run: Run) -> Iterator[tuple[str, str]]:
+    """Yield the property tables in two columns."""
+    cells = []
+    for title, rows in property_tables(run):
+        cells.append(f"{title}: {sum(it.repaired for it in rows)} of {len(rows)} hold when repaired")
+        for row in rows:
+            name = shorten(row.name.replace("_", " "), WIDTH // 2 - 10, placeholder="...")
+            cells.append(f"  {'holds ' if row.upstream else 'defect'} {name}")
+    if cells:
+        yield "Properties of the C code", "bold"
+    half = -(-len(cells) // 2)
+    for left, right in zip_longest(cells[:half], cells[half:], fillvalue=""):
+        yield f"{left:{WIDTH // 2}}{right}".rstrip(), ""
 
 
 def _wrapped(text: str, style: str) -> Iterator[tuple[str, str]]:

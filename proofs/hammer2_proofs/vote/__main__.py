@@ -86,7 +86,8 @@ def explore_all(more_faults: int) -> None:
     """Explore every interleaving of small scans."""
     refuted: set[str] = set()
     states = 0
-    for bounds in (it._replace(faults=it.faults + more_faults) for it in BOUNDS):
+    scans = [it._replace(faults=it.faults + more_faults) for it in BOUNDS]
+    for bounds in scans:
         upstream, repaired = explore(bounds, UPSTREAM), explore(bounds, REPAIRED)
         print(f"{bounds}: {upstream.states:,} states upstream, {repaired.states:,} repaired", flush=True)
         for name, run in repaired.counterexamples.items():
@@ -94,7 +95,7 @@ def explore_all(more_faults: int) -> None:
         refuted |= upstream.counterexamples.keys()
         states += upstream.states + repaired.states
     summary = f"collect: {len(refuted)} of {len(PROPERTIES['collect'])} properties refuted upstream, none when repaired"
-    finish([*table_errors("collect", refuted)], f"{summary}; {states:,} states")
+    finish([*table_errors("collect", refuted)], f"{summary}; {states:,} states of {'; '.join(map(str, scans))}")
 
 
 @main.command("random")
