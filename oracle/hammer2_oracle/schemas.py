@@ -30,7 +30,8 @@ def any_of(types: Sequence[type]) -> dict[str, Any]:
 
 SCHEMAS: Final[dict[str, tuple[str, Callable[[], dict[str, Any]]]]] = {
     "resolve-vector": ("resolve vector", lambda: msgspec.json.schema(Vector)),
-    "vote-record": ("check or collect record", lambda: any_of([CheckRecord, CollectRecord])),
+    "check-record": ("check record", lambda: msgspec.json.schema(CheckRecord)),
+    "collect-record": ("collect record", lambda: msgspec.json.schema(CollectRecord)),
     "operation-trace": ("operation trace", record.schema),
     "protocol-trace": ("protocol trace", protocol_record.schema),
     "manifest": ("manifest", lambda: msgspec.json.schema(Manifest)),

@@ -71,7 +71,7 @@ KINDS: Final = {
     "operation trace": (frozenset({"id", "kind", "world", "steps"}), "hammer2_oracle.operations.kind"),
     "protocol trace": (frozenset({"cluster", "events", "start"}), "hammer2_oracle.protocol.kind"),
     "ITF trace": (frozenset({"#meta", "params", "vars", "states"}), "hammer2_oracle.protocol.itf"),
-    "check record": (frozenset("kmfdxqwsrceFXigD"), "hammer2_oracle.vote.kind:CHECK"),
+    "check record": (frozenset("kmfqwsrceFXigD"), "hammer2_oracle.vote.kind:CHECK"),
     "collect record": (frozenset({"id", "k", "m", "t", "ev"}), "hammer2_oracle.vote.kind:COLLECT"),
     "receipt": (frozenset({"implementation", "manifest", "sha256", "executed"}), "hammer2_oracle.vectors.manifest"),
 }

@@ -109,7 +109,12 @@ def random_scans(examples: int, seed: int) -> None:
 
     checks = list(hypothesis.HealthCheck)
     settings = hypothesis.settings(
-        max_examples=examples, database=None, deadline=None, suppress_health_check=checks, report_multiple_bugs=False
+        max_examples=examples,
+        stateful_step_count=25,
+        database=None,
+        deadline=None,
+        suppress_health_check=checks,
+        report_multiple_bugs=False,
     )
     run: Any = hypothesis.stateful.run_state_machine_as_test
     try:

@@ -84,7 +84,8 @@ def random_call(random: Random, types: tuple[int, ...], nmasters: int) -> Call:
             chain = chain._replace(key=random.choice(EDGES))
         slots.append(Slot(kind, random.randrange(16) | random.choice((0, NULL)), error, chain))
     end = all(slot.chain.key is None for slot in slots) != (random.random() < 0.04)
-    return Call(tuple(slots), nmasters, key, end, random.getrandbits(32), random.randrange(2), random.randrange(8))
+    asked = TOP if random.random() < 0.08 else key
+    return Call(tuple(slots), nmasters, asked, end, random.getrandbits(32), random.randrange(2), random.randrange(8))
 
 
 def random_run(random: Random, types: tuple[int, ...], nmasters: int) -> Run:

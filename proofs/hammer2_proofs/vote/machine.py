@@ -7,13 +7,14 @@ from hammer2_cluster.decision import vote
 from hammer2_proofs.vote.cases import EDGES, TYPES
 from hammer2_proofs.vote.evaluation import assumed, violated
 from hammer2_spec.vocabulary import MAXCLUSTER
-from hammer2_spec.vote.calls import Chain, Entry, Event, Run
+from hammer2_spec.vote.calls import COLLECT, Chain, Entry, Event, Run
 from hammer2_spec.vote.constants import ECHECK, EIO, ENOENT, NOWAIT, TOP, VOTERS, WAITALL
 from hammer2_spec.vote.findings import findings_of
 from hammer2_spec.vote.notation import arguments
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM
 
-NUMBERS = st.sampled_from(EDGES) | st.integers(0, TOP)
+NUMBERS = st.integers(0, 3) | st.sampled_from(EDGES) | st.integers(0, TOP)
+KEYS = 6
 NODES = st.integers(0, MAXCLUSTER - 1)
 
 
@@ -23,7 +24,7 @@ class VoteMachine(RuleBasedStateMachine):
     @initialize(
         types=st.lists(st.sampled_from(TYPES), min_size=1, max_size=MAXCLUSTER),
         missing=st.sampled_from((0, 0, 0, 1, 2)),
-        directory=st.dictionaries(NUMBERS, NUMBERS, max_size=6),
+        directory=st.dictionaries(NUMBERS, NUMBERS, max_size=KEYS),
     )
     def start(self, types: list[int], missing: int, directory: dict[int, int]) -> None:
         """Start an operation."""
@@ -67,7 +68,13 @@ class VoteMachine(RuleBasedStateMachine):
 
     @invariant()
     def the_property_table_holds(self) -> None:
-        """Require all properties of the repaired code, and those without a finding of upstream."""
-        broken = violated(self.run, REPAIRED) | {it for it in violated(self.run, UPSTREAM) if not findings_of(it)}
-        if broken or not assumed(self.run):
-            raise AssertionError(f"{sorted(broken)}: hammer2-cluster resolve {' '.join(arguments(self.run))}")
+        """Require all properties of the repaired code, and those without a finding of upstream.
+
+        The scan is completed first, because a lost entry shows only at the end.
+        """
+        rest = [Event("feed", slot, entry) for slot, entries in enumerate(self.ahead) for entry in entries]
+        rest += [Event("done", slot) for slot, running in enumerate(self.state.running) if running]
+        run = self.run._replace(events=(*self.run.events, *rest, *[COLLECT] * (KEYS + 1)))
+        broken = violated(run, REPAIRED) | {it for it in violated(run, UPSTREAM) if not findings_of(it)}
+        if broken or not assumed(run):
+            raise AssertionError(f"{sorted(broken)}: hammer2-cluster resolve {' '.join(arguments(run))}")

@@ -16,31 +16,33 @@ from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 COMPARISON: Final = "comparison"
 CRASH: Final = "a crash or timeout"
+PARTIAL: Final = (UPSTREAM, *(Repairs(**{name: True}) for name in Repairs._fields))
 
 
 @cache
 def _expected(decision: str, repairs: Repairs) -> list[tuple[Case, Answers]]:
-    count = 4000 if decision == "check" else 200
+    count = (400 if decision == "check" else 20) * (10 if repairs in (UPSTREAM, REPAIRED) else 1)
     return [(case, answer(case, repairs)) for case in cases(decision, 2, count, DEFAULT_SEED)]
 
 
 def killer(mutant: Mutant) -> str:
     """Name the property that a mutant violates, or another check that detects it. Return "" for a survivor."""
     decision = "collect" if mutant.module == xop.__name__ else "check"
-    module, repaired, upstream = load(mutant), _expected(decision, REPAIRED), _expected(decision, UPSTREAM)
+    module, expected = load(mutant), {it: _expected(decision, it) for it in (REPAIRED, *PARTIAL)}
 
     def ask(repairs: Repairs, case: Case) -> Answers:
         return tuple(module.play(case, repairs) if decision == "collect" else [module.check(case, repairs)])
 
     differs = False
     try:
-        with cpu_limit(5):
-            for case, right in repaired:
+        with cpu_limit(10):
+            for case, right in expected[REPAIRED]:
                 if ask(REPAIRED, case) != right:
                     differs = True
                     if names := violated_by(case, partial(ask, REPAIRED)):
                         return min(names)
-            return COMPARISON if differs or any(ask(UPSTREAM, case) != right for case, right in upstream) else ""
+            differs = differs or any(ask(it, case) != right for it in PARTIAL for case, right in expected[it])
+            return COMPARISON if differs else ""
     except Exception:  # noqa: BLE001 - a mutant can raise anything
         return CRASH
 

@@ -174,7 +174,7 @@ def test_the_line_to_reproduce_a_divergence_can_be_pasted(
 def test_unreadable_input_outranks_a_difference_and_loses_nothing(tmp_path: Path) -> None:
     good, bad, empty = tmp_path / "good.jsonl", tmp_path / "bad.jsonl", tmp_path / "empty.jsonl"
     good.write_text("\n".join(golden()[:10]))
-    bad.write_text("\n".join([golden()[0].replace('"e":0', '"e":5'), "{}", golden()[1], "[]", golden()[2]]))
+    bad.write_text("\n".join([golden()[0].replace('"e":0', '"e":5'), "{}", golden()[1], "7", golden()[2]]))
     empty.write_bytes(b"")
     files = [str(path) for path in (good, bad, tmp_path, empty, good)]
     result = run(*files)
@@ -183,7 +183,7 @@ def test_unreadable_input_outranks_a_difference_and_loses_nothing(tmp_path: Path
     assert result.stderr.splitlines() == [
         (
             f"hammer2-cluster: {bad}:2: expected the fields of a resolve vector or operation trace or protocol trace "
-            "or ITF trace or receipt, got {} (and 1 more line of this file)"
+            "or ITF trace or check record or collect record or receipt, got {} (and 1 more line of this file)"
         ),
         f"hammer2-cluster: {tmp_path}: Is a directory",
         f"hammer2-cluster: {empty}: is empty, expected at least one record",

@@ -103,8 +103,10 @@ OF_THE_OPERATIONS = [number for number in FINDINGS if number not in OF_THE_DECIS
 @pytest.mark.parametrize("number", [OF_THE_OPERATIONS[0], OF_THE_OPERATIONS[-1]])
 def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(number: str) -> None:
     (command,) = [line.strip()[2:] for line in printed(number).splitlines() if line.strip().startswith("$ ")]
-    for semantics, status in ((f"-{FINDINGS[number].repair}", 0), ("repaired", 1)):
-        asked = command.replace(f"-{FINDINGS[number].repair}", semantics)
+    without = command.partition("--semantics ")[2].split()[0]
+    assert without.endswith(f"-{FINDINGS[number].repair}")
+    for semantics, status in ((without, 0), ("repaired-2", 1)):
+        asked = command.replace(without, semantics)
         finished = subprocess.run(["/bin/bash", "-c", asked], capture_output=True, text=True, check=False)
         assert (finished.returncode, finished.stderr) == (status, ""), asked
 

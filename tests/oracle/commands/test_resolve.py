@@ -262,3 +262,9 @@ def test_every_assertion_is_explained_and_cites_its_line() -> None:
     assert set(KKASSERTS) == set(Outcome) - {Outcome.OK}
     for outcome, (text, _) in KKASSERTS.items():
         assert f"L{outcome.value} " in text
+
+
+@pytest.mark.parametrize(("nmasters", "noted"), [("0", True), ("2", False)])
+def test_a_note_says_when_repaired_2_decides_differently(nmasters, noted):
+    words = ["resolve", "--semantics", "repaired", "--nmasters", nmasters, "master:6", "master:5"]
+    assert ("repaired-2 decides differently" in CliRunner().invoke(main, words).stdout) == noted

@@ -134,7 +134,7 @@ def test_what_is_skipped_now_is_not_called_fixed() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", "is no divergence: Input data was truncated"),
+        ("", "is empty, expected at least one record"),
         ("{}", "is no divergence: Object missing required field `part`"),
     ],
 )

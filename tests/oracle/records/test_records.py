@@ -31,7 +31,9 @@ GOLDEN = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"
 
 Json: TypeAlias = Any
 
-ANY_KIND = "resolve vector or operation trace or protocol trace or ITF trace or receipt"
+ANY_KIND = (
+    "resolve vector or operation trace or protocol trace or ITF trace or check record or collect record or receipt"
+)
 GOOD: dict[str, Json] = {
     "k": "a", "m": 2, "f": 10756, "p": 1, "s": [None, [8, 1, 3]], "o": "ok", "F": 1, "e": 3, "g": 13060
 }  # fmt: skip
@@ -322,7 +324,7 @@ def test_every_kind_is_registered_under_its_own_name() -> None:
     ours, published_elsewhere = {"divergence", "manifest", "message of conform"}, {"ITF trace"}
     assert {title for title, _ in SCHEMAS.values()} == {*KINDS, *ours} - published_elsewhere
     marks = [marks for marks, _ in KINDS.values()]
-    assert len(frozenset().union(*marks)) == sum(len(keys) for keys in marks)
+    assert all(sum(keys <= other for other in marks) == 1 for keys in marks)  # formats share keys, but never all
 
 
 @pytest.mark.parametrize("name", SCHEMAS)
