@@ -45,7 +45,7 @@ def visited(found: Found) -> Visited:
             setup = setup._replace(writes=max(1, *(state.begun for state in found.abstract)))
     if not {action.name for action in SPACE} & found.taken.keys():
         setup = setup._replace(space=False)
-    model = replace(protocol(setup, warm=False), initial=(world.judge.state,))
+    model = replace(protocol(setup, found.scenario.slaves, warm=False), initial=(world.judge.state,))
     explored = explore(model, symmetry=True, memory=MEMORY)
     alike = explored.kernels.alike
     code = {explored.layout.pack(_ranked(setup, state), alike) for state in found.abstract}

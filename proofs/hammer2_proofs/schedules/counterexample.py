@@ -93,7 +93,7 @@ def rows(scenario: Scenario, moves: Sequence[Move]) -> list[Row]:
         does = _does(world, move)
         with suppress(Violation, Void):
             world.make(move)
-        after, sizes = world.control.state, (scenario.masters, len(scenario.programs))
+        after, sizes = world.control.state, (len(world.media), len(scenario.programs))
         cells = _cells(world, changes(before, after._replace(elections=before.elections, faults=before.faults)))
         nodes = ["; ".join([*does.get(n, []), *cells.get(f"nodes[{n}]", [])]) for n in range(sizes[0])]
         clients = ["; ".join(cells.get(f"clients[{c}]", [])) for c in range(sizes[1])]
@@ -157,7 +157,7 @@ def _value(world: World, field: str, new: object) -> str:
 def picture(scenario: Scenario, moves: Sequence[Move]) -> list[str]:
     """The rows, as lines of text."""
     clients = range(len(scenario.programs))
-    heads = ["", "step", *[f"node {n}" for n in range(scenario.masters)], *[f"client {c}" for c in clients]]
+    heads = ["", "step", *[f"node {n}" for n in range(scenario.masters + scenario.slaves)], *[f"client {c}" for c in clients]]
     table = [[numbers, row.move, *row.nodes, *row.clients] for numbers, row in folded(rows(scenario, moves))]
     widths = [min(WIDTH, max(len(line[i]) for line in [heads, *table])) for i in range(len(heads))]
     lines = []
