@@ -1,9 +1,9 @@
-"""The chain layer as adversary and judge: nodes of few elements, a chooser for all that the contract leaves open.
+"""An adversarial model of the chain layer: tiny nodes, and a chooser for every result that ChainLayer leaves open.
 
-Every answer that ChainLayer permits is one of a question's answers, and each is counted when it is given. What a caller
-may not assume or do is a Misuse, named by a sentence.
+Each open result is a question in QUESTIONS, and the model counts the answers given. A call that breaks an assumption of
+ChainLayer raises Misuse.
 """
-# ruff: noqa: D102 - the methods are described in ChainLayer, and a model needs less than they are given
+# ruff: noqa: D102 - the methods are documented in ChainLayer
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -30,11 +30,11 @@ from hammer2_spec.vocabulary import (
 NO_SPACE: Final = 28
 """ENOSPC."""
 MOST_MOVES: Final = 3
-"""Chains that others move or modify while somebody waits for a lock, in one run: parent() may else try for ever."""
+"""Limit on concurrent changes during lock waits in one run. Without it, parent() could retry forever."""
 NEW_DIRECTORY: Final = 0x80
-"""A flag of what inode_create makes, in its blockref and its op_flags, of no meaning: it stays beside others."""
+"""A meaningless flag on new directories, which shows whether an operation preserves unrelated flags."""
 WRITTEN_BY_OTHERS: Final = 0x060
-"""The offset of the byte that they modify."""
+"""The offset of the byte that other clients modify."""
 
 QUESTIONS: Final[dict[str, tuple[str, ...]]] = {
     "load": ("good", "read error", "wrong check code"),
@@ -58,23 +58,23 @@ QUESTIONS: Final[dict[str, tuple[str, ...]]] = {
     "inode_create": ("done", "no space"),
     "getblk": ("data", "read error", "data, later", "read error, later"),
 }
-"""Every question that the contract leaves open, with the answers that it permits. The first one is the good day's."""
+"""The nondeterministic choices and their permitted answers. The first answer is the fault-free one."""
 
 
 class Chooser(Protocol):
-    """Who decides what the contract leaves open."""
+    """Resolves the model's nondeterministic choices."""
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
-        """One of the answers."""
+        """Return one of the answers."""
 
 
 class Misuse(Exception):
-    """A call that assumes what the contract does not promise. The text: the rule that it breaks, and for what chain."""
+    """A call broke an assumption of ChainLayer. The message names the rule and the chain."""
 
 
 @dataclass(frozen=True)
 class NodeSpec:
-    """A node as a world begins."""
+    """The initial state of a node."""
 
     type: int = PfsType.MASTER
     tid: int = 5
@@ -85,37 +85,37 @@ class NodeSpec:
     element: int = BrefType.INODE
     """The BrefType of its elements."""
     element_tid: int | None = None
-    """The tid of its elements, if it is another one than the node's."""
+    """The tid of its elements, if it differs from the node's."""
     indirect: bool = False
-    """Its elements stand below an indirect block, which has an older tid."""
+    """Whether its elements are below an indirect block with an older tid."""
     embedded: bool = False
-    """Its elements have embedded data."""
+    """Whether its elements have embedded data."""
     root_error: int = 0
-    """The root cannot be read."""
+    """The error that reading the root gives."""
 
 
 @dataclass(eq=False)
 class Node:
-    """A node: its root inode, and every chain on it in the order in which they came to be."""
+    """A node: its root inode, and all its chains in order of creation."""
 
     number: int
     spec: NodeSpec
     root: Chain
     super_root: Chain
-    """Where its PFSs are, snapshots among them. Each device's has tids of its own."""
+    """The parent of the node's PFSs and snapshots. Its tids are independent of other nodes'."""
     elsewhere: Chain
-    """Another directory of the PFS, of which nobody here knows."""
+    """Another directory of the PFS, to which other clients may move chains."""
     chains: list[Chain] = field(default_factory=list)
 
     def elements(self, inode: Chain | None = None) -> list[Chain]:
-        """What a directory holds, by key; the root unless another one is given."""
+        """Return the entries of a directory (default: the root) in key order."""
         above = self.root if inode is None else inode
         held = [c for c in self.chains if c.parent is not None and c.bref.type != BrefType.INDIRECT]
         return sorted((c for c in held if inode_above(c) is above), key=lambda chain: chain.bref.key)
 
 
 def inode_above(chain: Chain) -> Chain | None:
-    """The inode or volume that a chain's block tables lead up to."""
+    """Return the nearest ancestor that is not a block table."""
     above = chain.parent
     while above is not None and above.bref.type == BrefType.INDIRECT:
         above = above.parent
@@ -123,12 +123,12 @@ def inode_above(chain: Chain) -> Chain | None:
 
 
 def covers(parent: Chain, beg: int, end: int) -> bool:
-    """Whether a block table is for all of a range of keys: a search of another one goes up."""
+    """Return whether a block table covers a range of keys, so that a search need not ascend."""
     return parent.bref.key <= beg and end < parent.bref.key + 2**parent.bref.keybits
 
 
 def wants_data(how: int, chain: Chain) -> bool:
-    """Whether a lock loads the data: MAYBE leaves out that of files, and what was never written."""
+    """Return whether a lock loads the data. MAYBE skips file data and blocks that were never written."""
     match how & Resolve.MASK:
         case Resolve.ALWAYS:
             return True
@@ -143,7 +143,7 @@ class Model:
     def __init__(self, specs: Sequence[NodeSpec], nmasters: int | None, chooser: Chooser) -> None:
         self.chooser = chooser
         self.lenient = False
-        """Go on after a misuse, as far as that is possible."""
+        """Whether to continue after a misuse where possible."""
         self.misuses: list[str] = []
         self.given: Counter[tuple[str, str]] = Counter()
         self.chains: list[Chain] = []
@@ -154,14 +154,14 @@ class Model:
         self.freed: list[int] = []
         self.uuids = 0
         self.notes: list[tuple[object, ...]] = []
-        """What was printed, slept on, repointed, and with which flags calls were made: (what, arguments...)."""
+        """A log of messages, sleeps, repoints and call flags, as (event, arguments...)."""
         self.moves = 0
         self.shared: set[Chain] = set()
-        """The chains that are locked, and not exclusively."""
+        """The chains with shared locks."""
         self.behind: set[Chain] = set()
-        """Directories that others have written to, and whose node missed it."""
+        """Directories whose node missed another client's write."""
         self.flushed: dict[Chain, bytes] = {}
-        """What the medium holds of chains that were written."""
+        """The on-disk data of flushed chains."""
         self.types = tuple(PfsType.SUPROOT if nmasters is None else spec.type for spec in specs)
         self.nmasters = nmasters or 0
         """The number of masters that a quorum is a majority of."""
@@ -170,7 +170,7 @@ class Model:
         self.inodes = [Inode(n, vp=n != 1) for n in range(3)]
         self.nodes = [self._node(n, spec) for n, spec in enumerate(specs)]
 
-    # ---- the world
+    # ---- model state
 
     def _chain(self, node: int, bref: Blockref, size: int, parent: Chain | None) -> Chain:
         chain = Chain(len(self.chains), bref, size, parent=parent, hmp=node, pmp=self.pfs)
@@ -204,25 +204,25 @@ class Model:
         return block
 
     def require(self, condition: object, rule: str, chain: Chain) -> None:
-        """Raises Misuse, with the rule as a sentence, unless the condition holds."""
+        """Raise Misuse for the rule unless the condition holds."""
         if not condition:
             self.misuses.append(f"{rule} (chain {chain.id} of node {chain.hmp})")
             if not self.lenient:
                 raise Misuse(self.misuses[-1])
 
     def choose(self, question: str, most: int | None = None) -> str:
-        """The chooser's answer, one of the first so many, counted."""
+        """Ask the chooser for one of the first ``most`` answers, and count it."""
         answer = self.chooser.choose(question, QUESTIONS[question][:most])
         self.given[question, answer] += 1
         return answer
 
     def node_of(self, chain: Chain) -> Node:
-        """The node that a chain is on."""
+        """Return the node that a chain is on."""
         assert chain.hmp is not None  # noqa: S101 - every chain of the model is on a node
         return self.nodes[chain.hmp]
 
     def stored(self, chain: Chain) -> bytes:
-        """What the medium holds of a chain: its node's PFS identity, and embedded data where it has some."""
+        """Return a chain's on-disk data: its node's PFS identity, and its embedded data if any."""
         if chain in self.flushed:
             return self.flushed[chain]
         spec = self.node_of(chain).spec
@@ -233,13 +233,13 @@ class Model:
         data[0x0A0:0x0B0] = bytes((0xA0 + chain.bref.key % 8 + 8 * self.node_of(chain).number,)) * 16
         if chain is self.node_of(chain).root:
             data[0x051] = 2
-        if chain.pmp is self.spmp or chain.bref.type == BrefType.DATA:  # where it means nothing
+        if chain.pmp is self.spmp or chain.bref.type == BrefType.DATA:  # the flag has no meaning here
             data[0x051] = 2
         data[0x200:0x400] = bytes((0xE0 if spec.embedded else 0xB0 + self.node_of(chain).number,)) * 512
         return bytes(data)
 
     def may_be_written(self, chain: Chain) -> bool:
-        """Whether the facts allow a write: a master at the tid of the majority, a soft master, the super-root."""
+        """Return whether a chain may be written: a master at the majority's tid, a soft master or a super-root."""
         node = self.node_of(chain)
         if chain.pmp is self.spmp or self.types[node.number] in (PfsType.SOFT_MASTER, PfsType.SUPROOT):
             return True
@@ -247,7 +247,7 @@ class Model:
         return self.types[node.number] == PfsType.MASTER and not missed
 
     def miss_a_write(self) -> None:
-        """Others write to the directory, and the last node misses it, if a quorum of masters does without."""
+        """Simulate another client's write to the directory that the last node misses, if a quorum remains."""
         root = self.nodes[-1].root
         masters = [n for n in self.nodes if self.types[n.number] == PfsType.MASTER and self.may_be_written(n.root)]
         if self.pfs is not None and root in [n.root for n in masters[self.nmasters // 2 + 1 :]]:
@@ -255,7 +255,7 @@ class Model:
             self.behind.add(root)
 
     def true_tid(self) -> int | None:
-        """The highest tid that a majority of the masters has."""
+        """Return the highest tid that a majority of the masters has."""
         if self.pfs is None:
             return None
         tids = [node.spec.tid for node in self.nodes if node.spec.type == PfsType.MASTER]
@@ -263,7 +263,7 @@ class Model:
         return max((tid for tid in tids if tids.count(tid) >= majority), default=None)
 
     def deliver(self) -> None:
-        """Answer the reads that were left for later, and those that follow from them."""
+        """Complete the pending reads, including any that their callbacks start."""
         while self.pending:
             self._answer(self.pending.pop(0))
 
@@ -303,7 +303,7 @@ class Model:
                 chain.data, chain.error = self._contents(chain), Error.CHECK
 
     def _contents(self, chain: Chain) -> bytearray:
-        """What a read of a chain gives: zeroes if it was never written."""
+        """Return a chain's data, or zeros if it was never written."""
         if chain.flags & ChainFlag.INITIAL:
             return bytearray(max(INODE_BYTES, chain.bytes))
         return bytearray(self.stored(chain))
@@ -345,7 +345,7 @@ class Model:
         chain.refs += 1
 
     def _reachable(self, chain: Chain) -> bool:
-        """Memory keeps what has children in memory: the parent of a chain that is referenced."""
+        """Return whether a referenced child keeps the chain in memory."""
         return any(child.parent is chain and child.refs > 0 for child in self.chains)
 
     def drop(self, chain: Chain) -> None:
@@ -371,7 +371,7 @@ class Model:
             self._load(chain)
 
     def _take(self, chain: Chain, shared: bool) -> None:
-        """One more lock."""
+        """Add a lock."""
         upgrade = chain in self.shared and not shared
         self.require(not upgrade, "what is locked shared is not locked exclusively too, which waits for itself", chain)
         if shared and not chain.locks:
@@ -379,10 +379,10 @@ class Model:
         chain.locks += 1
 
     def _meanwhile(self, chain: Chain, parent: Chain) -> None:
-        """What others may have done, before a lock is granted, to a chain that nobody here had locked."""
+        """Simulate what other clients may do to an unlocked chain while a lock is awaited."""
         if self.moves >= MOST_MOVES or chain is self.node_of(chain).root:
             return
-        # A block that others hold by its children may move, but is not deleted.
+        # An indirect block with children may move, but is not deleted.
         match self.choose("wait for a lock", 3 if chain.bref.type == BrefType.INDIRECT else None):
             case "moved below a new indirect block":
                 self.moves += 1
@@ -419,7 +419,7 @@ class Model:
         self.notes += [("lookup", flags), ("range", *keys)]
 
     def _open_to_others(self) -> list[Chain]:
-        """What is locked here while its parent is not: somebody who came from above may have that, and wait for it."""
+        """Return the locked chains with unlocked parents. Another client may hold the parent and wait for them."""
         return [c for c in self.chains if c.locks and c.parent and not c.parent.locks]
 
     def _move(self, parent: ClusterItem, to: Chain, flags: int = 0) -> None:
@@ -432,7 +432,7 @@ class Model:
             to.refs += 1
             if to.data is None:
                 to.data = bytearray(self.stored(to))
-                to.error = Error.NONE  # whatever it had when it was read before
+                to.error = Error.NONE  # a successful read clears an earlier error
             self.unlock(was)
             parent.chain = to
 
@@ -599,7 +599,7 @@ class Model:
         if chain.data is not None:
             chain.bytes = 2**nradix
             chain.data = (chain.data + bytearray(chain.bytes))[: max(INODE_BYTES, chain.bytes)]
-            if chain.bref.type == BrefType.DATA:  # which only loses its buffer
+            if chain.bref.type == BrefType.DATA:  # a data chain loses its buffer
                 self.flushed[chain], chain.data = bytes(chain.data), None
 
     def setflush(self, chain: Chain) -> None:
@@ -614,7 +614,7 @@ class Model:
                 self.flushed[chain] = bytes(self._contents(chain) if chain.data is None else chain.data)
             chain.flags &= ~(ChainFlag.MODIFIED | ChainFlag.ONFLUSH | ChainFlag.INITIAL)
 
-    # ---- neighbours
+    # ---- inodes and device buffers
 
     def inode_repoint(self, ip: Inode, cluster: Cluster) -> None:
         self.notes.append(("repoint", ip, cluster))
@@ -633,7 +633,7 @@ class Model:
         node = self.nodes[hmp]
         if node.root.locks and not node.super_root.locks:
             self.notes.append(("locked above a child", node.super_root))
-        node.super_root.error = Error.NONE  # it could be read just now
+        node.super_root.error = Error.NONE  # it was just read successfully
         key = (1 << 63) + len(node.elements(node.super_root))
         bref = Blockref(BrefType.INODE, key=key, flags=NEW_DIRECTORY)
         chain = self._chain(hmp, bref, INODE_BYTES, node.super_root)
@@ -681,5 +681,5 @@ class Model:
         iocb.callback(iocb)
 
     def members_of(self, cluster: Cluster) -> Iterator[Chain]:
-        """All chains in a cluster's slots, those beyond nchains too."""
+        """Yield the chains in all of a cluster's slots, including those beyond nchains."""
         return (item.chain for item in cluster.array if item.chain is not None)

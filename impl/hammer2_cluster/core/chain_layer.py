@@ -1,11 +1,11 @@
-"""The calls that the cluster layer makes on the layers below, and what each may assume and must guarantee.
+"""The interface between the cluster layer and the layers below it, with each call's assumptions and guarantees.
 
-Implementers: *recorded* answers what a recorded trace says, *model* keeps a dictionary per node and lets a chooser
-decide everything that is left open here, *stored* is the real thing. A coroutine may wait (for a lock, for the medium,
-for ever on a dead node); a plain method never does.
+There are three implementations: one replays a recorded trace, ``model`` lets a chooser pick every result that this
+interface leaves open, and ``store`` works on real devices. A coroutine may wait (for a lock, for the device, or
+forever on a dead node); a plain method never waits.
 
-Throughout: a chain belongs to one node and all calls for it happen at that node. Failure is an ``error`` in the chain
-(Error.IO: no data; Error.CHECK: the data is there but its check code is wrong), not an exception.
+A chain belongs to one node, and all calls for it run on that node. Failures are reported in the chain's ``error``
+(Error.IO: no data; Error.CHECK: data with a wrong check code), not as exceptions.
 """
 
 from typing import Protocol
@@ -17,31 +17,31 @@ class Kernel(Protocol):
     """Memory, messages and sleep."""
 
     def kmalloc(self) -> Cluster:
-        """A new zeroed cluster. Guarantees that nothing else refers to it."""
+        """Allocate a zeroed cluster that nothing else refers to."""
 
     def kfree(self, cluster: Cluster) -> None:
-        """Assumes that the cluster has no references and no focus left, and no members but those on their way out.
+        """Free a cluster, which must not be used afterwards.
 
-        Nobody touches it afterwards.
+        Assumes that it has no references, no focus, and no members other than those being released.
         """
 
     def kprintf_already_locked(self, cluster: Cluster) -> None:
-        """Lock of a cluster that is locked (L356)."""
+        """Log an attempt to lock a locked cluster (L356)."""
 
     def kprintf_not_locked(self, cluster: Cluster) -> None:
-        """Unlock of a cluster that is not locked (L597)."""
+        """Log an attempt to unlock an unlocked cluster (L597)."""
 
     def kprintf_cparent_null(self) -> None:
-        """Delete without a parent (L1075)."""
+        """Log a delete without a parent (L1075)."""
 
     def kprintf_parent_mismatch(self, chain: Chain, against: Chain | None) -> None:
-        """Delete of a chain whose parent is not the one given (L1086)."""
+        """Log a delete of a chain whose parent is not the given one (L1086)."""
 
     def kprintf_snapshot(self, name: str) -> None:
-        """A snapshot begins (L1121)."""
+        """Log the start of a snapshot (L1121)."""
 
     def tsleep(self, ident: Chain | None, ticks: int) -> None:
-        """Sleep on a channel for at most so many clock ticks."""
+        """Sleep on a channel for at most ``ticks`` clock ticks."""
 
 
 class ChainLayer(Kernel, Protocol):
@@ -50,44 +50,48 @@ class ChainLayer(Kernel, Protocol):
     # ---- references and locks
 
     def ref(self, chain: Chain) -> None:
-        """One more reference. Assumes that the caller can rely on one that exists."""
+        """Add a reference. Assumes that the chain is already referenced."""
 
     def drop(self, chain: Chain) -> None:
-        """One reference less; the last one may free the chain. Assumes that the caller owns it."""
+        """Drop one of the caller's references. Dropping the last one may free the chain."""
 
     async def lock(self, chain: Chain, how: int) -> None:
-        """Lock, recursively, with one more reference unless ``how`` has NOREF.
+        """Lock a chain recursively, and add a reference unless ``how`` has NOREF.
 
-        Assumes a reference, that no child of the chain is locked by the caller (parent before child), and that whoever
-        has locked it shared wants it shared again: an exclusive lock would wait for its own caller.
-        Guarantees that the chain is locked on return, whatever happened. With ALWAYS its data is loaded: then ``error``
-        is 0, IO (no data) or CHECK (data present). A lock of a chain whose data is present leaves ``error`` alone.
-        Until it is granted the chain may be moved, deleted or modified by others.
+        Assumes that the caller has a reference and holds no lock on a child (parents are locked first). A caller that
+        holds a shared lock must ask for a shared lock again: an exclusive one would deadlock.
+
+        Guarantees that the chain is locked on return, even after an error. ALWAYS loads the data and sets ``error`` to
+        0, IO (no data) or CHECK (data present); if the data was already present, ``error`` is unchanged. Other callers
+        may move, delete or modify the chain until the lock is granted.
         """
 
     def unlock(self, chain: Chain) -> None:
-        """Undo one lock and drop its reference. Assumes that the caller holds both. The last one releases its data."""
+        """Release one of the caller's locks and its reference. The last unlock releases the data."""
 
     # ---- lookups
 
     async def lookup(
         self, parent: ClusterItem, key_next: int, key_beg: int, key_end: int, flags: int
     ) -> tuple[Chain | None, int]:
-        """The lowest entry under the parent that overlaps key_beg..key_end, and the key at which to go on.
+        """Return the lowest entry under the parent that overlaps key_beg..key_end, and the key to continue at.
 
-        Assumes that the parent's chain is present and locked. Guarantees that afterwards the slot holds the deepest
-        node visited, locked in the old one's stead, never none; that the entry is locked and referenced (only
-        referenced with NOLOCK), its ``error`` possibly set; that [key_beg, key_next - 1] holds no other
-        entry of this node. key_next may wrap to 0 at the end of the key space, and stays as given if nothing is found.
-        If a block on the way cannot be read, the slot holds that block, with its error, and no entry is returned. An
-        inode with embedded data is returned itself, locked once more. The data of what is returned is loaded with
-        ALWAYS, not with NODATA, and otherwise unless it is a file's or was never written.
+        Assumes that the parent's chain is present and locked. Guarantees:
+
+        - The parent slot holds the deepest block visited, locked in place of the previous one. It is never empty.
+        - The entry is locked and referenced (with NOLOCK, only referenced). Its ``error`` may be set.
+        - This node has no other entry in [key_beg, key_next - 1]. key_next may wrap to 0 at the end of the key space,
+          and is unchanged if nothing is found.
+        - If a block on the path cannot be read, the slot holds that block with its error, and no entry is returned.
+        - An inode with embedded data is itself returned, locked once more.
+        - The entry's data is loaded with ALWAYS and not with NODATA. By default it is loaded unless it is file data
+          or was never written.
         """
 
     async def next(
         self, parent: ClusterItem, chain: Chain, key_next: int, key_beg: int, key_end: int, flags: int
     ) -> tuple[Chain | None, int]:
-        """The entry behind ``chain``, which is released, as lookup returns it."""
+        """Release ``chain`` and return the entry after it, as lookup does."""
 
     # ---- modifying: all assume that the chain and its parent are locked exclusively, and in a transaction
 
@@ -102,54 +106,54 @@ class ChainLayer(Kernel, Protocol):
         bytes: int,
         flags: int,
     ) -> int:
-        """A new chain in the empty slot, or the slot's detached chain attached under the parent. Returns an Error.
+        """Create a chain in the empty slot, or attach the slot's detached chain, under the parent. Return an Error.
 
-        Assumes that the parent's chain is present and is where the key belongs (after a lookup). Guarantees a new chain
-        to be locked, referenced, MODIFIED, with zero data and tid 0; an indirect block may be put in between,
-        and then the parent slot holds that one. On an error (no space) the slots are as before.
+        Assumes that a lookup has moved the parent slot to where the key belongs. A new chain is locked, referenced and
+        MODIFIED, with zeroed data and tid 0. If an indirect block is inserted, the parent slot moves to it. After an
+        error (no space) both slots are unchanged.
         """
 
     async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:
         """Attach a chain under a new parent, with the key and keybits of bref.
 
-        Assumes that it was deleted from the old one. Guarantees nothing about success: it has no result.
+        Assumes that it was deleted from its old parent. It may fail without reporting it.
         """
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
-        """Take a chain out of the live view. Assumes chain.parent is the parent. It has no result."""
+        """Remove a chain from the live view. Assumes that ``parent`` is chain.parent. Failure is not reported."""
 
     async def modify(self, chain: Chain, flags: int) -> None:
-        """Make a chain writable and its data present, copied to new storage.
+        """Make a chain writable: load its data and copy it to new storage.
 
-        Guarantees MODIFIED in any case; on an I/O error ``error`` is IO and there is no data. With OPTDATA data that
-        was not loaded may be left out.
+        Always sets MODIFIED. After an I/O error, ``error`` is IO and there is no data. With OPTDATA, data that was not
+        loaded may stay unloaded.
         """
 
     async def resize(self, ip: Inode | None, parent: Chain, chain: Chain, nradix: int, flags: int) -> None:
-        """Storage of 2^nradix bytes, then as modify."""
+        """Resize a chain's storage to 2^nradix bytes, then modify it."""
 
     def setflush(self, chain: Chain) -> None:
-        """See to it that the next flush descends to the chain."""
+        """Mark the path to the chain so that the next flush descends to it."""
 
     async def flush(self, chain: Chain) -> None:
-        """Write what is modified from the chain downwards. It has no result."""
+        """Write the modified chains at and below this one. Failure is not reported."""
 
-    # ---- neighbours
+    # ---- inodes and device buffers
 
     def inode_repoint(self, ip: Inode, cluster: Cluster) -> None:
-        """hammer2_inode_repoint(ip, NULL, cluster): the inode's own cluster follows."""
+        """Update the inode's own cluster, as hammer2_inode_repoint(ip, NULL, cluster) does."""
 
     def vsetisdirty(self, ip: Inode) -> None:
-        """The inode's vnode is dirty."""
+        """Mark the inode's vnode dirty."""
 
     def dirhash(self, name: str) -> int:
-        """The key of a name."""
+        """Return the directory key of a name."""
 
     async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
-        """A directory under the super-root of a device: the inode and its locked cluster, or none, and an Error."""
+        """Create a directory under a device's super-root. Return its inode and locked cluster, if any, and an Error."""
 
     def inode_unlock_ex(self, ip: Inode, cluster: Cluster) -> None:
-        """Unlock what inode_create locked. The cluster is then unlocked by the caller's unlock."""
+        """Unlock the inode that inode_create locked. The caller then unlocks the cluster."""
 
     def uuidgen(self, chain: Chain, offset: int) -> None:
         """Fill 16 bytes of the chain's data with a unique id."""
@@ -158,11 +162,11 @@ class ChainLayer(Kernel, Protocol):
         """Count a read."""
 
     def io_getblk(self, iocb: Iocb) -> None:
-        """Begin to read the chain of the control block. Guarantees exactly one call of its callback, now or later.
+        """Start reading the control block's chain, without waiting. Its callback is called exactly once.
 
-        So it does not wait: whoever answers later must find the cluster still locked (the note at L1284-1286).
-        Data with a wrong check code is an error, too: the original's call (L1371) is given none to compare with.
+        The callback may run later, so the cluster must stay locked until then (L1284-1286). A wrong check code counts
+        as an error here, although the original's call (L1371) is given no code to compare with.
         """
 
     def callback(self, iocb: Iocb) -> None:
-        """Deliver: iocb.callback(iocb)."""
+        """Call iocb.callback(iocb)."""

@@ -1,4 +1,4 @@
-"""What the operations work on: chains, clusters, the inodes and PFSs around them, with the original's field names."""
+"""Chains, clusters, inodes and PFSs, with the original's field names."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -8,7 +8,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 
 @dataclass(slots=True)
 class Blockref:
-    """hammer2_blockref: what a parent's block table says of a chain. Keys, tids and offsets are unsigned 64-bit."""
+    """hammer2_blockref: a chain's entry in its parent's block table. Keys, tids and offsets are unsigned 64-bit."""
 
     type: int = 0
     methods: int = 0
@@ -33,12 +33,12 @@ class Pfs:
     pfs_types: Sequence[int]
     """The type of each node; entry i belongs to member i of every cluster."""
     pfs_nmasters: int
-    """Masters that the PFS has, reachable or not, 0..255."""
+    """Number of configured masters, reachable or not, 0..255."""
 
 
 @dataclass(slots=True, eq=False)
 class Chain:
-    """hammer2_chain: one blockref of one node, in memory. Two are equal if they are the same object."""
+    """hammer2_chain: one blockref of one node, in memory. Compared by identity."""
 
     id: int
     bref: Blockref
@@ -49,7 +49,7 @@ class Chain:
     error: int = 0
     parent: "Chain | None" = None
     hmp: int | None = None
-    """The device that it is on, by number; None is NULL."""
+    """Device number; None is NULL."""
     pmp: Pfs | None = None
     """None for the super-root topology."""
     refs: int = 0
@@ -60,11 +60,11 @@ class Chain:
 
 @dataclass(slots=True, eq=False)
 class Inode:
-    """hammer2_inode, as far as the cluster layer knows it."""
+    """hammer2_inode: the fields that the cluster layer uses."""
 
     id: int
     vp: bool
-    """It has a vnode."""
+    """Whether it has a vnode."""
     flags: int = 0
 
 
@@ -75,19 +75,19 @@ class ClusterItem:
     chain: Chain | None = None
     cache_index: int = 0
     owes: int = 0
-    """Answers that this member's node still owes; while there are any, decisions count the slot as absent."""
+    """Number of outstanding replies from this member's node. While nonzero, decisions treat the slot as absent."""
 
 
 @dataclass(slots=True)
 class Iocb:
-    """hammer2_iocb: what load_async hands to the I/O layer, and the I/O layer to the callback."""
+    """hammer2_iocb: the control block that load_async passes through the I/O layer to the callback."""
 
     callback: Callable[["Iocb"], None]
     cluster: "Cluster"
     chain: Chain | None
     ptr: object
     lbase: int = 0
-    """The member that is read."""
+    """Index of the member being read."""
     flags: int = 0
     error: int = 0
     dio: object = None
@@ -109,24 +109,24 @@ class Cluster:
     """ClusterFlag bits."""
     nchains: int = 0
     focus: Chain | None = None
-    """The chain that is believed, and read and edited first; none while the cluster is not locked."""
+    """The trusted chain, which is read and edited first. None while the cluster is unlocked."""
     error: int = 0
     ddflag: int = 0
-    """The elements found are inodes."""
+    """Nonzero if the members are inodes."""
     array: list[ClusterItem] = field(default_factory=_items)
     iocb: Iocb | None = None
 
     def members(self) -> Iterator[tuple[int, Chain]]:
-        """The slots that hold a chain and owe no answer, in slot order."""
+        """Yield the slots that hold a chain and have no outstanding reply, in slot order."""
         for i in range(self.nchains):
             item = self.array[i]
             if item.chain is not None and not item.owes:
                 yield i, item.chain
 
     def late(self) -> list[int]:
-        """The slots that owe an answer."""
+        """Return the slots with outstanding replies."""
         return [i for i, item in enumerate(self.array) if item.owes]
 
     def slot_of(self, chain: Chain | None) -> int | None:
-        """The first member slot that holds this chain."""
+        """Return the first member slot that holds this chain."""
         return next((i for i, member in self.members() if member is chain), None)

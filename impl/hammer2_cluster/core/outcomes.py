@@ -1,4 +1,4 @@
-"""How a call ends that the original does not survive: typed, and naming the seed's line."""
+"""Exceptions for calls that crash the original."""
 
 from typing import TypeVar
 
@@ -6,11 +6,11 @@ T = TypeVar("T")
 
 
 class Fatal(Exception):
-    """The original stops here. The text is the outcome as recorded traces write it."""
+    """The original would crash here. The message is the outcome as written in recorded traces."""
 
 
 class KernelAssert(Fatal):
-    """A KKASSERT that fires, named by the line on which it stands."""
+    """A failed KKASSERT, identified by its line in the original."""
 
     def __init__(self, line: str) -> None:
         super().__init__(f"kkassert:{line}")
@@ -26,20 +26,20 @@ class KernelPanic(Fatal):
 
 
 class NullDereference(Fatal):
-    """A NULL pointer is followed."""
+    """A NULL pointer dereference."""
 
     def __init__(self) -> None:
         super().__init__("fault")
 
 
 def kkassert(condition: object, line: str) -> None:
-    """KKASSERT: raises KernelAssert, naming the line (as ``L233``), unless the condition holds."""
+    """Raise KernelAssert for the given line (such as ``L233``) unless the condition holds."""
     if not condition:
         raise KernelAssert(line)
 
 
 def deref(pointer: T | None) -> T:
-    """What the pointer points to. Raises NullDereference when it is NULL."""
+    """Return the pointer, or raise NullDereference if it is NULL."""
     if pointer is None:
         raise NullDereference
     return pointer

@@ -1,4 +1,4 @@
-"""What this program is called here, for lines that are to be pasted into a shell."""
+"""Build command lines that the user can paste into a shell."""
 
 import os
 import shlex
@@ -11,21 +11,21 @@ NAME: Final = "hammer2-cluster"
 
 
 def program() -> str:
-    """The command line as it was started: its bare name where PATH leads to it, else a path that leads to it from here.
+    """Return the command that starts this program: its name if it is on PATH, otherwise a path.
 
-    Where something else was started (``python -m ...``), the one that is installed beside Python.
+    Under ``python -m ...`` this is the script installed beside the interpreter.
     """
     started = sys.argv[0]
     return from_here(started if Path(started).name == NAME else str(Path(sys.executable).with_name(NAME)))
 
 
 def python() -> str:
-    """The Python that is running, as a path that leads to it from here."""
+    """Return the command that starts the running Python interpreter."""
     return from_here(sys.executable)
 
 
 def pasted(*words: str) -> str:
-    """A call of the command line, to be pasted into a shell."""
+    """Return a quoted shell command that runs this program with the given arguments."""
     return " ".join(map(quoted, [program(), *words]))
 
 
@@ -38,13 +38,13 @@ def quoted(word: str) -> str:
 
 
 def from_here(path: str) -> str:
-    """A path as it is best typed here; a program that PATH leads to by its name."""
+    """Shorten a path to a bare name if it is on PATH, or to a relative path if it is below the current directory."""
     if not Path(path).is_absolute():
         return path
     if path == shutil.which(Path(path).name):
         return Path(path).name
     try:
         nearer = Path(path).relative_to(Path.cwd())
-    except (ValueError, OSError):  # OSError: the directory is gone
+    except (ValueError, OSError):  # OSError: the current directory was deleted
         return path
     return str(nearer) if nearer.parent != Path() else f"./{nearer}"

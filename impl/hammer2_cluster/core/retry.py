@@ -1,26 +1,26 @@
-"""How long a client waits, and what ends its waiting (L85-88)."""
+"""Retry policies and cancellation (L85-88)."""
 
 from typing import Final, NamedTuple
 
 
 class Cancelled(Exception):
-    """Somebody else wants the operation to end; all that it held is released."""
+    """Raised when an operation is cancelled. Its resources have been released."""
 
 
 class Patience(NamedTuple):
-    """What to do when the quorum is lost: the management mode of L88."""
+    """Retry policy for a lost quorum: the management mode of L88."""
 
     again: bool
-    """Wait until nodes come back, and perform the operation again."""
+    """Whether to wait for nodes to return and then retry the operation."""
     ticks: int | None = None
-    """But no longer than this from its beginning; None for ever."""
+    """Timeout, counted from the start of the operation. None waits forever."""
 
 
 WAIT: Final = Patience(again=True)
 FAIL: Final = Patience(again=False)
-"""As soon as it is known that none can be reached. A node that is silent may still answer, until it is disconnected."""
+"""Fail as soon as a quorum is known to be unreachable. A silent node may still reply until it is disconnected."""
 
 
 def fail_after(ticks: int) -> Patience:
-    """Wait, but not for longer than so many ticks."""
+    """Return a policy that retries for at most ``ticks`` ticks."""
     return Patience(again=True, ticks=ticks)

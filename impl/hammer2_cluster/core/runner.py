@@ -1,21 +1,20 @@
-"""Who performs the steps of an operation.
+"""The interface of runners, which execute the per-node steps of an operation.
 
-Each operation that calls the layer below has one body, a coroutine: a prologue, one fan-out over the members,
+Each operation that calls the chain layer is one coroutine: a prologue, a fan-out over the members,
 
     async for i, answer in on.ask(cluster, step): fold the answer
 
-and an epilogue that decides. ``step(i)`` happens at node i and may make several calls there. What nobody waits for is
-told: ``await on.tell(cluster, step)``. The rules that let one body serve every runner:
+and an epilogue that decides. ``step(i)`` runs on node i and may make several calls there. A step whose result is not
+needed is sent with ``await on.tell(cluster, step)``. These rules let the same coroutine work under every runner:
 
-- a step is performed for slot i if the slot holds a chain when its turn comes, at the node; one that does not is not
-  folded;
-- the straight runner performs step i when the loop asks for the i-th answer, so that an assertion in the fold stops
-  the later calls as it does in C; a body never leaves its loop early;
-- ``until`` is a licence to go on without the answers that are missing, never an order;
-- a member that owes an answer counts as absent when something is decided; steps are sent to it all the same;
-- ``decided`` follows every decision, so that members that are late can be told;
-- a step may outlive the operation that sent it: a name that it captures is assigned once, and it reads of another
-  node's chains only what was taken when it was sent.
+- A step runs for slot i only if the slot holds a chain when the node gets to it. Otherwise there is no answer.
+- The sequential runner runs step i when the loop asks for answer i, so an assertion in the loop body prevents the later
+  calls, as it does in C. An operation never leaves its loop early.
+- ``until`` allows the runner to continue without the missing answers, but does not require it to.
+- A member with an outstanding reply is absent for decisions, but is still sent steps.
+- ``decided`` is called after every decision, so that late members can be informed.
+- A step may outlive its operation. It captures only variables that are assigned once, and sees other nodes' chains only
+  through copies taken when it was sent.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
@@ -28,19 +27,19 @@ from hammer2_spec.semantics import Semantics
 Answer = TypeVar("Answer")
 Step = Callable[[int], Awaitable[Answer]]
 Until = Callable[[Collection[int]], bool]
-"""Given the slots that have answered: whether that is enough."""
+"""Given the slots that have answered, returns whether the operation can continue."""
 
 
 class Runner(Protocol):
-    """What an operation is given to run on."""
+    """The environment in which an operation runs."""
 
     @property
     def chains(self) -> ChainLayer:
-        """The layer below."""
+        """The chain layer."""
 
     @property
     def semantics(self) -> Semantics:
-        """Which repairs are in force."""
+        """The enabled repairs."""
 
     def ask(
         self,
@@ -52,10 +51,15 @@ class Runner(Protocol):
         fills: Cluster | None = None,
         until: Until | None = None,
     ) -> AsyncIterator[tuple[int, Answer]]:
-        """Perform the step at slots of the cluster; yield (slot, answer) as answers come.
+        """Run a step on the cluster's slots, and yield (slot, answer) as the answers arrive.
 
-        slots: which ones, in ascending order; all of the cluster's if None. even_empty: at empty ones too. fills:
-        another cluster whose slots the step writes. until: the fold may stop asking once this holds of what answered.
+        Args:
+            cluster: the cluster whose members are asked.
+            step: the work to do on each node.
+            slots: the slots to ask, in ascending order. None means all.
+            even_empty: whether to run the step on empty slots too.
+            fills: another cluster whose slots the step writes.
+            until: a condition on the slots that have answered. Once it holds, the runner may stop waiting.
         """
 
     async def tell(
@@ -66,22 +70,22 @@ class Runner(Protocol):
         slots: Iterable[int] | None = None,
         fills: Cluster | None = None,
     ) -> None:
-        """Perform the step at those slots, all if None, that hold a chain; nobody waits for it."""
+        """Run a step on those of the slots (default: all) that hold a chain, without waiting for it."""
 
     def quorum_of(self, cluster: Cluster, without: Collection[int] = ()) -> Until | None:
-        """The licence to go on once a quorum of this cluster's members has answered alike, or none can any more.
+        """Return a condition that holds once a quorum has given the same answer, or no longer can.
 
-        without: the members whose answer was that they failed; it may grow meanwhile.
+        without: the members that reported a failure. The caller may add to it while waiting.
         """
 
     async def known(self, *clusters: Cluster) -> None:
-        """Wait until enough members of these locked clusters are there to decide, or nobody is late any more.
+        """Wait until these locked clusters have enough members to decide, or no member is late.
 
-        Where the focus was lost meanwhile, it is decided anew.
+        A cluster that lost its focus in the meantime is resolved again.
         """
 
     def left(self, chain: Chain) -> None:
-        """At the node: a member that failed leaves its cluster (L1388-1391)."""
+        """Note, on the chain's node, that a failed member has left its cluster (L1388-1391)."""
 
     def decided(self, cluster: Cluster) -> None:
-        """Who may be believed was decided for this cluster; its references and LOCKED are what was asked for so far."""
+        """Note that the cluster was resolved. Its refs and LOCKED flag already include the steps still in flight."""

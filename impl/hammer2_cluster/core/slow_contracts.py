@@ -1,7 +1,6 @@
-"""Contracts of small functions, which `make verify` has CrossHair confirm for all arguments.
+"""Contracts that are checked at run time only if the environment variable ICONTRACT_SLOW is set.
 
-That done once, nothing is gained by asserting them in every call, and these functions are called often: they are
-asserted only where the environment variable ICONTRACT_SLOW is set.
+They are on small, frequently called functions, and `make verify` has CrossHair confirm them for all arguments.
 """
 
 from functools import partial

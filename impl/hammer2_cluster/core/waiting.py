@@ -1,7 +1,7 @@
-"""How code at a node waits: for a lock, for a slow medium, for one that never answers.
+"""How code on a node waits for a lock or for a slow or hung device.
 
-The layers below the operations never read the clock and never suspend by themselves; whoever runs them decides what
-waiting means. ``NeverWaits`` is for the straight runner: time is a counter, and what would really wait is refused.
+The layers below the operations never read the clock or suspend by themselves: the runner defines waiting.
+``NeverWaits`` serves the sequential runner, where time is a counter and blocking is an error.
 """
 
 from collections.abc import Callable, Hashable
@@ -9,38 +9,38 @@ from typing import Protocol
 
 
 class WouldWaitError(RuntimeError):
-    """Something has to wait, under a runner that never does. The text says for what."""
+    """Raised when code would block under a runner that cannot wait. The message says on what."""
 
 
 class Waiting(Protocol):
-    """What a runner offers to the layers below."""
+    """The waiting primitives that a runner gives to the lower layers."""
 
     def caller(self) -> Hashable:
-        """Who runs at this moment: a client. Locks belong to a caller, and the same caller may lock again."""
+        """Return the running client. Locks belong to a client, which may take them recursively."""
 
     async def until(self, ready: Callable[[], bool], why: str) -> None:
-        """Return once ``ready()`` holds. why: what is waited for, as a person would say it."""
+        """Wait until ``ready()`` holds. ``why`` describes the wait in messages."""
 
     async def ticks(self, count: int) -> None:
-        """Return after so many clock ticks."""
+        """Wait for ``count`` clock ticks."""
 
     async def for_ever(self, why: str) -> None:
-        """Do not return."""
+        """Never return."""
 
 
 class NeverWaits:
-    """One caller; sleeping advances a counter; anything else that waits is refused."""
+    """Waiting for a single client: sleeping advances a counter, and any other wait is an error."""
 
     def __init__(self) -> None:
         self.now = 0
         """Clock ticks slept so far."""
 
     def caller(self) -> Hashable:
-        """Always the same."""
+        """Return the only client."""
         return None
 
     async def until(self, ready: Callable[[], bool], why: str) -> None:
-        """Raises WouldWaitError unless it is so already."""
+        """Raise WouldWaitError unless ``ready()`` already holds."""
         if not ready():
             raise WouldWaitError(f"the straight runner cannot wait for {why}")
 
@@ -49,5 +49,5 @@ class NeverWaits:
         self.now += count
 
     async def for_ever(self, why: str) -> None:
-        """Raises WouldWaitError."""
+        """Raise WouldWaitError."""
         raise WouldWaitError(f"the straight runner cannot wait for {why}")

@@ -1,4 +1,4 @@
-"""The public entry to the decision: arguments refused, contracts checked, assertions raised."""
+"""The public entry to the decision, with argument validation and contracts."""
 
 import icontract
 
@@ -11,18 +11,18 @@ from hammer2_spec.semantics import REPAIRED, Semantics, is_repaired
 
 
 def the_configuration_is_valid(configuration: Configuration) -> bool:
-    """Raises ValueError, with the field, the value and the range, instead of being false."""
+    """Return True, or raise a ValueError that names the field, its value and the valid range."""
     validate(configuration)
     return True
 
 
 def the_verdict_is_the_specified_one(configuration: Configuration, semantics: Semantics, result: Verdict) -> bool:
-    """The implementation and the declarative specification agree."""
+    """Check that the implementation agrees with the declarative specification."""
     return result == specification.resolve(*configuration, semantics)
 
 
 def resolve_always_ends_when_repaired(configuration: Configuration, semantics: Semantics, result: Verdict) -> bool:
-    """With all repairs no assertion fires."""
+    """Check that no assertion fires when all repairs are enabled."""
     return not is_repaired(semantics) or served(configuration, result)
 
 
@@ -30,26 +30,25 @@ def resolve_always_ends_when_repaired(configuration: Configuration, semantics: S
 @icontract.ensure(the_verdict_is_the_specified_one, enabled=True)
 @icontract.ensure(resolve_always_ends_when_repaired, enabled=True)
 def decide(configuration: Configuration, semantics: Semantics = REPAIRED) -> Verdict:
-    """Which members may be believed, and which one is the focus (L379-554), with a KKASSERT as the verdict's outcome.
+    """Decide which members to trust and which is the focus (L379-554). A failed KKASSERT is the verdict's outcome.
 
     Args:
-        configuration: the members, 0 to 8 Slots; pfs_nmasters, 0..255, None without a PFS; the focus from before: None,
-            the index of a slot that is present, or FOREIGN (-1), a chain that is no member any more; the flags from
-            before, 0..2^32-1.
-        semantics: which of the seed's mistakes are mended.
+        configuration: 0 to 8 slots; pfs_nmasters (0..255, or None without a PFS); the previous focus (None, the index
+            of a present slot, or FOREIGN for a chain that is no longer a member); the previous flags (0..2^32-1).
+        semantics: the repairs to enable.
 
     Raises:
-        ValueError: a field is out of the range of the original's type; the text names field, value and range.
+        ValueError: a field is outside the range of the original's type.
     """
     return kernel.resolve(*configuration, semantics)
 
 
 def resolve(configuration: Configuration, semantics: Semantics = REPAIRED) -> Verdict:
-    """As decide, but a KKASSERT that fires is raised (L379-554).
+    """Decide as ``decide`` does, but raise a failed KKASSERT (L379-554).
 
     Raises:
-        ValueError: as decide.
-        KernelAssert: with the line of the KKASSERT; only where semantics lacks ranked_soft or no_pfs_root.
+        ValueError: a field is outside the range of the original's type.
+        KernelAssert: a KKASSERT failed. This needs semantics without ranked_soft or without no_pfs_root.
     """
     verdict = decide(configuration, semantics)
     if verdict.outcome != Outcome.OK:

@@ -1,4 +1,4 @@
-"""The decisions that this project knows. Whatever judges, proves or explains one is told which."""
+"""The decision functions, by the names that records and commands use."""
 
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
@@ -16,15 +16,15 @@ class Decision(NamedTuple):
 
     name: str
     function: str
-    """The original's name."""
+    """The function's name in the original."""
     lines: str
-    """Where the original is."""
+    """Its lines in the original."""
     implementation: Decide
     specification: Decide
 
 
 SEED_DECISION: Final = "resolve"
-"""The one that records mean which name none."""
+"""The default for records that name no decision."""
 
 DECISIONS: Final = {
     "resolve": Decision("resolve", "hammer2_cluster_resolve", "L379-554", resolve.resolve, specification.resolve)

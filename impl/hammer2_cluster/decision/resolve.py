@@ -1,7 +1,7 @@
-"""hammer2_cluster_resolve (L379-554): which members may be believed, and which one is the focus.
+"""hammer2_cluster_resolve (L379-554): which members to trust, and which one is the focus.
 
-This text is written once and read three times: CPython runs it, proofs lifts it to z3, numba compiles it. It keeps
-to a small dialect for that: ints, bools, None, NamedTuples, loops over slots, if and match, early return.
+CPython runs this source, the proofs lift it to z3, and numba compiles it. It therefore keeps to a small dialect: ints,
+bools, None, NamedTuples, loops over slots, if, match and early return.
 """
 
 from collections.abc import Sequence
@@ -12,21 +12,21 @@ from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
 
 
 def pfs_type(slot: Slot, pfs_nmasters: int | None) -> int:
-    """The type of a member. A cluster without a PFS is made of super-root chains."""
+    """Return a member's type. A cluster without a PFS consists of super-root chains."""
     if pfs_nmasters is None:
         return PfsType.SUPROOT
     return slot.type
 
 
 def votes(slot: Slot, pfs_nmasters: int | None, semantics: Semantics) -> bool:
-    """Whether a slot holds a master that counts towards a quorum."""
+    """Return whether a slot holds a master that counts towards a quorum."""
     if not slot.present or pfs_type(slot, pfs_nmasters) != PfsType.MASTER:
         return False
     return slot.error == 0 or not semantics.sound_votes
 
 
 def votes_for(tid: int, slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics) -> int:
-    """How many masters vote for a tid."""
+    """Count the masters that vote for a tid."""
     nmasters = 0
     for slot in slots:
         if votes(slot, pfs_nmasters, semantics) and slot.tid == tid:
@@ -44,7 +44,7 @@ def configured_masters(slots: Sequence[Slot]) -> int:
 
 
 def quorum(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics) -> Quorum:
-    """Pass 1, the masters (L407-429): the tid that they agree on."""
+    """Find the tid that the masters agree on (pass 1, L407-429)."""
     nquorum = 0
     if pfs_nmasters is not None:
         nquorum = pfs_nmasters // 2 + 1
@@ -59,7 +59,7 @@ def quorum(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics
             continue
         ttlmasters += 1
         if semantics.majority_tid:
-            # The highest tid that enough masters hold, whoever else shows a higher one.
+            # Take the highest tid that has a quorum, even if a minority has a higher one.
             nvotes = votes_for(slot.tid, slots, pfs_nmasters, semantics)
             if nvotes >= nquorum and (nmasters == 0 or slot.tid > quorum_tid):
                 quorum_tid = slot.tid
@@ -74,7 +74,7 @@ def quorum(slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics
 
 
 def outranks(slot: Slot, tid: int, error: int) -> bool:
-    """Whether a slot is a better focus than a member of the same type with this tid and error."""
+    """Return whether a slot is a better focus than a member of the same type with this tid and error."""
     if (slot.error == 0) != (error == 0):
         return slot.error == 0
     if slot.tid != tid:
@@ -90,7 +90,7 @@ def choose(
     agreed: Quorum,
     semantics: Semantics,
 ) -> Verdict:
-    """The rest of pass 1, and pass 2 (L430-553): the focus, its error, and what the cluster can do."""
+    """Choose the focus, and compute the error and access flags (the rest of pass 1, and pass 2, L430-553)."""
     focus = None if semantics.fresh_focus else prior
     focus_type: int = PfsType.NONE
     focus_tid = 0
@@ -178,10 +178,9 @@ def choose(
 def resolve(
     slots: Sequence[Slot], pfs_nmasters: int | None, prior: int | None, flags: int, semantics: Semantics
 ) -> Verdict:
-    """Decide (L379-554). A KKASSERT that fires is the verdict's outcome, with the fields as they stand then.
+    """Resolve a cluster (L379-554). A failed KKASSERT becomes the outcome, with the fields as they were at that point.
 
-    The arguments are those of a valid Configuration; nothing is checked here. The public entry is
-    hammer2_cluster.decision.checked: decide, or resolve, which raises an assertion that fires.
+    The arguments are not validated. The public entry is hammer2_cluster.decision.checked.
     """
     if pfs_nmasters is None and len(slots) > 0 and not semantics.no_pfs_root:
         return Verdict(Outcome.KKASSERT_L408, prior, 0, flags)

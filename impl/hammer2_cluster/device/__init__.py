@@ -1,1 +1,1 @@
-"""Block devices: bytes that may fail."""
+"""Block devices in files and in memory, with fault injection and crash simulation."""

@@ -1,8 +1,7 @@
-"""What a device may hold after a crash.
+"""Crash simulation: the contents that a device may have after a power loss.
 
-A ``JournalingDevice`` remembers every write and sync. A crash keeps what was synced; of the writes after the last sync
-each 512-byte sector may or may not have reached the medium, in any order. ``Cut`` is one place to crash,
-``Loss`` one way to lose what may be lost there.
+A ``JournalingDevice`` records every write and sync. Synced writes survive a crash. Of the later writes, each 512-byte
+sector may or may not survive. A ``Cut`` is a crash point, and a ``Loss`` selects the sectors that survive there.
 """
 
 import random
@@ -29,7 +28,7 @@ class Sync(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class JournalingDevice:
-    """A device that remembers what was written to it, in order, and when it was synced."""
+    """A device wrapper that records writes and syncs in order."""
 
     below: Device
     before: bytes
@@ -38,25 +37,25 @@ class JournalingDevice:
 
     @property
     def size(self) -> int:
-        """In bytes."""
+        """The size in bytes."""
         return self.below.size
 
     async def read(self, offset: int, length: int) -> bytes:
-        """As Device.read."""
+        """Read a block."""
         return await self.below.read(offset, length)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        """As Device.write."""
+        """Write a block and record the write."""
         await self.below.write(offset, data)
         self.journal.append(Write(offset, bytes(data)))
 
     async def sync(self) -> None:
-        """As Device.sync."""
+        """Sync and record the barrier."""
         await self.below.sync()
         self.journal.append(Sync())
 
     def close(self) -> None:
-        """As Device.close."""
+        """Close the underlying device."""
         self.below.close()
 
 
@@ -68,11 +67,11 @@ class Torn(NamedTuple):
 
 
 Loss = Sequence[Torn]
-"""For each write after the last sync, in order, what of it reaches the medium."""
+"""The surviving sectors of each write after the last sync, in order."""
 
 
 def whole(write: Write) -> Torn:
-    """All of a write."""
+    """Select all sectors of a write."""
     return Torn((1 << len(write.data) // SECTOR_BYTES) - 1)
 
 
@@ -80,16 +79,16 @@ LOST: Final = Torn(0)
 
 
 class Cut(NamedTuple):
-    """A crash after so many entries of a journal."""
+    """A crash point in a journal."""
 
     durable: Sequence[Write]
-    """Written before the last sync."""
+    """Writes before the last sync."""
     exposed: Sequence[Write]
-    """Written after it."""
+    """Writes after the last sync."""
 
 
 def cut(journal: Sequence[Write | Sync], entries: int) -> Cut:
-    """A crash when ``entries`` of the journal had happened."""
+    """Return the crash point after the first ``entries`` entries of a journal."""
     happened = journal[:entries]
     synced = max((n + 1 for n, entry in enumerate(happened) if isinstance(entry, Sync)), default=0)
     writes = [[entry for entry in part if isinstance(entry, Write)] for part in (happened[:synced], happened[synced:])]
@@ -97,7 +96,7 @@ def cut(journal: Sequence[Write | Sync], entries: int) -> Cut:
 
 
 def apply(content: bytearray, writes: Sequence[Write], loss: Loss) -> None:
-    """Put what is kept of the writes into the content."""
+    """Apply the surviving sectors of the writes to ``content``."""
     for write, torn in zip(writes, loss, strict=True):
         for sector in range(len(write.data) // SECTOR_BYTES):
             if torn.kept >> sector & 1:
@@ -107,13 +106,13 @@ def apply(content: bytearray, writes: Sequence[Write], loss: Loss) -> None:
 
 
 def all_losses(exposed: Sequence[Write]) -> Iterator[Loss]:
-    """Every subset of the writes, each lost or kept whole: 2^n. Two writes to one place in wrong order are one, too."""
+    """Yield all 2^n ways to lose or keep whole writes. This includes reordered writes to the same block."""
     return product(*((LOST, whole(write)) for write in exposed))
 
 
 def random_losses(exposed: Sequence[Write], seed: int, count: int) -> Iterator[Loss]:
-    """So many ways to lose, each write lost, kept or torn at random; the same seed gives the same ways."""
-    chance = random.Random(seed)  # noqa: S311 - to be repeated, not to be secret
+    """Yield ``count`` random losses from a seed. Each write is lost, kept or torn."""
+    chance = random.Random(seed)  # noqa: S311 - seeded, not secret
     for _ in range(count):
         yield [
             chance.choice((LOST, whole(write), Torn(chance.getrandbits(len(write.data) // SECTOR_BYTES))))

@@ -1,4 +1,4 @@
-"""What a node's store needs of a block device, and how a device fails."""
+"""The block device interface and its errors."""
 
 from typing import Final, Protocol
 
@@ -7,7 +7,7 @@ MAX_BLOCK_BYTES: Final = 65536
 
 
 class DeviceError(Exception):
-    """A device did not do what it was asked to. The text names the device, and the offset where there is one."""
+    """A device operation failed. The message names the device and, if there is one, the offset."""
 
 
 class ReadError(DeviceError):
@@ -15,51 +15,50 @@ class ReadError(DeviceError):
 
 
 class WriteError(DeviceError):
-    """A block, or what was written before a sync, cannot be written."""
+    """A write or sync failed."""
 
 
 class FullError(WriteError):
-    """There is no room for the block below the device: a thin volume, a file on a full filesystem."""
+    """The underlying storage is full, as with a thin volume or a sparse file on a full filesystem."""
 
 
 class DisconnectedError(ReadError, WriteError):
-    """The device is not there."""
+    """The device is disconnected."""
 
 
 class BusyError(DeviceError):
-    """Someone else has the device open."""
+    """Another process has the device open."""
 
 
 class OutOfBoundsError(ValueError):
-    """A mistake of the caller: no such block on this device."""
+    """The caller asked for a block that is not on the device."""
 
 
 class Device(Protocol):
-    """A row of bytes, read and written in blocks whose size is a power of two from 1 KiB to 64 KiB.
+    """Storage that is read and written in aligned blocks, whose size is a power of two from 1 KiB to 64 KiB.
 
-    What was written may be lost in a crash, whole or in sectors of 512 bytes and in any order, until a sync returns.
-    A block is aligned to its size. All but ``size`` and ``close`` may wait.
+    Until a sync returns, a crash may lose any 512-byte sector of any write. All but ``size`` and ``close`` may wait.
     """
 
     @property
     def size(self) -> int:
-        """In bytes; a multiple of MAX_BLOCK_BYTES that never changes."""
+        """The size in bytes: a constant multiple of MAX_BLOCK_BYTES."""
 
     async def read(self, offset: int, length: int) -> bytes:
-        """The block of ``length`` bytes at ``offset``. Raises ReadError, OutOfBoundsError."""
+        """Read the block of ``length`` bytes at ``offset``. Raises ReadError or OutOfBoundsError."""
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        """Replace a block. Raises WriteError (then it may hold old, new or mixed content), OutOfBoundsError."""
+        """Write a block. Raises OutOfBoundsError, or WriteError, after which the block may be old, new or mixed."""
 
     async def sync(self) -> None:
-        """A barrier: what was written before is durable when this returns. Raises WriteError."""
+        """Make all earlier writes durable. Raises WriteError."""
 
     def close(self) -> None:
-        """Release the device; no call may follow but this one."""
+        """Release the device. Only ``close`` may be called afterwards."""
 
 
 def check_block(size: int, offset: int, length: int) -> None:
-    """Raises OutOfBoundsError unless ``length`` bytes at ``offset`` are a block of a device of ``size`` bytes."""
+    """Raise OutOfBoundsError unless ``length`` bytes at ``offset`` are a block of a device of ``size`` bytes."""
     if not MIN_BLOCK_BYTES <= length <= MAX_BLOCK_BYTES or length & (length - 1):
         raise OutOfBoundsError(f"a block has 2^10 to 2^16 bytes, not {length}")
     if offset % length:
@@ -69,6 +68,6 @@ def check_block(size: int, offset: int, length: int) -> None:
 
 
 def check_size(size: int) -> None:
-    """Raises ValueError unless a device may have so many bytes."""
+    """Raise ValueError unless ``size`` is a valid device size."""
     if size <= 0 or size % MAX_BLOCK_BYTES:
         raise ValueError(f"a device has a multiple of {MAX_BLOCK_BYTES} bytes, not {size}")

@@ -1,7 +1,7 @@
-"""A device that fails as it is told.
+"""Fault injection for devices.
 
-A fault is data: what goes wrong, where, from which operation on, and how often. The same faults give the same failures,
-so that any test or explorer can script and replay them.
+A fault is data: its kind, its location, when it starts and how often it occurs. The same faults always cause the same
+failures, so tests and explorers can script and replay them.
 """
 
 from dataclasses import dataclass, field
@@ -19,12 +19,12 @@ from hammer2_cluster.device.device import (
 )
 
 FOR_EVER: Final = 2**63
-"""A number of times that nobody lives to see the end of."""
+"""A count that never runs out."""
 EVERYWHERE: Final = range(2**64)
 
 
 class Operation(Enum):
-    """What a device is asked to do."""
+    """A device operation."""
 
     READ = "read"
     WRITE = "write"
@@ -32,15 +32,15 @@ class Operation(Enum):
 
 
 class Kind(Enum):
-    """What goes wrong."""
+    """The kind of a fault."""
 
     READ_ERROR = "read error"
     WRITE_ERROR = "write error"
     """A write or a sync fails; nothing is written."""
     FULL = "full"
-    """A write fails for want of room; nothing is written."""
+    """A write fails for lack of space; nothing is written."""
     CORRUPTION = "corruption"
-    """One bit of what is read is flipped, in silence."""
+    """One bit of the data read is silently flipped."""
     LOST_WRITE = "lost write"
     """A write reports success and writes nothing."""
     HANG = "hang"
@@ -62,19 +62,19 @@ _APPLIES: Final = {
 
 @dataclass(slots=True)
 class Fault:
-    """One thing that goes wrong, while it lasts."""
+    """A fault to inject."""
 
     kind: Kind
     where: range = EVERYWHERE
-    """Byte offsets; a block that overlaps them is affected. A sync is everywhere."""
+    """Byte offsets. Blocks that overlap them are affected, and so is every sync."""
     times: int = FOR_EVER
-    """How many operations it affects; it counts down."""
+    """Remaining number of operations to affect."""
     after: int = 0
-    """How many operations that it would affect go well first; it counts down."""
+    """Remaining number of matching operations to let pass first."""
     bit: int = 0
     """CORRUPTION: which bit of the block is flipped, modulo the size of the block."""
     ticks: int = 1
-    """SLOW: how much longer."""
+    """SLOW: the delay."""
 
     @slow_contracts.snapshot(lambda self: (self.times, self.after), name="left")
     @slow_contracts.ensure(lambda self, result, OLD: self.times == OLD.left[0] - result, "it strikes so many times")
@@ -102,7 +102,7 @@ class Fault:
     )
     @slow_contracts.ensure(lambda self, operation, result: not result or operation in _APPLIES[self.kind])
     def strikes(self, operation: Operation, offset: int, length: int) -> bool:
-        """Whether it affects this operation; counts."""
+        """Return whether the fault affects this operation, and update its counters."""
         if self.times <= 0 or operation not in _APPLIES[self.kind]:
             return False
         if operation is not Operation.SYNC and not (offset < self.where.stop and self.where.start < offset + length):
@@ -116,7 +116,7 @@ class Fault:
 
 @dataclass(slots=True)
 class Count:
-    """How much a device was used."""
+    """Usage counters of a device."""
 
     reads: int = 0
     writes: int = 0
@@ -127,26 +127,26 @@ class Count:
 
 @dataclass(slots=True, eq=False)
 class FaultyDevice:
-    """A device between its user and another device; with no faults it only counts."""
+    """A device wrapper that injects faults and counts operations."""
 
     below: Device
     waiting: Waiting = field(default_factory=NeverWaits)
     faults: list[Fault] = field(default_factory=list)
     connected: bool = True
-    """While it is not, every call but close fails; set it back and the content is as it was."""
+    """While False, every call except close fails. The content is preserved."""
     count: Count = field(default_factory=Count)
 
     @property
     def size(self) -> int:
-        """In bytes."""
+        """The size in bytes."""
         return self.below.size
 
     async def _suffer(self, operation: Operation, offset: int, length: int) -> list[Fault]:
-        """Let the faults that strike happen; returns those that the caller has to carry out."""
+        """Apply the faults that affect this operation, and return those that the caller must apply to the data."""
         if not self.connected:
             raise DisconnectedError(f"{operation.value} of block {offset:#x}: disconnected")
         rest = []
-        struck = [fault for fault in self.faults if fault.strikes(operation, offset, length)]  # now, not after a wait
+        struck = [fault for fault in self.faults if fault.strikes(operation, offset, length)]  # before any wait
         for fault in struck:
             match fault.kind:
                 case Kind.READ_ERROR:
@@ -161,12 +161,12 @@ class FaultyDevice:
                     await self.waiting.ticks(fault.ticks)
                 case Kind.CORRUPTION | Kind.LOST_WRITE:
                     rest.append(fault)
-        if not self.connected:  # it may have gone while this call was slow
+        if not self.connected:  # it may have disconnected during the delay
             raise DisconnectedError(f"{operation.value} of block {offset:#x}: disconnected")
         return rest
 
     async def read(self, offset: int, length: int) -> bytes:
-        """As Device.read."""
+        """Read a block, subject to the faults."""
         corruptions = await self._suffer(Operation.READ, offset, length)
         data = bytearray(await self.below.read(offset, length))
         self.count.reads += 1
@@ -177,7 +177,7 @@ class FaultyDevice:
         return bytes(data)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        """As Device.write."""
+        """Write a block, subject to the faults."""
         lost = await self._suffer(Operation.WRITE, offset, len(data))
         self.count.writes += 1
         self.count.bytes_written += len(data)
@@ -185,11 +185,11 @@ class FaultyDevice:
             await self.below.write(offset, data)
 
     async def sync(self) -> None:
-        """As Device.sync."""
+        """Sync, subject to the faults."""
         await self._suffer(Operation.SYNC, 0, 0)
         self.count.syncs += 1
         await self.below.sync()
 
     def close(self) -> None:
-        """As Device.close."""
+        """Close the underlying device."""
         self.below.close()

@@ -44,18 +44,18 @@ def sync_directory(directory: Path) -> None:
 
 
 class FileDevice:
-    """An image file, or a block special file, locked against other processes as long as it is open."""
+    """An image file or block special file, locked against other processes while it is open."""
 
     def __init__(self, path: Path, *, writable: bool = True, locked: bool = True) -> None:
-        """Open an existing file. Raises DeviceError, naming the path, if that cannot be done.
+        """Open an existing file, or raise a DeviceError that names the path.
 
-        writable: whether it may be written; else every write is a WriteError.
-        locked: False lets an observer read beside the process that holds the lock.
+        writable: if False, every write raises WriteError.
+        locked: False lets an observer read while another process holds the lock.
         """
         self.path: Final = path
         try:
             how = os.O_RDWR if writable else os.O_RDONLY
-            self._file = os.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # a pipe would wait for its other end
+            self._file = os.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
         except OSError as error:
             raise DeviceError(f"{path}: {error.strerror}") from None
         try:
@@ -77,7 +77,7 @@ class FileDevice:
 
     @classmethod
     def make(cls, path: Path, size: int) -> "FileDevice":
-        """Make a sparse file of ``size`` bytes and open it. Raises DeviceError if it exists or cannot be made."""
+        """Create and open a sparse file of ``size`` bytes. Raises DeviceError if it exists or cannot be created."""
         check_size(size)
         try:
             file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o666)
@@ -102,11 +102,11 @@ class FileDevice:
 
     @property
     def size(self) -> int:
-        """In bytes."""
+        """The size in bytes."""
         return self._size
 
     async def read(self, offset: int, length: int) -> bytes:
-        """As Device.read."""
+        """Read a block."""
         check_block(self._size, offset, length)
         try:
             data = os.pread(self._file, length, offset)
@@ -117,11 +117,11 @@ class FileDevice:
         return data
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        """As Device.write."""
+        """Write a block."""
         check_block(self._size, offset, len(data))
         rest = memoryview(data)
         try:
-            while rest:  # what only a part of fits in: the next call says why
+            while rest:  # after a short write, the next call reports the error
                 written = os.pwrite(self._file, rest, offset + len(data) - len(rest))
                 rest = rest[written:]
         except OSError as error:
@@ -129,7 +129,7 @@ class FileDevice:
             raise kind(f"{self.path}: block {offset:#x}: {error.strerror}") from None
 
     async def sync(self) -> None:
-        """As Device.sync."""
+        """Make all earlier writes durable."""
         try:
             sync_file(self._file, data_only=True)
         except OSError as error:
@@ -137,7 +137,7 @@ class FileDevice:
             raise kind(f"{self.path}: sync: {error.strerror}") from None
 
     def close(self) -> None:
-        """As Device.close."""
+        """Close the file and release its lock."""
         if self._file >= 0:
             os.close(self._file)
             self._file = -1

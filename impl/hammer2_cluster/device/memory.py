@@ -4,7 +4,7 @@ from hammer2_cluster.device.device import check_block, check_size
 
 
 class MemoryDevice:
-    """Never fails, never waits. Begins with zeros, or with the content given."""
+    """A device that never fails or waits. It starts with zeros or with the given content."""
 
     def __init__(self, size: int, content: bytes | bytearray | None = None) -> None:
         check_size(size)
@@ -15,22 +15,22 @@ class MemoryDevice:
 
     @property
     def size(self) -> int:
-        """In bytes."""
+        """The size in bytes."""
         return len(self.content)
 
     async def read(self, offset: int, length: int) -> bytes:
-        """As Device.read."""
+        """Read a block."""
         check_block(self.size, offset, length)
         return bytes(self.content[offset : offset + length])
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        """As Device.write."""
+        """Write a block."""
         check_block(self.size, offset, len(data))
         self.content[offset : offset + len(data)] = data
 
     async def sync(self) -> None:
-        """Nothing to do."""
+        """Do nothing."""
 
     def close(self) -> None:
-        """As Device.close."""
+        """Mark the device closed."""
         self.closed = True

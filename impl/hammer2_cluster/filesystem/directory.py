@@ -1,4 +1,4 @@
-"""Entries of a directory by name: of a PFS's root, or of the super-root of one node."""
+"""Directory entries by name, in a PFS root or in one node's super-root."""
 
 from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import deref
@@ -15,7 +15,7 @@ from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, INODE_BYTES,
 
 
 class FilesystemError(Exception):
-    """Something cannot be done; the text says what and why. Nothing was changed."""
+    """An operation failed without changing anything. The message gives the cause."""
 
 
 class NotFoundError(FilesystemError):
@@ -27,11 +27,11 @@ class ExistsError(FilesystemError):
 
 
 class NoSpaceError(FilesystemError):
-    """It does not fit, on this or that node."""
+    """A node does not have enough free space."""
 
 
 class UnavailableError(FilesystemError):
-    """No quorum, or no readable copy: which blocks of which nodes."""
+    """There is no quorum or no readable copy. The message names the nodes and blocks."""
 
 
 class NoQuorumError(UnavailableError):
@@ -51,7 +51,7 @@ class DivergedError(UnavailableError):
 
 
 def check_name(name: bytes) -> None:
-    """Raises FilesystemError unless an entry may be called so."""
+    """Raise FilesystemError unless the name is valid."""
     if not 0 < len(name) <= NAME_MAX:
         raise FilesystemError(f"a name has 1 to {NAME_MAX} bytes, this one {len(name)}")
     if b"\0" in name:
@@ -59,7 +59,7 @@ def check_name(name: bytes) -> None:
 
 
 def printable(name: bytes) -> str:
-    r"""A name on one line, from which it can be had back: what cannot be printed is a \xNN for each byte, \ is \\."""
+    r"""Escape a name reversibly onto one line: \xNN for each unprintable byte, and \\ for a backslash."""
 
     def escaped(character: str) -> str:
         if character == "\\":
@@ -72,35 +72,35 @@ def printable(name: bytes) -> str:
 
 
 def shown(name: bytes) -> str:
-    """A name in a sentence."""
+    """Quote a name for a message."""
     return f"'{printable(name)}'"
 
 
 def about(node: str, why: object) -> str:
-    """What an error says, where it is clear that it is about the node of this name."""
+    """Return an error's message without the node's name as a prefix."""
     return str(why).removeprefix(f"{node}: ")
 
 
 def with_name(node: str, why: object) -> str:
-    """What an error says, behind the name of its node, once."""
+    """Return an error's message, prefixed exactly once with the node's name."""
     return f"{node}: {about(node, why)}"
 
 
 def trusted(cluster: Cluster) -> Cluster:
-    """The cluster, if it has a focus that may be read. Raises UnavailableError, naming what is wrong with it."""
+    """Return the cluster if it has a readable focus. Otherwise raise UnavailableError."""
     if cluster.focus is None or cluster.focus.error:
         raise UnavailableError(wrong_with(cluster))
     return cluster
 
 
 def wrong_with(cluster: Cluster) -> str:
-    """Why a cluster cannot be read or written, as far as its members say."""
+    """Describe why a cluster cannot be read or written."""
     wrong = [f"{own(chain).name}: {Error(chain.error).name} error" for _, chain in cluster.members() if chain.error]
     return "; ".join(wrong) or "no quorum"
 
 
 def check(error: int | None, cluster: Cluster) -> None:
-    """Raises NoSpaceError or UnavailableError, for the cluster, unless an operation returned no error."""
+    """Raise NoSpaceError or UnavailableError if an operation on the cluster returned an error."""
     if error == NO_SPACE:
         raise NoSpaceError("no room on too many nodes")
     if error:
@@ -108,12 +108,12 @@ def check(error: int | None, cluster: Cluster) -> None:
 
 
 def inode_of(cluster: Cluster) -> InodeData:
-    """The fields of an inode. Raises UnavailableError."""
+    """Return the fields of an inode. Raises UnavailableError."""
     return InodeData.read(deref(rdata(trusted(cluster)).data))
 
 
 async def lock_again(on: Runner, cluster: Cluster, flags: int) -> Cluster:
-    """Another cluster over the same chains, locked. Raises UnavailableError."""
+    """Return a second locked cluster of the same chains. Raises UnavailableError."""
     again = await lookup_init(on, cluster, flags)
     if again is None:
         raise UnavailableError(wrong_with(cluster))
@@ -121,9 +121,9 @@ async def lock_again(on: Runner, cluster: Cluster, flags: int) -> Cluster:
 
 
 async def find(on: Runner, cparent: Cluster, name: bytes) -> tuple[Cluster | None, int]:
-    """The locked inode of that name below a locked directory, or None, and the first key that is free for the name.
+    """Look up a name in a locked directory. Return its locked inode and key, or None and the first free key.
 
-    Raises UnavailableError, FilesystemError if all keys of its hash are taken.
+    Raises UnavailableError, or FilesystemError if all keys for the name's hash are taken.
     """
     first = key = dirhash(name)
     free: int | None = None
@@ -142,13 +142,13 @@ async def find(on: Runner, cparent: Cluster, name: bytes) -> tuple[Cluster | Non
 
 
 def must_have_answered(cparent: Cluster) -> None:
-    """Nothing was found: enough members must have been able to look, and agreed. Raises UnavailableError."""
+    """Raise UnavailableError unless a quorum agreed that a lookup found nothing."""
     if cparent.error or all(chain.error for _, chain in cparent.members()):
         raise UnavailableError(wrong_with(cparent))
 
 
 async def stand_at(on: Runner, cparent: Cluster, key: int) -> None:
-    """Let each parent be the one below which a free key belongs."""
+    """Move each parent slot to the block where a free key belongs."""
     found, _ = await lookup(on, cparent, 0, key, key, Lookup.NODATA)
     if found is not None:
         await unlock(on, found)
@@ -169,7 +169,7 @@ async def remove_key(on: Runner, cparent: Cluster, key: int) -> None:
 async def create_inode(
     on: Runner, cparent: Cluster, pmp: Pfs | None, key: int, inode: InodeData, flags: int = 0
 ) -> Cluster:
-    """A new locked inode below a directory, at a free key."""
+    """Create a locked inode at a free key of a directory."""
     await stand_at(on, cparent, key)
     error, cluster = await create(on, pmp, cparent, None, key, 0, BrefType.INODE, INODE_BYTES, flags)
     check(error, cparent)
@@ -178,7 +178,7 @@ async def create_inode(
 
 
 async def edit_inode(on: Runner, cluster: Cluster, inode: InodeData, embedded: bytes | None = None) -> None:
-    """Write an inode's fields, and its embedded data if any is given, and carry that to all members."""
+    """Write an inode's fields, and its embedded data if given, on all members."""
     check(await modify(on, cluster, 0), cluster)
     data = deref(wdata(trusted(cluster)).data)
     inode.write(data)

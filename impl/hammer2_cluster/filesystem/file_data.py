@@ -1,4 +1,4 @@
-"""The content of a file: bytes in its inode, or blocks of 64 KiB below it, of which the last may be smaller."""
+"""File contents: embedded in the inode, or in blocks of 64 KiB, of which the last may be smaller."""
 
 from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Final
@@ -30,7 +30,7 @@ BLOCK_RADIX: Final = 16
 BLOCK_BYTES: Final = 1 << BLOCK_RADIX
 MIN_BLOCK_RADIX: Final = 10
 RESERVE_FRACTION: Final = 32
-"""This part of a volume is kept for deleting, which needs space before it gives some back."""
+"""One part in this many of a volume is reserved for deletions, which need space before they free any."""
 
 
 @slow_contracts.require(lambda length: 0 < length <= BLOCK_BYTES)
@@ -39,12 +39,12 @@ RESERVE_FRACTION: Final = 32
     lambda length, result: result == MIN_BLOCK_RADIX or length > 2 ** (result - 1), "it is the smallest"
 )
 def radix_for(length: int) -> int:
-    """The smallest block that holds so many bytes."""
+    """Return the radix of the smallest block that holds ``length`` bytes."""
     return max(MIN_BLOCK_RADIX, (length - 1).bit_length())
 
 
 def blocks_of(content: Iterable[bytes]) -> Iterable[bytes]:
-    """Pieces of any length as blocks of BLOCK_BYTES; the last one may be shorter."""
+    """Regroup pieces of any length into blocks of BLOCK_BYTES. The last one may be shorter."""
     waiting = bytearray()
     for piece in content:
         waiting += piece
@@ -55,24 +55,24 @@ def blocks_of(content: Iterable[bytes]) -> Iterable[bytes]:
         yield bytes(waiting)
 
 
-# ---- room
+# ---- free space
 
 
 def room_on(volume: Volume) -> int:
-    """How large a file surely fits, in bytes, its inode and block tables included."""
+    """Return a file size in bytes that is sure to fit, allowing for its inode and block tables."""
     free = volume.freemap.free_bytes - volume.promised
     return free - max(volume.header.size // RESERVE_FRACTION, 2 * BLOCK_BYTES) - free // 16
 
 
 def space_to_write(offset: int, length: int, size: int) -> int:
-    """Bytes that the blocks take which a write touches, in a file that has ``size`` bytes then."""
+    """Return the space needed for the blocks that a write touches. ``size`` is the file's size after the write."""
     first = offset - offset % BLOCK_BYTES
     blocks = range(first, offset + max(length, 1), BLOCK_BYTES)
     return INODE_BYTES + sum(1 << radix_for(min(BLOCK_BYTES, max(1, size - block))) for block in blocks)
 
 
 def must_fit(volume: Volume, size: int) -> None:
-    """Raises NoSpaceError, naming the node, unless a file of so many bytes fits there."""
+    """Raise NoSpaceError unless a file of ``size`` bytes fits on the volume."""
     room, free = room_on(volume), volume.freemap.free_bytes
     radix = radix_for(min(max(size, 1), BLOCK_BYTES))
     if room < size:
@@ -90,7 +90,7 @@ class WrongSizeError(ValueError):
 
 
 def exactly(size: int, content: Iterable[bytes]) -> Iterator[bytes]:
-    """The same pieces. Raises ValueError if they are not so many bytes, as those of an iterator that is used up."""
+    """Yield the pieces, and raise WrongSizeError if they do not add up to ``size``, as with an exhausted iterator."""
     left = size
     for piece in content:
         left -= len(piece)
@@ -102,9 +102,9 @@ def exactly(size: int, content: Iterable[bytes]) -> Iterator[bytes]:
 
 
 async def fill(on: Runner, cluster: Cluster, inode: InodeData, content: Iterable[bytes]) -> None:
-    """The content of a file that has none yet, ``inode.size`` bytes. Raises ValueError if it has not so many.
+    """Write the ``inode.size`` bytes of an empty file.
 
-    Raises NoSpaceError, UnavailableError.
+    Raises WrongSizeError, NoSpaceError or UnavailableError.
     """
     content = exactly(inode.size, content)
     if inode.op_flags & OpFlag.DIRECTDATA:
@@ -119,7 +119,7 @@ async def fill(on: Runner, cluster: Cluster, inode: InodeData, content: Iterable
 
 
 async def overwrite(on: Runner, cluster: Cluster, offset: int, piece: bytes) -> None:
-    """Replace bytes of a file, which may make it longer. Raises NoSpaceError, UnavailableError."""
+    """Overwrite part of a file, extending it if needed. Raises NoSpaceError or UnavailableError."""
     inode = inode_of(cluster)
     old = deref(rdata(cluster).data)[TABLE_AT : TABLE_AT + min(inode.size, EMBEDDED_BYTES)]
     direct, inode.size = bool(inode.op_flags & OpFlag.DIRECTDATA), max(inode.size, offset + len(piece))
@@ -136,8 +136,8 @@ async def overwrite(on: Runner, cluster: Cluster, offset: int, piece: bytes) -> 
 
 
 async def _to_blocks(on: Runner, cluster: Cluster, inode: InodeData, embedded: bytes) -> None:
-    """Let an inode with embedded data have a block table instead."""
-    await edit_inode(on, cluster, inode, b"")  # on all members, while it counts as data
+    """Convert an inode from embedded data to a block table."""
+    await edit_inode(on, cluster, inode, b"")  # clear it first: modsync does not copy block tables
     inode.op_flags &= ~OpFlag.DIRECTDATA
     await edit_inode(on, cluster, inode)
     if embedded:
@@ -145,7 +145,7 @@ async def _to_blocks(on: Runner, cluster: Cluster, inode: InodeData, embedded: b
 
 
 async def _write_pieces(on: Runner, cluster: Cluster, size: int, offset: int, piece: bytes) -> None:
-    """Bytes from an offset on, cut at the borders of blocks."""
+    """Write bytes at an offset, split at block boundaries."""
     fparent = await lock_again(on, cluster, 0)
     done = 0
     while done < len(piece):
@@ -158,7 +158,7 @@ async def _write_pieces(on: Runner, cluster: Cluster, size: int, offset: int, pi
 
 
 async def _write_block(on: Runner, fparent: Cluster, offset: int, start: int, piece: bytes, length: int) -> None:
-    """Bytes of the block at ``offset`` in a file, from ``start`` on; the block holds ``length`` bytes at least."""
+    """Write bytes at ``start`` in the file's block at ``offset``, which must hold at least ``length`` bytes."""
     radix = radix_for(length)
     found, _ = await lookup(on, fparent, 0, offset, offset, Lookup.ALWAYS)
     block = await _create_block(on, fparent, offset, radix) if found is None else trusted(found)
@@ -183,7 +183,7 @@ async def _create_block(on: Runner, fparent: Cluster, offset: int, radix: int) -
 
 
 async def content_of(on: Runner, cluster: Cluster) -> AsyncIterator[bytes]:
-    """All bytes of a file, block by block. Raises UnavailableError."""
+    """Yield a file's content block by block. Raises UnavailableError."""
     inode = inode_of(cluster)
     data = deref(rdata(cluster).data)
     if is_direct(data):

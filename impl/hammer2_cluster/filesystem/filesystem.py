@@ -1,8 +1,7 @@
-"""A filesystem on 1 to 8 nodes, as hammer2_vnops and hammer2_inode would build it: by cluster operations alone.
+"""A minimal filesystem on 1 to 8 nodes, built only from cluster operations, like hammer2_vnops and hammer2_inode.
 
-It does what a reference needs: one directory, files of any size and names of any bytes, snapshots. Every method is a
-coroutine that any runner can run. Who fails, and how it comes back, is not decided here: a node that is out of step
-when the filesystem is mounted takes no part in it.
+It has one directory, files of any size, names of any bytes, and snapshots. Every method is a coroutine for any runner.
+Failure detection and recovery belong to ``replication``: a node that is out of sync at mount time is simply excluded.
 """
 
 from collections import Counter
@@ -65,7 +64,7 @@ class Listed(NamedTuple):
 
 
 class Filesystem:
-    """A PFS that is mounted. Made by ``mount``."""
+    """A mounted PFS, as returned by ``mount``."""
 
     def __init__(
         self,
@@ -92,9 +91,9 @@ class Filesystem:
         self._root: Final = root
         """Referenced, not locked."""
         self.left_out: Final = why
-        """For each node: why it takes no part, or nothing."""
+        """For each node, why it is excluded; empty if it is not."""
         self.tid = max(volume.highest_tid for volume in chains.volumes if volume is not None)
-        """The last one used, on any node, even if it does not count: no two flushes have the same."""
+        """The highest tid used on any node, including rolled-back ones, so that no tid is used twice."""
 
     # ---- directory
 
@@ -108,7 +107,7 @@ class Filesystem:
         return cluster
 
     async def _opened(self, name: bytes) -> Cluster:
-        """The inode of a file, locked, and nothing else. Raises NotFoundError, UnavailableError."""
+        """Return a file's locked inode, with the directory unlocked. Raises NotFoundError or UnavailableError."""
         cparent = await self._lock_root()
         try:
             return await self._open(cparent, name)
@@ -116,27 +115,27 @@ class Filesystem:
             await lookup_done(self._on, cparent)
 
     async def names(self) -> AsyncIterator[Listed]:
-        """All entries, in order of their keys. Raises UnavailableError."""
+        """Yield all entries in key order. Raises UnavailableError."""
         cparent = await self._lock_root()
         cluster, _ = await lookup(self._on, cparent, 0, DIRHASH_VISIBLE, KEY_MAX, Lookup.ALWAYS)
         while cluster is not None:
             inode = inode_of(cluster)
             yield Listed(inode.name, inode.size)
-            if not any(cluster.members()):  # whoever took the name let time pass, and all nodes went away
+            if not any(cluster.members()):  # all nodes disconnected while the caller held the entry
                 raise UnavailableError(wrong_with(cluster))
             cluster, _ = await next(self._on, cparent, cluster, 0, DIRHASH_VISIBLE, KEY_MAX, Lookup.ALWAYS)
         must_have_answered(cparent)
         await lookup_done(self._on, cparent)
 
     async def size_of(self, name: bytes) -> int:
-        """The size of a file in bytes. Raises NotFoundError, UnavailableError."""
+        """Return a file's size in bytes. Raises NotFoundError or UnavailableError."""
         cluster = await self._opened(name)
         size = inode_of(cluster).size
         await unlock(self._on, cluster)
         return size
 
     async def remove(self, name: bytes) -> None:
-        """Take a file away. Raises NotFoundError, UnavailableError."""
+        """Delete a file. Raises NotFoundError or UnavailableError."""
         cparent = await self._lock_root()
         try:
             cluster = await self._open(cparent, name)
@@ -171,7 +170,7 @@ class Filesystem:
             raise UnavailableError("too few masters could drop the directory block")
 
     async def rename(self, old: bytes, new: bytes) -> None:
-        """Give a file another name. Raises NotFoundError, ExistsError, NoSpaceError, UnavailableError."""
+        """Rename a file. Raises NotFoundError, ExistsError, NoSpaceError or UnavailableError."""
         check_name(new)
         cparent = await self._lock_root()
         try:
@@ -198,11 +197,13 @@ class Filesystem:
     # ---- files
 
     async def put(self, name: bytes, content: Iterable[bytes], size: int) -> None:
-        """A file of that name with this content, in place of one that is there.
+        """Create or replace a file.
 
-        content: pieces of any length that sum to ``size`` bytes; not an iterator, if the write may be made again.
-        Raises NoSpaceError before anything is changed, FilesystemError, UnavailableError. What the content raises, and
-        the ValueError if it has another size, ends it half-way: then nothing should be flushed.
+        content: pieces of any length that add up to ``size`` bytes. It must be re-iterable if the write may be retried.
+
+        Raises NoSpaceError before changing anything, FilesystemError or UnavailableError. An exception from
+        ``content``,
+        or a ValueError for a wrong size, leaves a partial write that must not be flushed.
         """
         check_name(name)
         if size < 0:
@@ -223,7 +224,7 @@ class Filesystem:
         await unlock(self._on, cluster)
 
     async def write(self, name: bytes, offset: int, piece: bytes) -> None:
-        """Replace bytes of a file, which may make it longer. Raises NotFoundError, NoSpaceError, UnavailableError."""
+        """Overwrite or extend a file. Raises NotFoundError, NoSpaceError or UnavailableError."""
         cluster = await self._opened(name)
         size = max(inode_of(cluster).size, offset + len(piece))
         try:
@@ -235,22 +236,22 @@ class Filesystem:
         await unlock(self._on, cluster)
 
     async def read(self, name: bytes) -> AsyncIterator[bytes]:
-        """The content of a file, block by block. Raises NotFoundError, UnavailableError."""
+        """Yield a file's content block by block. Raises NotFoundError or UnavailableError."""
         cluster = await self._opened(name)
         async for piece in file_data.content_of(self._on, cluster):
             yield piece
         await unlock(self._on, cluster)
 
-    # ---- the whole
+    # ---- space and flushing
 
     def _members(self) -> list[StoredChain]:
         return [own(chain) for _, chain in self._root.members()]
 
     async def _must_have_room(self, locked: Cluster, size: int) -> None:
-        """Raises NoSpaceError, naming a node, unless a file of so many bytes fits on a majority of the masters.
+        """Raise NoSpaceError unless a file of ``size`` bytes fits on a majority of the masters.
 
-        locked: a cluster whose members have answered; of the root, kept between operations, they may still have to.
-        Members that are late are asked only where it depends on them.
+        locked: a cluster whose members have answered, which those of the long-lived root may not have. Late members are
+        asked only if they decide the result.
         """
         fits: list[int] = []
         refused: list[NoSpaceError] = []
@@ -274,15 +275,15 @@ class Filesystem:
                 raise refused[0]
 
     def _begin(self) -> None:
-        """All members are in step, and nothing has been changed yet."""
+        """Start new digests, now that all members are in sync."""
         if self._journal is not None:
             for i, _ in self._root.members():
                 self._journal.begin(i, 0)
 
     def _fail_who_missed_something(self) -> None:
-        """A member that has not done what most of the masters did is not written: its tid would be a lie.
+        """Fail the members whose changes differ from the masters' majority, so that they do not get the new tid.
 
-        Raises UnavailableError if those are no majority.
+        Raises UnavailableError if no majority remains.
         """
         if self._journal is None:
             return
@@ -290,7 +291,7 @@ class Filesystem:
         votes = Counter(digest for i, digest in did.items() if self.pmp.pfs_types[i] == PfsType.MASTER)
         decided = max(votes, key=votes.__getitem__, default=NOTHING)
         for i, digest in did.items():
-            waits = digest == NOTHING and self.pmp.pfs_types[i] not in WRITABLE_TYPES  # to be resynchronized
+            waits = digest == NOTHING and self.pmp.pfs_types[i] not in WRITABLE_TYPES  # it will be resynchronized
             if digest != decided and not waits:
                 volume = own(deref(self._root.array[i].chain)).volume
                 why = volume.unreadable or "it has not done the same as the other nodes"
@@ -298,7 +299,7 @@ class Filesystem:
         self._must_be_written(self._root)
 
     def _are_enough(self, nodes: Iterable[int]) -> bool:
-        """Whether a majority of the masters is among them."""
+        """Return whether the nodes include a majority of the masters."""
         return sum(self.pmp.pfs_types[i] == PfsType.MASTER for i in nodes) > self.pmp.pfs_nmasters // 2
 
     async def flush(self) -> None:
@@ -343,7 +344,7 @@ class Filesystem:
     # ---- snapshots
 
     async def snapshot(self, label: bytes) -> None:
-        """Freeze the contents as a PFS of their own. Raises ExistsError, NoSpaceError, UnavailableError."""
+        """Create a snapshot as a separate PFS. Raises ExistsError, NoSpaceError or UnavailableError."""
         check_name(label)
         async with self._own_write():
             known, key = await self.read_catalog(), dirhash(label)
@@ -432,7 +433,7 @@ class Filesystem:
         await self.replace_entry(key & ~DIRHASH_VISIBLE, known.record(key, label, done[min(done)]))
 
     async def unmount(self) -> None:
-        """Let go of the root. What was not flushed is lost."""
+        """Release the root, discarding unflushed changes."""
         self._on.chains.kfree(self._root)
         for i, chain in list(self._root.members()):
             self._chains.drop(chain)
@@ -440,7 +441,7 @@ class Filesystem:
 
 
 async def mount(on: Runner, chains: StoredChains, label: bytes, journal: Journal | None = None) -> Filesystem:
-    """The PFS of that label, on the nodes that have it and are in step. Raises NotFoundError, UnavailableError.
+    """Mount a PFS on the nodes that have it and are in sync. Raises NotFoundError or UnavailableError.
 
     journal: as for Filesystem.
     """

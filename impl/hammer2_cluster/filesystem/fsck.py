@@ -1,7 +1,7 @@
-"""Is an image what it should be? Walks every block from the volume header, by the format alone: no chain is involved.
+"""Image checking. It walks every block from the volume header, using only the media format and no chain code.
 
-It verifies every check code, every table's order and bounds, and counts the references of every block anew: a block
-with a count and no reference is a leak, one with references and no count would be used twice.
+It verifies every check code and every table's order and bounds, and recounts all references. A block with a count but
+no references is a leak; one with references but no count could be allocated twice.
 """
 
 from collections.abc import AsyncIterator
@@ -33,7 +33,7 @@ _NAME_LEN_AT: Final = 0x080
 
 
 class Kind(Enum):
-    """What can be wrong."""
+    """The kind of a problem."""
 
     NO_VOLUME = "no volume"
     LOST = "lost"
@@ -47,11 +47,11 @@ class Kind(Enum):
 
 
 class Problem(NamedTuple):
-    """Something wrong, and where."""
+    """A problem and its location."""
 
     kind: Kind
     offset: int
-    """Of the block, in bytes."""
+    """The block's byte offset."""
     text: str
 
     def __str__(self) -> str:
@@ -59,7 +59,7 @@ class Problem(NamedTuple):
 
 
 class Progress(NamedTuple):
-    """After each block: how many were read so far, and what is wrong with this one."""
+    """The totals read so far, and the problems of the latest block."""
 
     blocks: int
     bytes: int
@@ -69,33 +69,33 @@ class Progress(NamedTuple):
 class _Use(NamedTuple):
     entry: Entry
     path: str
-    """The names of the inodes above it, from the label of the PFS on."""
+    """The path of the enclosing inode, starting with the PFS label."""
 
     def __str__(self) -> str:
-        """What the entry stands for."""
+        """Describe the entry."""
         if self.entry.type == BrefType.DATA:
             return f"{self.path} from byte {self.entry.key} on"
         what = "the entry with key" if self.entry.type == BrefType.INODE else "entries with keys from"
         return f"{what} {self.entry.key:#x} in {self.path or '/'}"
 
     def path_below(self, data: bytes) -> str:
-        """The path of what the block refers to."""
+        """Return the path for the entries in this block."""
         name = InodeData.read(data).name if self.entry.type == BrefType.INODE else b""
         return f"{self.path}/{printable(name)}" if name else self.path
 
 
 class _Walk:
-    """What is known so far of who refers to what."""
+    """The references found so far."""
 
     def __init__(self, header: VolumeHeader) -> None:
         self.header = header
         self.references: dict[int, int] = {}
-        """By data_off."""
+        """Reference counts, by data_off."""
         self.owner: dict[int, int] = {}
-        """By unit: the data_off of the extent."""
+        """The data_off of the extent that contains each unit."""
 
     def refer(self, use: _Use) -> tuple[bool, list[Problem]]:
-        """An entry refers to a block: whether it is the first one, and what is wrong with that."""
+        """Count a reference to a block. Return whether it is the first, and any problems with it."""
         entry, _ = use
         if not is_an_extent(entry.data_off, self.header.size):
             text = f"{use}: of type {entry.type}, in block {entry.data_off:#x}, which is none"
@@ -113,7 +113,7 @@ class _Walk:
 
 
 def _what_is_wrong(use: _Use, data: bytes) -> list[Problem]:
-    """A block's content against the entry that refers to it."""
+    """Check a block's content against the entry that refers to it."""
     entry, _ = use
 
     def problem(kind: Kind, text: str) -> list[Problem]:
@@ -137,7 +137,7 @@ def _what_is_wrong(use: _Use, data: bytes) -> list[Problem]:
 
 
 async def _walk(device: Device, walk: _Walk) -> AsyncIterator[Progress]:
-    """Every block once, with what is wrong with it."""
+    """Check every reachable block once."""
     waiting = [_Use(entry, "") for entry in BlockTable(walk.header.sroot, 0, SET_COUNT)]
     blocks = size = 0
     while waiting:
@@ -159,12 +159,12 @@ async def _walk(device: Device, walk: _Walk) -> AsyncIterator[Progress]:
 
 
 def _empty_counts(header: VolumeHeader) -> bytearray:
-    """What the freemap of an empty volume says."""
+    """Return the freemap of an empty volume."""
     return bytearray(b"".join(empty_leaf(zone, header.size) for zone in range(zones(header.size))))
 
 
 async def _counts(device: Device, header: VolumeHeader) -> bytearray:
-    """What the freemap says. Raises ReadError, BadVolumeError."""
+    """Read the freemap. Raises ReadError or BadVolumeError."""
     counts = _empty_counts(header)
     async for zone, leaf in leaves(device, header):
         counts[zone * LEAF_BYTES : (zone + 1) * LEAF_BYTES] = leaf
@@ -172,7 +172,7 @@ async def _counts(device: Device, header: VolumeHeader) -> bytearray:
 
 
 def _runs(numbers: list[int]) -> list[tuple[int, int]]:
-    """Ascending numbers as (first, how many) of each run without a gap."""
+    """Group ascending numbers into consecutive runs of (first, length)."""
     runs: list[tuple[int, int]] = []
     for number in numbers:
         if runs and sum(runs[-1]) == number:
@@ -183,7 +183,7 @@ def _runs(numbers: list[int]) -> list[tuple[int, int]]:
 
 
 def _compare(walk: _Walk, counts: bytearray) -> list[Problem]:
-    """The freemap against the references found."""
+    """Compare the freemap with the references found."""
     problems = []
     expected = _empty_counts(walk.header)
     for data_off, references in sorted(walk.references.items()):
@@ -212,9 +212,9 @@ def _compare(walk: _Walk, counts: bytearray) -> list[Problem]:
 
 
 async def fsck(device: Device, confirmed: int = NOTHING_CONFIRMED) -> AsyncIterator[Progress]:
-    """Every problem of the volume on a device, as they are found. Nothing is written.
+    """Check the volume on a device without writing to it, and yield the problems as they are found.
 
-    confirmed: the highest tid that some node of the cluster has confirmed.
+    confirmed: the highest tid that any node of the cluster has confirmed.
     """
     try:
         found = await generations(device)
@@ -241,7 +241,7 @@ async def fsck(device: Device, confirmed: int = NOTHING_CONFIRMED) -> AsyncItera
 
 
 async def used_bytes(device: Device, confirmed: int = NOTHING_CONFIRMED) -> int | None:
-    """How many bytes there are to walk, as the freemap says; None if it says nothing."""
+    """Return the bytes in use according to the freemap, or None if it is unreadable."""
     try:
         counts = await _counts(device, (await generations(device)).current(confirmed))
     except (BadVolumeError, DeviceError):
@@ -250,11 +250,11 @@ async def used_bytes(device: Device, confirmed: int = NOTHING_CONFIRMED) -> int 
 
 
 async def problems_of(device: Device, confirmed: int = NOTHING_CONFIRMED) -> list[Problem]:
-    """All of them at once."""
+    """Return all problems of the volume on a device."""
     return [problem async for progress in fsck(device, confirmed) for problem in progress.problems]
 
 
 async def damaged_headers(device: Device) -> list[int]:
-    """Which of the four header places hold none that is valid: no fault where the other copy is there."""
+    """Return the invalid header slots whose other copy is valid. These are harmless."""
     headers = (await read_headers(device)).headers
     return [place for place, header in enumerate(headers) if header is None and headers[place ^ 1] is not None]

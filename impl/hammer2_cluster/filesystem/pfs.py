@@ -1,4 +1,4 @@
-"""PFSs: made, found and taken away under the super-roots, and put together as a cluster."""
+"""Creating, finding and deleting PFSs under the super-roots, and assembling their roots into a cluster."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -50,7 +50,7 @@ LABEL: Final = b"ROOT"
 
 
 class Root(NamedTuple):
-    """What a node's super-root says of a PFS."""
+    """A PFS's entry in one node's super-root."""
 
     key: int
     inode: InodeData
@@ -58,13 +58,13 @@ class Root(NamedTuple):
 
 
 def _root_in(cluster: Cluster) -> Root:
-    """What a locked cluster is the root of. Raises UnavailableError."""
+    """Describe the PFS root in a locked cluster. Raises UnavailableError."""
     focus = deref(trusted(cluster).focus)
     return Root(focus.bref.key, inode_of(cluster), focus.bref.mirror_tid)
 
 
 async def super_root(on: Runner, chains: StoredChains, volume: Volume) -> Cluster:
-    """The super-root of one node, locked."""
+    """Return one node's locked super-root."""
     root = deref(volume.super_root)
     await chains.lock(root, Resolve.ALWAYS)
     cluster = from_chain(on, root)
@@ -73,7 +73,7 @@ async def super_root(on: Runner, chains: StoredChains, volume: Volume) -> Cluste
 
 
 async def find_root(on: Runner, chains: StoredChains, volume: Volume, label: bytes) -> Root | None:
-    """A PFS of a node, by its label. Raises UnavailableError."""
+    """Find a node's PFS by label. Raises UnavailableError."""
     cparent = await super_root(on, chains, volume)
     try:
         cluster, _ = await find(on, cparent, label)
@@ -87,7 +87,7 @@ async def find_root(on: Runner, chains: StoredChains, volume: Volume, label: byt
 
 
 async def roots_of(on: Runner, chains: StoredChains, volume: Volume) -> list[Root]:
-    """All PFSs of a node. Raises UnavailableError."""
+    """Return all PFSs of a node. Raises UnavailableError."""
     cparent = await super_root(on, chains, volume)
     roots = []
     try:
@@ -102,9 +102,9 @@ async def roots_of(on: Runner, chains: StoredChains, volume: Volume) -> list[Roo
 
 
 async def create_pfs(on: Runner, chains: StoredChains, label: bytes, types: Sequence[int], clid: bytes) -> None:
-    """A new, empty PFS: node i of it is of types[i] (MASTER, SLAVE, ...). Durable when this returns.
+    """Durably create an empty PFS in which node i has type types[i] (MASTER, SLAVE, ...).
 
-    Raises ExistsError, FilesystemError.
+    Raises ExistsError or FilesystemError.
     """
     check_name(label)
     nmasters = sum(kind == PfsType.MASTER for kind in types)
@@ -127,7 +127,7 @@ async def create_pfs(on: Runner, chains: StoredChains, label: bytes, types: Sequ
 
 
 async def make_root(on: Runner, chains: StoredChains, volume: Volume, inode: InodeData) -> None:
-    """The root of a new, empty PFS on one node, in memory. Raises ExistsError, UnavailableError, NoSpaceError."""
+    """Create a PFS root on one node, in memory. Raises ExistsError, UnavailableError or NoSpaceError."""
     cparent = await super_root(on, chains, volume)
     cluster, key = await find(on, cparent, inode.name)
     if cluster is not None:
@@ -137,7 +137,7 @@ async def make_root(on: Runner, chains: StoredChains, volume: Volume, inode: Ino
 
 
 async def remove_pfs(on: Runner, chains: StoredChains, volume: Volume, label: bytes) -> bool:
-    """Take a PFS of one node away, in memory; False if it has none of that label. Raises UnavailableError."""
+    """Delete a node's PFS in memory, and return whether it existed. Raises UnavailableError."""
     cparent = await super_root(on, chains, volume)
     try:
         cluster, _ = await find(on, cparent, label)
@@ -151,9 +151,9 @@ async def remove_pfs(on: Runner, chains: StoredChains, volume: Volume, label: by
 
 
 async def assemble(on: Runner, chains: StoredChains, label: bytes) -> tuple[Cluster, list[str]]:
-    """The roots of a PFS on the nodes that have it and are in step, referenced; for each node why it is left out.
+    """Return a referenced cluster of a PFS's in-sync roots, and the reason why each other node is excluded.
 
-    Raises NotFoundError, UnavailableError.
+    Raises NotFoundError or UnavailableError.
     """
     roots: list[Root | None] = []
     left_out = [""] * len(chains.volumes)
@@ -173,7 +173,7 @@ async def assemble(on: Runner, chains: StoredChains, label: bytes) -> tuple[Clus
         raise kind(f"no node has a PFS {shown(label)}: {'; '.join(filter(None, left_out))}")
     newest = max(known, key=lambda root: root.mirror_tid).inode
     for i, root in enumerate(roots):
-        if root is not None and root.inode.pfs_clid != newest.pfs_clid:  # of a snapshot that was deleted without it
+        if root is not None and root.inode.pfs_clid != newest.pfs_clid:  # left from a deleted snapshot
             roots[i], left_out[i] = None, f"has an older {shown(label)}"
     types = [PfsType.NONE if root is None else root.inode.pfs_type for root in roots]
     pmp = Pfs(0, types + [0] * (MAXCLUSTER - len(types)), newest.pfs_nmasters)
@@ -190,7 +190,7 @@ async def assemble(on: Runner, chains: StoredChains, label: bytes) -> tuple[Clus
 
 
 async def root_chain(chains: StoredChains, volume: Volume, root: Root, pmp: Pfs) -> StoredChain:
-    """The root of the PFS on one node, referenced. Raises UnavailableError if it cannot be read."""
+    """Return a referenced PFS root on one node. Raises UnavailableError if it cannot be read."""
     volume.pfs[root.key] = pmp
     sroot = deref(volume.super_root)
     await chains.lock(sroot, Resolve.ALWAYS)
@@ -198,7 +198,7 @@ async def root_chain(chains: StoredChains, volume: Volume, root: Root, pmp: Pfs)
     item.chain = sroot
     chain, _ = await chains.lookup(item, 0, root.key, root.key, Lookup.NOLOCK)
     chains.unlock(deref(item.chain))
-    if chain is None:  # what could be read when it was looked for cannot be read now
+    if chain is None:  # it has become unreadable since it was found
         raise UnavailableError(f"{volume.name}: the root of the PFS cannot be read")
     return own(chain)
 

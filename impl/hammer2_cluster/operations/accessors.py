@@ -1,7 +1,7 @@
-"""Reading a cluster, and flags on all of its chains (L118-238, L1254-1276).
+"""Accessors of a cluster, and flag updates on all of its chains (L118-238, L1254-1276).
 
-All but setflush look at memory only, so they are plain functions: nothing can wait. With the repair isolated_errors,
-a chain that has an error counts as absent.
+All except setflush only touch memory, so they are plain functions. With the repair isolated_errors, a chain that has an
+error counts as absent.
 """
 
 from dataclasses import replace
@@ -38,9 +38,9 @@ def _flags(cluster: Cluster | None, semantics: Semantics) -> list[int]:
     "0 if every chain has the size, else 1",
 )
 def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED) -> int:
-    """1 if the size of some present chain is not so many bytes, else 0 (L118-133).
+    """Return 1 if any present chain's size differs from ``bytes`` (signed 32-bit), else 0 (L118-133).
 
-    bytes: signed 32-bit. Raises NullDereference for NULL.
+    Raises NullDereference for NULL.
     """
     unsigned = bytes & 0xFFFFFFFF  # C compares the int with a u_int (L129)
     return int(any(chain.bytes != unsigned for chain in _members(deref(cluster), semantics)))
@@ -48,13 +48,13 @@ def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED
 
 @always(lambda cluster, result: result == cluster.focus.bref.type, "the focus tells")
 def type(cluster: Cluster | None) -> int:
-    """The focus's BrefType (L135-139). Raises NullDereference without a focus, or for NULL."""
+    """Return the focus's BrefType (L135-139). Raises NullDereference without a focus, or for NULL."""
     return deref(deref(cluster).focus).bref.type
 
 
 @always(lambda cluster, result: result == cluster.focus.flags & 1, "the lowest of the focus's flags, MODIFIED")
 def modified(cluster: Cluster | None) -> int:
-    """1 if the focus is MODIFIED, else 0 (L141-145). Raises NullDereference without a focus, or for NULL."""
+    """Return 1 if the focus is MODIFIED, else 0 (L141-145). Raises NullDereference without a focus, or for NULL."""
     return int(bool(deref(deref(cluster).focus).flags & ChainFlag.MODIFIED))
 
 
@@ -68,7 +68,7 @@ def modified(cluster: Cluster | None) -> int:
 )
 @always(lambda cluster, result: result is not cluster.focus.bref, "a copy, which the caller may change")
 def bref(cluster: Cluster | None) -> Blockref:
-    """The focus's blockref with the size radix, but without the media offset, a node's own (L147-159).
+    """Return a copy of the focus's blockref with the size radix but without the per-node media offset (L147-159).
 
     Raises NullDereference without a focus.
     """
@@ -83,7 +83,7 @@ def bref(cluster: Cluster | None) -> Blockref:
     "UNLINKED if one of the chains is, else 0",
 )
 def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
-    """The UNLINKED bit (8) if it is set on any present chain, else 0 (L161-181). The cluster need not be locked.
+    """Return the UNLINKED bit (8) if any present chain has it, else 0 (L161-181). The cluster need not be locked.
 
     Raises NullDereference for NULL.
     """
@@ -136,10 +136,10 @@ async def setflush(on: Runner, cluster: Cluster | None) -> None:
     "every chain that is written has the check algorithm, and keeps its compression",
 )
 def setmethod_check(on: Runner, cluster: Cluster | None, check_algo: int) -> None:
-    """Set the check algorithm of every present chain (L222-238); only its low four bits count.
+    """Set the check algorithm (the low four bits of check_algo) of every present chain (L222-238).
 
-    When repaired, of those that may be written: no others are modified. Raises KernelAssert L233 at the first chain
-    that is not MODIFIED; those before it are changed by then; NullDereference for NULL.
+    When repaired, only writable chains are changed. Raises KernelAssert L233 at the first chain that is not MODIFIED,
+    after changing the earlier ones, and NullDereference for NULL.
     """
     for chain in _written(on, deref(cluster)):
         kkassert(chain.flags & ChainFlag.MODIFIED, "L233")

@@ -1,6 +1,6 @@
-"""Reading as-of: what a quorum has validated once is read from one node from then on (L333-342).
+"""As-of reads: validate a cluster with a quorum once, then read it from a single node (L333-342).
 
-That is no snapshot: what is written to that node later is seen.
+This is not a snapshot: later writes to that node are visible.
 """
 
 from collections.abc import Callable, Collection
@@ -17,23 +17,23 @@ from hammer2_spec.vocabulary import PfsType, Resolve
 async def narrowed(
     on: Runner, cluster: Cluster, is_intact: Callable[[int], bool], prefer: int | None = None
 ) -> Cluster | None:
-    """The cluster narrowed to one validated member, referenced, for reading only; None if there is no such member.
+    """Return a referenced, read-only copy of the cluster with one validated member, or None if no member qualifies.
 
-    To the operations it is a directly mounted soft slave: it is believed alone, whatever becomes of the quorum, and
-    never written. A CACHE is never believed, so what is narrowed never stands on one (L337-338).
+    The operations treat the copy as a directly mounted soft slave: it is trusted without a quorum and never written. A
+    CACHE member is never trusted, so it is never chosen (L337-338).
 
     Args:
         on: the runner.
-        cluster: unlocked, such as a PFS's root.
-        is_intact: whether everything below a member is known to be there: its node is in step.
-        prefer: the slot to narrow to if it qualifies, a fast slave for instance; otherwise the focus, or any. It is
-            waited for as long as the client has patience.
+        cluster: an unlocked cluster, such as a PFS root.
+        is_intact: returns whether a member's node is in sync, so that its whole subtree is present.
+        prefer: the slot to choose if it qualifies, such as a fast slave. It is awaited until the client's timeout. The
+            fallback is the focus, then any other member.
     """
     if await lock(on, cluster, Resolve.ALWAYS | Resolve.SHARED):
         return None
 
     async def look(_: int) -> None:
-        """Only to hear from it."""
+        """Do nothing: only the reply matters."""
 
     def good_ones() -> list[int]:
         return [i for i in believed(on, cluster) if is_intact(i)]

@@ -1,7 +1,7 @@
-"""The operations' contracts: sentences of hammer2_spec.cluster_rules, asserted where all repairs are in force.
+"""Decorators that turn the rules of hammer2_spec.cluster_rules into contracts of the operations.
 
-The seed breaks many of them, which is what the recorded traces show, so they are not asserted under other semantics.
-They stay on under ``python -O``. A violation is icontract.ViolationError, with the sentence.
+The original breaks many of these rules, so they are checked only when all repairs are enabled. They stay on under
+``python -O``. A violation raises icontract.ViolationError with the rule's docstring.
 """
 
 from collections.abc import Callable
@@ -23,7 +23,7 @@ def _sentence(rule: Callable[..., bool]) -> str:
 
 
 def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
-    """The caller sees to it that the cluster obeys these rules."""
+    """Require that the argument ``cluster`` obeys these rules."""
 
     def decorate(operation: Operation) -> Operation:
         for rule in reversed(rules):
@@ -38,7 +38,7 @@ def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
 
 
 def ocluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
-    """The caller sees to it that the original cluster obeys these rules."""
+    """Require that the argument ``ocluster`` obeys these rules."""
 
     def decorate(operation: Operation) -> Operation:
         for rule in reversed(rules):
@@ -53,7 +53,7 @@ def ocluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
 
 
 def cparent_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
-    """The caller sees to it that the parent obeys these rules."""
+    """Require that the argument ``cparent`` obeys these rules."""
 
     def decorate(operation: Operation) -> Operation:
         for rule in reversed(rules):
@@ -68,7 +68,7 @@ def cparent_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
 
 
 def success_means(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Where the operation returns 0 the cluster obeys these rules."""
+    """Ensure that the cluster obeys these rules when the operation returns 0."""
 
     def decorate(operation: Operation) -> Operation:
         for rule in reversed(rules):
@@ -83,7 +83,7 @@ def success_means(*rules: Rule) -> Callable[[Operation], Operation]:
 
 
 def failure_means(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Where the operation returns an Error the cluster obeys these rules."""
+    """Ensure that the cluster obeys these rules when the operation returns an Error."""
 
     def decorate(operation: Operation) -> Operation:
         for rule in reversed(rules):
@@ -98,7 +98,7 @@ def failure_means(*rules: Rule) -> Callable[[Operation], Operation]:
 
 
 def a_chain_means(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Where the operation returns a chain, and not None, the cluster obeys these rules."""
+    """Ensure that the cluster obeys these rules when the operation returns a chain."""
 
     def decorate(operation: Operation) -> Operation:
         for rule in reversed(rules):
@@ -113,7 +113,7 @@ def a_chain_means(*rules: Rule) -> Callable[[Operation], Operation]:
 
 
 def leaves_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
-    """Whenever the operation returns, the cluster obeys these rules."""
+    """Ensure that the cluster obeys these rules whenever the operation returns."""
 
     def decorate(operation: Operation) -> Operation:
         for rule in reversed(rules):
@@ -128,7 +128,7 @@ def leaves_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
 
 
 def void_in_the_seed(operation: Operation) -> Operation:
-    """The original's function returns nothing: there is no Error to be seen in the seed."""
+    """Ensure that the operation returns 0 without repairs, because the original's function returns void."""
 
     def holds(on: Runner, result: int) -> bool:
         return on.semantics != SEED or (result == 0 and type(result) is int)
@@ -137,17 +137,17 @@ def void_in_the_seed(operation: Operation) -> Operation:
 
 
 def always(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
-    """Whenever the operation returns, the condition holds, under the seed's semantics too."""
+    """Ensure a condition under all semantics, including the original's."""
     return icontract.ensure(condition, description=sentence, enabled=True)
 
 
 def before(name: str, value: Callable[..., Any]) -> Callable[[Operation], Operation]:
-    """Let the conditions of ``always`` know as ``OLD.name`` what this was when the operation began."""
+    """Capture a value on entry, for the conditions of ``always`` to read as ``OLD.name``."""
     return icontract.snapshot(value, name=name, enabled=True)
 
 
 def returns_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
-    """The cluster returned, alone or first of several values, obeys these rules."""
+    """Ensure that the returned cluster (or the first element of a returned tuple) obeys these rules."""
 
     def decorate(operation: Operation) -> Operation:
         for rule in reversed(rules):

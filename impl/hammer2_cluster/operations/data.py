@@ -14,37 +14,36 @@ from hammer2_spec.vocabulary import ChainFlag, Error
 
 @always(lambda cluster, result: result is cluster.focus, "the focus")
 def rdata(cluster: Cluster | None) -> Chain:
-    """The chain whose data is to be read: the focus (L1265-1269). Its data may be NULL.
+    """Return the chain to read data from: the focus (L1265-1269). Its data may be NULL.
 
     Raises NullDereference without a focus.
     """
-    # Nothing to wait for, as L1260-1262 has it: a lock returns when what it reads is there, and where a runner goes on
-    # without a member's answer, that member cannot be the focus.
+    # The wait of L1260-1262 is not needed: a lock returns with the data loaded, and a late member cannot be the focus.
     return deref(deref(cluster).focus)
 
 
 @always(lambda cluster, result: result is cluster.focus, "the focus")
 @always(lambda result: result.flags & ChainFlag.MODIFIED != 0, "only what is MODIFIED is written to")
 def wdata(cluster: Cluster | None) -> Chain:
-    """The chain whose data is to be written: the focus (L1271-1276).
+    """Return the chain to write data to: the focus (L1271-1276).
 
-    Raises NullDereference without a focus, KernelAssert L1274 if it is not MODIFIED.
+    Raises NullDereference without a focus, and KernelAssert L1274 if it is not MODIFIED.
     """
     kkassert(accessors.modified(cluster), "L1274")
     return rdata(cluster)
 
 
 def is_resolved(on: Runner, chain: Chain) -> bool:
-    """The data is there; when repaired, that of a block that was never written is there too: it is zero."""
+    """Return whether a chain's data is available. When repaired, a block that was never written reads as zeros."""
     return chain.data is not None or (on.semantics.zero_filled and bool(chain.flags & ChainFlag.INITIAL))
 
 
 def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
-    """Whom to load from, in this order.
+    """Return the members to load from, in order of preference.
 
-    In the seed one: the first member whose data is there, else slot 0 (L1300-1311). When repaired, all that may be
-    believed: those whose data is there first. Before a flush gives masters that were written their new tid, slaves,
-    which were not, have the same one: then only who is MODIFIED has the data.
+    The original tries one: the first member with data, or else slot 0 (L1300-1311). When repaired, all trusted members
+    are tried, those with data first. Until a flush assigns the new tid, written masters have the same tid as unwritten
+    slaves, so if any member is MODIFIED only those are used.
     """
     if on.semantics.valid_data:
         chains = {i: deref(cluster.array[i].chain) for i in believed(on, cluster)}
@@ -59,17 +58,17 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
     "the cluster's control block is this caller's",
 )
 def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], None], ptr: object) -> None:
-    """Load the cluster's data and call back once (L1278-1372): at once if some member has it, else after reading one.
+    """Load the cluster's data and call back exactly once (L1278-1372), immediately if a member already has the data.
 
-    Nothing here waits: the I/O layer calls back. When repaired, a read that fails is followed by another member's; if
-    there is no valid data the callback gets a control block without a chain, whose ``error`` says so. Raises
-    NullDereference if no member has data and slot 0 is empty.
+    This never waits: the I/O layer calls back after a read. When repaired, a failed read is retried on another member;
+    if all fail, the callback gets a control block with an ``error`` and no chain. Raises NullDereference if no member
+    has data and slot 0 is empty.
     """
     cluster = deref(cluster)
     members = iter(members_to_load(on, cluster))
 
     def loaded(iocb: Iocb) -> None:
-        """After a read: deliver, unless it failed and there is another member."""
+        """Deliver the result of a read, or try the next member if it failed."""
         if iocb.error:
             another = next(members, None)
             if another is not None:

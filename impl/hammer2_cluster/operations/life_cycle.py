@@ -1,4 +1,4 @@
-"""Making, sharing and releasing clusters (L240-325, L556-584)."""
+"""Creating, referencing, copying and releasing clusters (L240-325, L556-584)."""
 
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import deref, kkassert
@@ -12,14 +12,12 @@ from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, Cluste
     rules.is_locked, rules.the_focus_is_none_or_a_member, rules.without_an_error_there_is_a_focus_without_error
 )
 def from_chain(on: Runner, chain: Chain | None) -> Cluster:
-    """A cluster of one chain, locked, focused, with one reference (L240-269).
+    """Wrap one chain in a locked, focused cluster with one reference (L240-269).
 
-    The chain is not referenced: the caller's reference and lock become the cluster's. The flags claim that everything
-    is possible and synchronized; nothing was checked. When repaired, the chain's error is the cluster's, and grants no
-    access. Raises NullDereference for NULL.
+    The cluster takes over the caller's reference and lock. Its flags claim full access and synchronization without any
+    check. When repaired, a chain's error becomes the cluster's and denies access. Raises NullDereference for NULL.
     """
-    # It stands in slot 0 whatever its node: a chain does not know its slot, and the PFSs that clusters are made for in
-    # this way, those of the super-roots (L260), have one node.
+    # Always slot 0: a chain does not know its slot, and this is only used for super-roots (L260), which have one node.
     cluster = on.chains.kmalloc()
     cluster.array[0].chain = chain
     cluster.nchains = 1
@@ -39,7 +37,7 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
 
 @cluster_must_be(rules.is_referenced)
 async def ref(on: Runner, cluster: Cluster | None) -> None:
-    """One more reference to the cluster and to each of its chains, so that it can be locked again (L271-289)."""
+    """Add a reference to the cluster and to each of its chains, so that it can be locked again (L271-289)."""
     cluster = deref(cluster)
     items = cluster.array
     cluster.refs += 1
@@ -52,9 +50,9 @@ async def ref(on: Runner, cluster: Cluster | None) -> None:
 
 @cluster_must_be(rules.is_referenced, rules.is_unlocked_before_its_last_reference_is_dropped)
 async def drop(on: Runner, cluster: Cluster | None) -> None:
-    """One reference less to the cluster and to each of its chains; the last one frees it (L291-319).
+    """Drop a reference from the cluster and from each of its chains. The last one frees it (L291-319).
 
-    Raises KernelAssert L305 if there is none.
+    Raises KernelAssert L305 if there is no reference.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -82,7 +80,7 @@ def wait(on: Runner, cluster: Cluster | None) -> None:
 @ocluster_must_be(rules.is_referenced)
 @returns_a_cluster_that(rules.is_not_locked, rules.an_unlocked_cluster_has_no_focus)
 async def copy(on: Runner, ocluster: Cluster | None) -> Cluster:
-    """A referenced, unlocked cluster of the same chains, each referenced, without a focus (L556-584)."""
+    """Return a referenced, unlocked cluster of the same chains, without a focus (L556-584)."""
     old = deref(ocluster)
     new = on.chains.kmalloc()
     new.pmp = old.pmp

@@ -1,4 +1,4 @@
-"""Locking, and the decision that locking ends in (L327-554, L586-618)."""
+"""Locking, resolving and unlocking a cluster (L327-554, L586-618)."""
 
 from hammer2_cluster.core import slow_contracts
 from hammer2_cluster.core.objects import Chain, Cluster
@@ -18,12 +18,12 @@ from hammer2_spec.configuration import ABSENT, FOREIGN, Outcome, Slot
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType, Resolve
 
 KEY_BITS = 64
-"""Of a key: there are at most so many block tables below each other."""
+"""Bits in a key, and therefore the maximum nesting depth of block tables."""
 
 
 def inode_of(chain: Chain) -> Chain:
-    """The chain itself, or the inode that a block table's parents lead up to."""
-    for _ in range(KEY_BITS):  # each block table covers fewer; what a record says may go round in a ring
+    """Return the inode above a block table, or the chain itself if it is not a block table."""
+    for _ in range(KEY_BITS):  # bounded, because a recorded trace may contain a cycle of parents
         if chain.bref.type != BrefType.INDIRECT or chain.parent is None:
             break
         chain = chain.parent
@@ -48,12 +48,12 @@ def inode_of(chain: Chain) -> Chain:
     "a block table has the tid of the inode above it",
 )
 def tid_of(on: Runner, chain: Chain) -> int:
-    """The tid that a member is judged by. Block tables differ from node to node; the inode above them should not."""
+    """Return the tid that a member votes with. Block tables differ between nodes, so they use their inode's."""
     return (inode_of(chain) if on.semantics.inode_tids else chain).bref.mirror_tid
 
 
 def type_of(cluster: Cluster, i: int) -> int:
-    """The PfsType of member i."""
+    """Return the PfsType of member i."""
     return PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[i]
 
 
@@ -67,7 +67,7 @@ def nmasters_of(on: Runner, cluster: Cluster) -> int | None:
 
 
 def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
-    """The cluster as resolve sees it."""
+    """Convert the cluster to the input of the decision."""
     return [
         Slot(True, type_of(cluster, i), tid_of(on, item.chain), item.chain.error)
         if item.chain is not None and not item.owes
@@ -78,9 +78,9 @@ def slots_of(on: Runner, cluster: Cluster) -> list[Slot]:
 
 @leaves_a_cluster_that(rules.the_focus_is_none_or_a_member, rules.without_an_error_there_is_a_focus_without_error)
 def resolve(on: Runner, cluster: Cluster | None) -> None:
-    """Decide which members may be believed: sets focus, error and the six ZFLAGS (L379-554).
+    """Decide which members to trust, and set the focus, the error and the six ZFLAGS (L379-554).
 
-    Raises KernelAssert L408, L510 or L520, with the cluster as it stands at that moment; NullDereference for NULL.
+    Raises KernelAssert L408, L510 or L520, leaving the cluster partly updated, and NullDereference for NULL.
     """
     cluster = deref(cluster)
     kept, prior = (None, None) if on.semantics.fresh_focus or cluster.focus is None else (cluster.focus, FOREIGN)
@@ -100,18 +100,20 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
 @failure_means(rules.is_not_locked, rules.an_unlocked_cluster_has_no_focus)
 @void_in_the_seed
 async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
-    """Lock and reference the cluster and its chains, then resolve (L327-377).
+    """Lock and reference the cluster and its chains, then resolve it (L327-377).
 
-    how: Resolve flags; NOREF takes the caller's reference instead of a new one. Returns 0; when repaired, the cluster's
-    error if it has one, and then the cluster is not locked and not referenced. Raises KernelAssert L354 on an inode's
-    own cluster, L359 if it has a focus without being locked, and what resolve raises.
+    how: Resolve flags. NOREF uses the caller's reference instead of adding one.
+
+    Returns 0. When repaired, returns the cluster's error, if any, and then leaves it unlocked with no new reference.
+    Raises KernelAssert L354 for an inode's own cluster, L359 for an unlocked cluster with a focus, and whatever resolve
+    raises.
     """
     cluster = deref(cluster)
     items = cluster.array
     kkassert(not cluster.flags & ClusterFlag.INODE, "L354")
     if cluster.flags & ClusterFlag.LOCKED:
         on.chains.kprintf_already_locked(cluster)
-    else:  # when repaired, what a lookup found without locks, and focused on, may be locked
+    else:  # when repaired, the focused result of a NOLOCK lookup may be locked
         kkassert(on.semantics.relocked_lookup or cluster.focus is None, "L359")
     cluster.flags |= ClusterFlag.LOCKED
     if not how & Resolve.NOREF:
@@ -126,7 +128,7 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     if not on.semantics.failed_lock or not cluster.error:
         return 0
     error = cluster.error
-    if how & Resolve.NOREF:  # the caller keeps the reference that it offered
+    if how & Resolve.NOREF:  # the caller keeps its reference
         await ref(on, cluster)
     await unlock(on, cluster)
     return error

@@ -1,4 +1,4 @@
-"""Finding elements under a parent, scanning them, and the way up (L757-970, L1205-1248)."""
+"""Looking up and scanning elements under a parent, and finding a cluster's parent (L757-970, L1205-1248)."""
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
@@ -39,9 +39,9 @@ Said = TypeVar("Said")
 
 @returns_a_cluster_that(rules.is_locked, rules.without_an_error_there_is_a_focus_without_error)
 async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluster | None:
-    """An independently locked cluster over the parent's chains, shared with LOOKUP_SHARED (L757-785).
+    """Return a separately locked cluster of the parent's chains, shared if flags has LOOKUP_SHARED (L757-785).
 
-    When repaired, None if it cannot be locked: the parent's ``error`` says why.
+    When repaired, returns None and sets the parent's ``error`` if it cannot be locked.
     """
     cluster = on.chains.kmalloc()
     parent = deref(cparent)
@@ -61,13 +61,13 @@ async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluste
 
 @cparent_must_be(rules.is_locked, rules.is_referenced)
 async def lookup_done(on: Runner, cparent: Cluster | None) -> None:
-    """Release what lookup_init returned; NULL is fine (L787-792)."""
+    """Release the result of lookup_init, which may be NULL (L787-792)."""
     if cparent is not None:
         await unlock(on, cparent)
 
 
 class Element(NamedTuple):
-    """What must be the same on every node."""
+    """The fields of a chain that must be equal on every node."""
 
     type: int
     key: int
@@ -76,22 +76,22 @@ class Element(NamedTuple):
 
 
 def element(chain: Chain) -> Element:
-    """A chain as other nodes know it."""
+    """Return the node-independent fields of a chain."""
     bref = chain.bref
     return Element(type=bref.type, key=bref.key, keybits=bref.keybits, bytes=chain.bytes)
 
 
 def identity_of(chain: Chain) -> Element | None:
-    """What must be the same of a chain on every node; a block table is a node's own, so it is that of its inode.
+    """Return the node-independent identity of a chain. A block table is identified by its inode.
 
-    None for the root of a PFS, which stands where its name belongs on that node.
+    A PFS root has none, because its key depends on its name on each node.
     """
     inode = inode_of(chain)
     return None if inode.bref.flags & BrefFlag.PFSROOT else element(inode)
 
 
 def _what_holds(on: Runner, cluster: Cluster, said: Mapping[int, Said], focus_slot: int | None) -> list[Said]:
-    """What a majority of masters says, or under a focus that is soft or the super-root's that member; [] if nothing."""
+    """Return a list of the masters' majority answer, if any. A soft or super-root focus decides alone."""
     if focus_slot is not None and type_of(cluster, focus_slot) in SOFT_AND_SUPROOT:
         return [said[focus_slot]] if focus_slot in said else []
     votes = Counter(what for i, what in said.items() if type_of(cluster, i) == PfsType.MASTER)
@@ -99,16 +99,16 @@ def _what_holds(on: Runner, cluster: Cluster, said: Mapping[int, Said], focus_sl
 
 
 class Answer(NamedTuple):
-    """What a lookup at one node came to."""
+    """The result of a lookup on one node."""
 
     parent: Chain | None
-    """The parent slot's chain before; it may have moved to a deeper block."""
+    """The parent slot's chain before the lookup, which may have moved the slot to a deeper block."""
     chain: Chain | None
     key_next: int
 
 
 class Match:
-    """What the members found, folded one by one as lookup and next do (L838-871, L932-960)."""
+    """Accumulates the members' answers for lookup and next (L838-871, L932-960)."""
 
     def __init__(self, on: Runner, cparent: Cluster, cluster: Cluster, key_next: int, first_assertion: int) -> None:
         self._on = on
@@ -123,9 +123,10 @@ class Match:
         self.focus_slot = cparent.slot_of(cparent.focus)
 
     def take(self, i: int, answer: Answer) -> None:
-        """In the seed, focus on the first one found, or follow the parent's focus; all must agree with the first one.
+        """Add one member's answer.
 
-        When repaired, the answers are kept, to be decided on together; who could not read its directory has given none.
+        The original focuses on the first element found, or follows the parent's focus, and asserts that all agree with
+        the first. When repaired, the answers are kept for a vote; a member that cannot read its directory abstains.
         """
         semantics = self._on.semantics
         cluster, cparent = self._cluster, self._cparent
@@ -148,15 +149,15 @@ class Match:
             kkassert(expected == got, f"L{self._line + n}")
 
     def key_next(self) -> int:
-        """Where to go on; 0 at the end of the key space."""
+        """Return the key to continue at, or 0 at the end of the key space."""
         if self._on.semantics.fresh_key_next:
             nexts = [self._key_nexts[i] for i, what in self._found_there().items() if what is not None]
             return min([KEY_MAX + 1, *nexts]) & KEY_MAX
-        # The original starts from what the variable held, and heeds members that found nothing (L814, L869).
+        # The original starts from the variable's old value and includes members that found nothing (L814, L869).
         return min([self._key_next, *self._key_nexts.values()])
 
     def outvoted(self) -> Sequence[int] | None:
-        """The members that found something else than what holds; they are struck out. None if nothing holds."""
+        """Discard the answers that lost the vote and return their slots, or None if no answer won."""
         found = self._found_there()
         winners = _what_holds(self._on, self._cparent, found, self.focus_slot)
         if not winners:
@@ -168,14 +169,14 @@ class Match:
         return outvoted + self._unread
 
     def _found_there(self) -> dict[int, Element | None]:
-        """What those found that are still there. When repaired, a node that went away after its answer has no vote."""
+        """Return the answers that count. When repaired, a node that disconnected after answering has no vote."""
         if not self._on.semantics.outvoted_members:
             return self._found
-        found = list(self._found.items())  # at once: other nodes may answer meanwhile, in threads of their own
+        found = list(self._found.items())  # copy first: other threads may add answers
         return {i: what for i, what in found if self._cparent.array[i].chain is not None}
 
     def decided(self, _answered: Collection[int]) -> bool:
-        """Whether enough masters have found the same to know what holds, or it cannot become known any more."""
+        """Return whether a quorum of masters has found the same element, or no longer can."""
         cparent, cluster = self._cparent, self._cluster
         late = cluster.late()
         found = self._found_there()
@@ -191,12 +192,12 @@ class Match:
         return most >= needed or most + len(late) < needed
 
     def holds_something(self) -> bool:
-        """Whether any member found something that holds."""
+        """Return whether any answer that still counts is an element."""
         return any(what is not None for what in self._found_there().values())
 
 
 def _covers(parent: Chain, beg: int, end: int) -> bool:
-    """Whether a search of that range does not go up: it begins at a directory, or in the block table for all of it."""
+    """Return whether a search of the range stays below ``parent``: a directory, or a block table that covers it."""
     bref = parent.bref
     return bref.type != BrefType.INDIRECT or (bref.key <= beg and end < bref.key + 2**bref.keybits)
 
@@ -204,9 +205,10 @@ def _covers(parent: Chain, beg: int, end: int) -> bool:
 async def _back_to_the_directory(
     on: Runner, cparent: Cluster, beg: int, end: int, flags: int, found: Cluster | None = None
 ) -> None:
-    """Before a search that goes up on some node: let go on all nodes, then lock the directory on all.
+    """Move all parent slots back to the directory if the search would ascend on any node.
 
-    found: the elements behind which a scan goes on; they are let go before, and locked again behind the directory.
+    All nodes unlock before any locks again, which preserves the lock order. ``found`` holds the current elements of a
+    scan; they are unlocked first and locked again after the directory.
     """
     if cparent.error or not on.semantics.searches_from_above:
         return
@@ -249,7 +251,7 @@ async def _back_to_the_directory(
         async for i, directory in on.ask(cparent, lock_directory, until=on.quorum_of(cparent)):
             if directory.error and i in asked:
                 unread.append(i)
-    finally:  # whoever is told to end meanwhile gives back what its clusters say that they hold
+    finally:  # on cancellation the caller unlocks these, so they must be locked again
         if is_locked:
             await on.tell(deref(found), lock_element)
     for i in unread:
@@ -259,15 +261,15 @@ async def _back_to_the_directory(
 
 
 async def _settle(on: Runner, cparent: Cluster, cluster: Cluster, match: Match) -> Cluster | None:
-    """The epilogue of lookup and next (L873-881, L962-969): the cluster, resolved, or None and the cluster freed."""
+    """Finish lookup or next (L873-881, L962-969): return the resolved cluster, or free it and return None."""
     cluster.nchains = cparent.nchains
     holds = await _strike_out(on, cparent, cluster, match) if on.semantics.outvoted_members else True
     resolve(on, cluster)
     if not holds or not match.holds_something():
         for i in cluster.late():
-            await remove(on, cluster, i, is_known=holds)  # whatever it finds, locked
+            await remove(on, cluster, i, is_known=holds)  # a late member still locks whatever it finds
         if on.semantics.carried_references:
-            cluster.flags &= ~ClusterFlag.LOCKED  # whoever has another reference is left with no chain to unlock
+            cluster.flags &= ~ClusterFlag.LOCKED  # other references have no chain left to unlock
         await drop(on, cluster)
         return None
     follow(on, cluster, match.focus_slot)
@@ -275,17 +277,17 @@ async def _settle(on: Runner, cparent: Cluster, cluster: Cluster, match: Match) 
 
 
 def _refuse(cluster: Cluster) -> None:
-    """No quorum agrees what it is, or what is in it."""
+    """Mark the cluster inaccessible because no quorum agrees on its identity or contents."""
     cluster.error = Error.INCOMPLETE
     cluster.flags &= ~CLUSTER_RDOK & ~CLUSTER_WROK
 
 
 async def _strike_out(on: Runner, cparent: Cluster, cluster: Cluster, match: Match) -> bool:
-    """Remove the members whose answer does not hold from both clusters. False if none does: the parent says so."""
+    """Remove outvoted members from both clusters. If no answer won, set the parent's error and return False."""
     outvoted = match.outvoted()
     is_focus_late = any(item.owes and item.chain is cparent.focus for item in cparent.array)
     if is_focus_late:
-        cparent.focus = None  # its slot may come to hold another block
+        cparent.focus = None  # the late reply may move its slot to another block
     for i in range(cluster.nchains) if outvoted is None else outvoted:
         await remove(on, cluster, i, is_known=outvoted is not None)
     if outvoted is None:
@@ -305,11 +307,14 @@ async def _strike_out(on: Runner, cparent: Cluster, cluster: Cluster, match: Mat
 async def lookup(
     on: Runner, cparent: Cluster | None, key_next: int, key_beg: int, key_end: int, flags: int
 ) -> tuple[Cluster | None, int]:
-    """The first element that overlaps key_beg..key_end, or None, and the key at which to go on (L794-882).
+    """Return the first element that overlaps key_beg..key_end, or None, and the key to continue at (L794-882).
 
-    key_next: what the caller's variable holds before. flags: Lookup bits. The result is locked unless NOLOCK is given.
-    Raises KernelAssert L863 to L866 if the members found different elements; when repaired, those outvoted are removed
-    from both clusters, and if no majority agrees there is none, and the parent has an error.
+    key_next: the previous value of the caller's variable. flags: Lookup bits; the result is locked unless NOLOCK is
+    set.
+
+    Raises KernelAssert L863 to L866 if the members found different elements. When repaired, outvoted members are
+    removed
+    from both clusters instead; without a majority the result is None and the parent has an error.
     """
     parent = deref(cparent)
     await on.known(parent)
@@ -341,10 +346,10 @@ async def lookup(
 async def next(  # noqa: A001 - the original's name
     on: Runner, cparent: Cluster | None, cluster: Cluster | None, key_next: int, key_beg: int, key_end: int, flags: int
 ) -> tuple[Cluster | None, int]:
-    """The element behind the cluster's, in the cluster itself, or None, and the key at which to go on (L884-970).
+    """Advance the cluster to the next element. Return it, or None, and the key to continue at (L884-970).
 
-    The cluster is consumed when there is none. Arguments as for lookup. Raises KernelAssert L953 to L956 if the members
-    found different elements; when repaired, as lookup.
+    At the end of the scan the cluster is consumed. Arguments and repairs are as for lookup. Raises KernelAssert L953 to
+    L956 if the members found different elements.
     """
     cluster = deref(cluster)
     cluster.focus = None
@@ -384,7 +389,7 @@ async def next(  # noqa: A001 - the original's name
 
 
 async def _leave_who_moved(on: Runner, child: Cluster, cparent: Cluster, focus_slot: int | None) -> bool:
-    """Remove the members that are in another directory than what holds from both clusters. False if nothing holds."""
+    """Remove members whose directory differs from the majority's from both clusters. Return False without one."""
     directories = {i: identity_of(above) for i, above in cparent.members() if not above.error}
     holds = _what_holds(on, child, directories, focus_slot)
     for i in [i for i, directory in directories.items() if holds and directory not in holds]:
@@ -394,16 +399,16 @@ async def _leave_who_moved(on: Runner, child: Cluster, cparent: Cluster, focus_s
 
 
 def _is_above_its_pfs(cparent: Cluster) -> bool:
-    """A member is the super-root: the child is the root of the PFS that the cluster has the slots of."""
+    """Return whether a member is a super-root, which means that the child is the root of its PFS."""
     return any(above.pmp is not cparent.pmp for _, above in cparent.members())
 
 
 @cluster_must_be(rules.is_locked)
 @returns_a_cluster_that(rules.is_locked, rules.the_focus_is_none_or_a_member)
 async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
-    """The locked parent of a locked cluster, which stays locked; its focus follows the cluster's (L1205-1248).
+    """Return the locked parent of a locked cluster. Its focus follows the cluster's (L1205-1248).
 
-    Both are locked exclusively then. When repaired, either cluster's ``error`` tells that it cannot be used.
+    Both end up locked exclusively. When repaired, the caller must check the ``error`` of both.
     """
     semantics = on.semantics
     child = deref(cluster)
@@ -411,7 +416,7 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
     first: dict[int, Chain | None] = {}
 
     def let_go(chain: Chain) -> Chain | None:
-        """Parent before child is the lock order: the child is unlocked, and its parent stays in memory (L1229-1231)."""
+        """Reference the parent and unlock the child, because parents must be locked first (L1229-1231)."""
         above = chain.parent
         if above is not None:
             on.chains.ref(above)
@@ -422,7 +427,7 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
         first[i] = let_go(deref(cparent.array[i].chain))
 
     async def climb(i: int) -> tuple[Chain, Chain | None]:
-        """Lock both, and look again (L1232-1238)."""
+        """Lock the parent and the child, and retry if the child has moved (L1232-1238)."""
         item = cparent.array[i]
         chain = deref(item.chain)
         above = first[i] if semantics.released_children else let_go(chain)
@@ -441,7 +446,7 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
     quorum = on.quorum_of(cparent)
 
     def is_enough(answered: Collection[int]) -> bool:
-        """A super-root decides alone, so it is waited for."""
+        """Wait for a quorum, and always for a super-root, which decides alone."""
         return quorum is not None and quorum(answered) and not _is_above_its_pfs(cparent)
 
     cparent.flags = ClusterFlag.LOCKED
@@ -451,7 +456,7 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
         if not semantics.fresh_focus and child.focus is chain:
             cparent.focus = above
     if semantics.known_ddflag:
-        cparent.ddflag = 0  # what was found is the child
+        cparent.ddflag = 0  # the copied flag described the child
     slot = child.slot_of(child.focus)
     agreed = await _leave_who_moved(on, child, cparent, slot) if semantics.agreeing_parents else True
     if semantics.superroot_parents and _is_above_its_pfs(cparent):

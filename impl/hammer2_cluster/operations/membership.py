@@ -1,4 +1,4 @@
-"""Which members of a cluster count, and how one that failed is removed from it."""
+"""Which members of a cluster are trusted, readable and writable, and how a failed one is removed."""
 
 from collections.abc import Sequence
 
@@ -17,7 +17,7 @@ SOFT_AND_SUPROOT = SOFT_TYPES | {PfsType.SUPROOT}
 
 
 def believed(on: Runner, cluster: Cluster) -> list[int]:
-    """The members that may be believed: without error and, masters and slaves, at the tid of a quorum."""
+    """Return the trusted slots: those without an error and, for masters and slaves, at the quorum's tid."""
     slots = slots_of(on, cluster)
     agreed = quorum(slots, nmasters_of(on, cluster), on.semantics)
     return [
@@ -33,7 +33,7 @@ def believed(on: Runner, cluster: Cluster) -> list[int]:
 
 
 def _types(cluster: Cluster, hard: ClusterFlag, soft: ClusterFlag) -> set[int]:
-    """The PfsTypes whose members the decision lets be used, by the access that it grants: that of a quorum, or soft."""
+    """Return the PfsTypes that the cluster's hard and soft access flags allow to be used."""
     return {
         *(HARD_TYPES if cluster.flags & hard else ()),
         *(SOFT_TYPES if cluster.flags & soft else ()),
@@ -41,10 +41,10 @@ def _types(cluster: Cluster, hard: ClusterFlag, soft: ClusterFlag) -> set[int]:
 
 
 def readable(on: Runner, cluster: Cluster) -> Sequence[int]:
-    """The slots that a lookup asks: all in the seed, those that the decision lets be read and believed when repaired.
+    """Return the slots that a lookup asks: all in the original, the trusted and readable ones when repaired.
 
-    Members that owe an answer are among them, here and in what is written: what is sent to them queues behind, and
-    whoever turns out not to be in step has left the cluster by then.
+    Late members are included, here and in ``writable``. Their steps queue behind the outstanding one, and a member that
+    turns out to be out of sync leaves the cluster before they run.
     """
     if not on.semantics.believed_lookups:
         return range(cluster.nchains)
@@ -53,9 +53,9 @@ def readable(on: Runner, cluster: Cluster) -> Sequence[int]:
 
 
 def writable(on: Runner, cluster: Cluster, *, under: Cluster | None = None) -> Sequence[int]:
-    """The slots that a write goes to: all in the seed; when repaired, those that may be written now (C31, C83).
+    """Return the slots that a write goes to: all in the original, the writable ones when repaired (C31, C83).
 
-    under: the parents, if the write needs them; then theirs must be such slots too.
+    under: the parent cluster, if the write needs it. The slot must then be writable there too.
     """
     if not on.semantics.believed_writes:
         return range(cluster.nchains)
@@ -65,17 +65,17 @@ def writable(on: Runner, cluster: Cluster, *, under: Cluster | None = None) -> S
 
 
 def write_access(cluster: Cluster, under: Cluster | None = None) -> int:
-    """What the decisions on a cluster, and on its parents if they are needed, grant: the bits of WROK (L546-551)."""
+    """Return the WROK bits that the cluster, and its parent if given, both grant (L546-551)."""
     return CLUSTER_WROK & cluster.flags & (CLUSTER_WROK if under is None else under.flags)
 
 
 def takes_writes(above: Chain | None) -> bool:
-    """At a node: whether it can write under its parent. One that was late may have left, or met a block unread."""
+    """Return whether a node can write under this parent. A late member may have left or hit a read error."""
     return above is not None and above.error == 0
 
 
 def carry(on: Runner, was: Chain | None, now: Chain | None, refs: int) -> None:
-    """At a node: a slot may hold another chain, or none, after an exchange of one of its cluster's references."""
+    """Move a cluster's other references from ``was`` to ``now`` after its slot changed chains. Runs on the node."""
     if on.semantics.carried_references:
         for _ in range(refs - 1):
             if now is not None:
@@ -84,9 +84,9 @@ def carry(on: Runner, was: Chain | None, now: Chain | None, refs: int) -> None:
 
 
 def release(on: Runner, item: ClusterItem, locked: bool, refs: int, *, is_known: bool = True) -> None:
-    """A member that failed leaves: its cluster gives back the lock that it has on the chain, and all references.
+    """Empty a failed member's slot, releasing the cluster's lock and references on its chain.
 
-    is_known: whether anybody knows who is right; where nobody does, only what cannot be read has failed.
+    is_known: whether the vote had a winner. If not, only a member with an error is reported as failed.
     """
     chain = deref(item.chain)
     if is_known or chain.error:
@@ -99,10 +99,7 @@ def release(on: Runner, item: ClusterItem, locked: bool, refs: int, *, is_known:
 
 
 async def remove(on: Runner, cluster: Cluster, i: int, *, is_known: bool = True) -> None:
-    """Take a member that failed out of the cluster: release the cluster's lock on its chain and all its references.
-
-    is_known: as in release.
-    """
+    """Remove a failed member from the cluster by running ``release`` on its node."""
     locked = bool(cluster.flags & ClusterFlag.LOCKED)
     refs = cluster.refs
     item = cluster.array[i]
@@ -114,14 +111,14 @@ async def remove(on: Runner, cluster: Cluster, i: int, *, is_known: bool = True)
 
 
 def refusal(cluster: Cluster, granted: int) -> int:
-    """0 if the cluster may be written as it was granted, else the Error that says why not."""
+    """Return 0 if the cluster still has the granted write access, or else an Error."""
     return 0 if cluster.flags & granted else cluster.error or Error.INCOMPLETE
 
 
 async def settle_write(on: Runner, failed: Sequence[int], granted: int, *clusters: Cluster) -> int:
-    """After a write: remove the members that failed and decide anew.
+    """Remove the members on which a write failed, and resolve the clusters again.
 
-    granted: the access by which it was made. Returns the Error of the first cluster if that is lost.
+    Returns the first cluster's Error if it has lost ``granted``, the access under which the write was made.
     """
     for cluster in clusters:
         for i in failed:
@@ -132,14 +129,14 @@ async def settle_write(on: Runner, failed: Sequence[int], granted: int, *cluster
 
 
 def decide_anew(on: Runner, cluster: Cluster) -> None:
-    """Decide; among equals the focus stays where it was."""
+    """Resolve the cluster again, keeping the focus if it is still as good as any other member."""
     slot = cluster.slot_of(cluster.focus)
     resolve(on, cluster)
     follow(on, cluster, slot)
 
 
 def follow(on: Runner, cluster: Cluster, i: int | None) -> None:
-    """Let the focus be member i, if that one is as good as the member that resolve chose."""
+    """Move the focus to member i if that is as good as the member that resolve chose."""
     if not on.semantics.followed_focus or i not in believed(on, cluster):
         return
     if type_of(cluster, i) == type_of(cluster, deref(cluster.slot_of(cluster.focus))):
@@ -147,6 +144,6 @@ def follow(on: Runner, cluster: Cluster, i: int | None) -> None:
 
 
 def follow_moved_parent(on: Runner, cparent: Cluster, was: Chain | None, i: int) -> None:
-    """A parent slot that moved to a deeper block takes the parent's focus along."""
+    """Update the parent's focus after its slot moved to a deeper block."""
     if on.semantics.moved_parent and cparent.focus is was:
         cparent.focus = cparent.array[i].chain

@@ -1,4 +1,4 @@
-"""Making chains writable, and carrying what was edited in the focus to the rest (L620-755)."""
+"""Making chains writable, and copying edits from the focus to the other members (L620-755)."""
 
 from typing import NamedTuple
 
@@ -37,7 +37,7 @@ PFS_IDENTITY = (
     slice(INODE_PFS_TYPE, INODE_PFS_TYPE + 1),
     slice(INODE_PFS_CLID, INODE_PFS_FSID + 16),
 )
-"""What makes a root inode that of this node's PFS: subtype, type, cluster id and filesystem id."""
+"""The per-node fields of a PFS root inode: subtype, type, cluster id and filesystem id."""
 INODE_U = 0x200
 """offsetof(hammer2_inode_data_t, u): the block table, or embedded data."""
 TABLE = slice(INODE_U, INODE_U + EMBEDDED_BYTES)
@@ -52,8 +52,8 @@ async def resize(
 ) -> int:
     """Resize every present chain to 2^nradix bytes, under its own parent (L620-644). Data chains may lose buffers.
 
-    Returns 0; when repaired, an Error if too few members could be resized. Raises KernelAssert L632 or L633 if the two
-    clusters are not of one kind, L638 for a member without a parent.
+    Returns 0 or, when repaired, an Error if too few members were resized. Raises KernelAssert L632 or L633 if the two
+    clusters differ in PFS or size, and L638 for a member without a parent.
     """
     parents = deref(cparent)
     cluster = deref(cluster)
@@ -95,9 +95,9 @@ async def resize(
 )
 @void_in_the_seed
 async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
-    """Make the chains writable; if the focus errors, resolve again (L668-697). flags: Modify bits.
+    """Make the chains writable, and resolve again if the focus fails (L668-697). flags: Modify bits.
 
-    Returns 0; when repaired, an Error if too few members could be modified: nothing may be edited then.
+    Returns 0 or, when repaired, an Error if too few members were modified. The caller must not edit the data then.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -113,7 +113,7 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
     slots = writable(on, cluster)
     async for _, chain in on.ask(cluster, modify_member, slots=slots, until=on.quorum_of(cluster)):
         if chain.error and cluster.focus is chain:
-            resolve_again = True  # which says what error the cluster has: what L690 notes is overwritten
+            resolve_again = True  # resolve overwrites the error that L690 stores
     if resolve_again or on.semantics.rechecked_write:
         decide_anew(on, cluster)
     return refusal(cluster, granted) if on.semantics.rechecked_write else 0
@@ -133,10 +133,10 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
 @always(lambda cluster, result: result is None or result is cluster.focus, "the focus, or no chain")
 @always(lambda ip: ip.flags & InodeFlag.MODIFIED != 0, "the inode is marked whatever becomes of the chains (L659)")
 async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags: int) -> Chain | None:
-    """Mark the inode modified, modify its cluster, repoint the inode to it (L646-666).
+    """Mark the inode modified, modify its cluster, and repoint the inode to it (L646-666).
 
-    Returns the chain whose data is writable then: the focus; when repaired, None if modify fails. Raises
-    NullDereference without a focus, KernelAssert L1274 if it is not MODIFIED.
+    Returns the focus, whose data is now writable, or, when repaired, None if modify fails. Raises NullDereference
+    without a focus, and KernelAssert L1274 if it is not MODIFIED.
     """
     ip = deref(ip)
     ip.flags |= InodeFlag.MODIFIED
@@ -149,14 +149,14 @@ async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags
 
 
 class Edited(NamedTuple):
-    """What was edited in the focus, as it was when the copying began: other nodes read this, not the focus."""
+    """A copy of the edited focus, which the other nodes read instead of the focus itself."""
 
     type: int
     bytes: int
     data: bytearray | None
 
     def has_block_table(self) -> bool:
-        """Of an inode: its data is not embedded. Raises NullDereference without data."""
+        """Return whether this inode has a block table, not embedded data. Raises NullDereference without data."""
         return not deref(self.data)[INODE_OP_FLAGS] & OpFlag.DIRECTDATA
 
     @slow_contracts.require(lambda self: self.data is None or len(self.data) >= INODE_U)
@@ -168,9 +168,9 @@ class Edited(NamedTuple):
         "all, unless it is an inode with a block table",
     )
     def extent(self) -> int:
-        """How many bytes are the same on every node (L729-753): all, but for an inode's block table.
+        """Return the number of bytes to copy (L729-753): everything except an inode's block table.
 
-        Raises KernelPanic for types that consist of block tables, NullDereference without data.
+        Raises KernelPanic for types that consist of block tables, and NullDereference without data.
         """
         match self.type:
             case BrefType.INODE if self.has_block_table():
@@ -184,13 +184,13 @@ class Edited(NamedTuple):
 
 
 def copy_edited(semantics: Semantics, edited: Edited, data: bytearray) -> None:
-    """Make a member's data what was edited in the focus, as far as that is the same on every node."""
+    """Copy the node-independent part of the edited focus into a member's data."""
     n = edited.extent()
     before = bytes(data)
     data[:n] = deref(edited.data)[:n]
     if edited.type == BrefType.INODE:
         if semantics.fresh_block_table and edited.has_block_table() and before[INODE_OP_FLAGS] & OpFlag.DIRECTDATA:
-            data[TABLE] = bytes(EMBEDDED_BYTES)  # what stood there was embedded data, no table
+            data[TABLE] = bytes(EMBEDDED_BYTES)  # clear the old embedded data
         if semantics.own_identity and data[INODE_OP_FLAGS] & OpFlag.PFSROOT:
             for part in PFS_IDENTITY:
                 data[part] = before[part]
@@ -200,11 +200,12 @@ def copy_edited(semantics: Semantics, edited: Edited, data: bytearray) -> None:
 @success_means(rules.can_be_written)
 @void_in_the_seed
 async def modsync(on: Runner, cluster: Cluster | None) -> int:
-    """Copy what was edited in the focus to every other chain; block tables are never copied (L699-755).
+    """Copy the focus's data to every other chain, except for block tables (L699-755).
 
-    Returns 0; when repaired, an Error if too few members have it then. Raises NullDereference without a focus or data;
-    KernelAssert L720 if the focus is not MODIFIED, L726 if another chain is not, L727 if its size or type differs;
-    KernelPanic for a type that cannot be copied.
+    Returns 0 or, when repaired, an Error if too few members have the data. Raises NullDereference without a focus or
+    data; KernelAssert L720 if the focus is not MODIFIED, L726 if another chain is not, L727 if its size or type
+    differs;
+    and KernelPanic for a type that cannot be copied.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -218,7 +219,7 @@ async def modsync(on: Runner, cluster: Cluster | None) -> int:
         scan = deref(items[i].chain)
         alike = (scan.bytes, scan.bref.type) == (edited.bytes, edited.type)
         if tolerant:
-            if scan.data is None:  # modify had left it out; one that is late leaves by its error
+            if scan.data is None:  # modify did not load it; the error also removes a late member
                 scan.error = Error.IO
             if scan.error or not (scan.flags & ChainFlag.MODIFIED and alike):
                 return False

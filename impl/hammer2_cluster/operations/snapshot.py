@@ -1,4 +1,4 @@
-"""A PFS frozen as it is (L1095-1203)."""
+"""Creating a snapshot of a PFS (L1095-1203)."""
 
 from typing import NamedTuple
 
@@ -31,7 +31,7 @@ CLID = slice(INODE_PFS_CLID, INODE_PFS_CLID + UUID_BYTES)
 
 
 class Made(NamedTuple):
-    """A directory that inode_create made, locked."""
+    """A locked directory returned by inode_create."""
 
     ip: Inode
     cluster: Cluster
@@ -45,7 +45,7 @@ class Ids(NamedTuple):
 
 
 def _name_the_snapshot(on: Runner, chain: Chain, ids: Ids | None) -> None:
-    """Make a new directory the root of a PFS of its own (L1158-1174), with new ids or those of the nodes before."""
+    """Turn a new directory into a PFS root (L1158-1174), with the given ids or else new ones."""
     wipdata = deref(chain.data)
     wipdata[INODE_PFS_TYPE] = PfsType.MASTER
     wipdata[INODE_PFS_SUBTYPE] = PfsSubtype.SNAPSHOT
@@ -60,7 +60,7 @@ def _name_the_snapshot(on: Runner, chain: Chain, ids: Ids | None) -> None:
 async def _snapshot_at(
     on: Runner, ocluster: Cluster, ochain: Chain, name: str, ids: Ids | None = None
 ) -> tuple[int, Made | None]:
-    """The snapshot at the node of one chain: an Error, and what was made, still locked."""
+    """Create the snapshot on one chain's node. Return an Error and the new directory, still locked."""
     whole = on.semantics.whole_snapshot
     source, hmp = ochain.data, ochain.hmp
     if whole and source is None:
@@ -75,7 +75,7 @@ async def _snapshot_at(
     _name_the_snapshot(on, deref(chain), ids)
     for _, nchain in ncluster.members():
         nchain.bref.flags |= BrefFlag.PFSROOT
-        if on.semantics.dated_snapshot:  # no flush gives it one: it is in no PFS yet (L1182-1185)
+        if on.semantics.dated_snapshot:  # it is not in a PFS yet, so no flush assigns its tid (L1182-1185)
             nchain.bref.mirror_tid = ochain.bref.mirror_tid
     kkassert(whole or ocluster.nchains == 1, "L1192")
     deref(deref(chain).data)[TABLE] = deref(source)[TABLE]
@@ -91,7 +91,7 @@ async def _snapshot_at(
 
 
 async def _take_back(on: Runner, made: Made) -> None:
-    """Delete a directory again, because the snapshot has failed."""
+    """Delete the directory of a failed snapshot."""
     above = await parent(on, made.cluster)
     await detach(on, made.cluster, believed(on, above), Delete.PERMANENT)
     await unlock(on, above)
@@ -109,18 +109,18 @@ async def _release(on: Runner, made: Made) -> None:
     "without an Error, enough nodes have it: those that do not are removed",
 )
 async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
-    """A new PFS under the super-root with the flushed contents of the cluster (L1095-1203). Returns an Error.
+    """Create a PFS under the super-root with the cluster's flushed contents (L1095-1203). Return an Error.
 
-    Assumes that the filesystem was synced and that the original's inode is locked exclusively. The seed works on the
-    focus's device only; when repaired, on every node that may be written, each with its own block table, and where it
-    fails nothing is left of it. Raises KernelAssert L1192 unless the cluster has one member; NullDereference without a
+    Assumes that the filesystem was synced and that the source inode is locked exclusively. The original works only on
+    the focus's device. When repaired, it works on every writable node, each with its own block table, and a failure
+    leaves nothing behind. Raises KernelAssert L1192 unless the cluster has one member, and NullDereference without a
     focus, a device or data.
     """
     on.chains.kprintf_snapshot(name)
     on.chains.dirhash(name)
     cluster = deref(ocluster)
     granted = write_access(cluster)
-    above = await parent(on, cluster) if on.semantics.locked_superroot else None  # it is locked before what is below
+    above = await parent(on, cluster) if on.semantics.locked_superroot else None  # parents are locked first
     error = await _snapshot_under(on, above, cluster, name, granted)
     if above is not None:
         await unlock(on, above)
@@ -128,7 +128,7 @@ async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
 
 
 async def _snapshot_under(on: Runner, above: Cluster | None, cluster: Cluster, name: str, granted: int) -> int:
-    """The snapshot, in the seed at the focus's node; else at all that may be written, and whose super-root can be."""
+    """Create the snapshot on the focus's node or, when repaired, on all nodes with a writable chain and super-root."""
     if not on.semantics.whole_snapshot:
         error, made = await _snapshot_at(on, cluster, rdata(cluster), name)
         if made is not None:
@@ -136,7 +136,7 @@ async def _snapshot_under(on: Runner, above: Cluster | None, cluster: Cluster, n
         return error
     ids: Ids | None = None
     everywhere: list[tuple[int, int, Made | None]] = []
-    # parent() has waited for all, so whoever owes an answer now could not be read, and is about to leave.
+    # parent() waited for every member, so one that is late now failed its read and is about to leave.
     leaving = [] if above is None else [*above.late(), *cluster.late()]
     slots = [i for i in writable(on, cluster, under=above) if i not in leaving]
     failed = [i for i in writable(on, cluster) if i not in slots]

@@ -1,4 +1,4 @@
-"""Putting elements under parents and taking them away (L972-1093)."""
+"""Creating, renaming and deleting elements (L972-1093)."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -32,7 +32,7 @@ from hammer2_spec.vocabulary import BrefType, ClusterFlag, Delete, Error
 def _cluster_to_create(
     on: Runner, pmp: Pfs | None, cparent: Cluster | None, supplied: Cluster | None, type: int
 ) -> Cluster:
-    """The cluster supplied, or a locked one without chains (L988-995)."""
+    """Return the supplied cluster, or a new locked one without chains (L988-995)."""
     cluster = supplied
     if cluster is None:
         cluster = on.chains.kmalloc()
@@ -61,12 +61,14 @@ async def create(
     bytes: int,
     flags: int,
 ) -> tuple[int | None, Cluster | None]:
-    """A new element under each parent, or the supplied cluster's chains attached there (L972-1021).
+    """Create an element under each parent, or attach the supplied cluster's chains there (L972-1021).
 
-    Slots that are empty in a supplied cluster are skipped; in a new one all are filled. Returns an Error and the
-    cluster: in the seed the Error of the last creation, None where that variable was never set. When repaired, a node
-    that fails is removed from both clusters; if too few remain the Error says so, and what was created is taken back,
-    a new cluster released (None is returned for it). Raises KernelAssert L1010 if a node cannot create its chain.
+    Empty slots of a supplied cluster are skipped. Returns an Error and the cluster. The original returns the Error of
+    the last creation (None if it never set that variable), and raises KernelAssert L1010 if a node fails.
+
+    When repaired, a failing node is removed from both clusters. If too few remain, the creation is undone and an Error
+    is
+    returned; a new cluster is then released and returned as None.
     """
     cluster = _cluster_to_create(on, pmp, cparent, supplied, type)
     parent = deref(cparent)
@@ -107,8 +109,8 @@ async def create(
         error = await settle_write(on, failed, granted, cluster, parent)
         if error:
             await detach(on, cluster, slots, Delete.PERMANENT if supplied is None else 0)
-            decide_anew(on, parent)  # one whose entry could not be taken back has an error now
-            error = parent.error or error  # the directory says why; of a new element there may be nothing
+            decide_anew(on, parent)  # a member that could not undo the creation has an error now
+            error = parent.error or error  # prefer the directory's error: the new element may not exist
             if supplied is None:
                 await unlock(on, cluster)
             return error, supplied
@@ -119,10 +121,7 @@ async def create(
 
 
 async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
-    """Take back what is attached, now or late, each chain under its own parent, which must be locked.
-
-    flags: Delete bits.
-    """
+    """Delete each attached chain, including late ones, from its parent, which must be locked. flags: Delete bits."""
 
     async def detach_member(i: int) -> None:
         chain = deref(cluster.array[i].chain)
@@ -139,10 +138,11 @@ async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int)
 async def rename(
     on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int, key: tuple[int, int] | None
 ) -> int:
-    """Each chain under its new parent (L1023-1061).
+    """Attach each chain under its new parent (L1023-1061).
 
-    key: the new (key, keybits), which is all that is used of the C's bref; None where it is NULL. Returns 0; when
-    repaired, an Error if too few members could be moved. Raises KernelAssert L1058 if a slot changes meanwhile.
+    key: the new (key, keybits), the only fields that the C reads from its bref argument; None for NULL.
+
+    Returns 0 or, when repaired, an Error if too few members were moved. Raises KernelAssert L1058 if a slot changes.
     """
     cluster = deref(cluster)
     items = cluster.array
@@ -180,9 +180,9 @@ async def rename(
 @success_means(rules.can_be_written)
 @void_in_the_seed
 async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int) -> int:
-    """Delete each chain whose parent is the given one; print the mismatches (L1063-1093). flags: Delete bits.
+    """Delete each chain whose parent is the given one, and log mismatches (L1063-1093). flags: Delete bits.
 
-    Returns 0; when repaired, an Error if too few members could be deleted.
+    Returns 0 or, when repaired, an Error if too few members were deleted.
     """
     reported = on.semantics.reported_delete
     if cparent is None:
@@ -199,7 +199,7 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
         if chain.parent is not parent:
             on.chains.kprintf_parent_mismatch(chain, parent)
             return False
-        # The original takes NULL and NULL for a match: a chain that others detached, under an empty slot.
+        # The original treats two NULLs as a match: a chain that another client detached, under an empty slot.
         if reported and (i not in writable_parents or not takes_writes(parent)):
             return False
         await on.chains.delete(parent, chain, flags)
@@ -217,5 +217,5 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
     if not reported:
         return 0
     await on.known(parents)
-    decide_anew(on, parents)  # one that could not give up its entry has an error now
+    decide_anew(on, parents)  # a member that could not remove its entry has an error now
     return await settle_write(on, failed, granted, cluster)

@@ -1,6 +1,6 @@
-"""A block table: the entries of an inode, an indirect block or a volume, ascending by key, then empty ones.
+"""The block table of an inode, indirect block or volume: entries in key order, followed by empty ones.
 
-The table is a view: it reads and writes the bytes of the block that it is part of, so there is nothing to keep in step.
+A table is a view that reads and writes the bytes of its block directly.
 """
 
 import struct
@@ -13,7 +13,7 @@ _KEY = struct.Struct("<Q")
 
 
 class BlockTable:
-    """Entries at ``data[start:start + 64 * capacity]``; ranges of keys never overlap."""
+    """The entries at ``data[start:start + 64 * capacity]``. Their key ranges never overlap."""
 
     __slots__ = ("_data", "_start", "capacity")
 
@@ -26,8 +26,8 @@ class BlockTable:
         return self._start + index * BLOCKREF_BYTES
 
     def __len__(self) -> int:
-        """How many entries are not empty."""
-        first_empty = self._data[self._start : self._at(self.capacity) : BLOCKREF_BYTES].find(0)  # of their types
+        """Count the non-empty entries."""
+        first_empty = self._data[self._start : self._at(self.capacity) : BLOCKREF_BYTES].find(0)  # the type bytes
         return self.capacity if first_empty < 0 else first_empty
 
     def __getitem__(self, index: int) -> Entry:
@@ -38,7 +38,7 @@ class BlockTable:
             yield self[index]
 
     def first_from(self, key: int) -> int:
-        """The index of the first entry that ends at ``key`` or behind it; len(self) if there is none."""
+        """Return the index of the first entry that ends at or after ``key``, or len(self)."""
         low, high = 0, len(self)
         while low < high:
             middle = (low + high) // 2
@@ -51,7 +51,7 @@ class BlockTable:
         return low
 
     def find(self, key: int) -> int | None:
-        """The index of the entry that begins at exactly this key."""
+        """Return the index of the entry that starts at exactly this key."""
         index = self.first_from(key)
         return index if index < len(self) and self[index].key == key else None
 
@@ -61,7 +61,7 @@ class BlockTable:
         return self._data
 
     def insert(self, entry: Entry) -> None:
-        """Put an entry in its place. Raises ValueError if the table is full or the entry overlaps another one."""
+        """Insert an entry in key order. Raises ValueError if the table is full or the entry overlaps another."""
         count, index = len(self), self.first_from(entry.key)
         if count == self.capacity:
             raise ValueError(f"a block table of {count} entries is full")
@@ -74,7 +74,7 @@ class BlockTable:
         data[at : end + BLOCKREF_BYTES] = pack(entry) + data[at:end]
 
     def remove(self, index: int) -> Entry:
-        """Take an entry out; returns it."""
+        """Remove and return an entry."""
         entry = self[index]
         data = self._writable()
         at, end = self._at(index), self._at(len(self))
@@ -83,7 +83,7 @@ class BlockTable:
 
 
 def is_sound(table: BlockTable, key: int, keybits: int) -> bool:
-    """Whether entries ascend, do not overlap, lie within the keys of their block, and only empty ones follow them."""
+    """Return whether the entries are aligned, ascending, disjoint, within the block's range and without gaps."""
     previous = key - 1
     for entry in table:
         if entry.key <= previous or entry.key & ((1 << entry.keybits) - 1):

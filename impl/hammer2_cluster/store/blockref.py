@@ -1,4 +1,4 @@
-"""One entry of a block table, as bytes: 64 of them, with the original's fields (hammer2_blockref)."""
+"""The 64-byte block table entry, with the fields of hammer2_blockref."""
 
 import struct
 from typing import Final, NamedTuple
@@ -8,7 +8,7 @@ from hammer2_cluster.core.objects import Blockref
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, OFF_MASK_RADIX
 
 _FIELDS: Final = struct.Struct("<6B2x4Q24s")
-assert _FIELDS.size == BLOCKREF_BYTES  # noqa: S101 - two descriptions of one thing
+assert _FIELDS.size == BLOCKREF_BYTES  # noqa: S101 - the format must match the constant
 
 KEYBITS_AT: Final = 3
 KEY_AT: Final = 8
@@ -17,7 +17,7 @@ NO_CHECK: Final = bytes(24)
 
 
 class Entry(NamedTuple):
-    """What a table says of a block."""
+    """A block table entry."""
 
     type: int
     methods: int
@@ -38,7 +38,7 @@ class Entry(NamedTuple):
 
     @property
     def offset(self) -> int:
-        """Where the block begins, in bytes."""
+        """The block's byte offset."""
         return offset_of(self.data_off)
 
     @property
@@ -50,14 +50,14 @@ class Entry(NamedTuple):
 @slow_contracts.require(lambda key, keybits: key >= 0 and 0 <= keybits <= 64)
 @slow_contracts.ensure(lambda key, keybits, result: result >= key and result - key + 1 == 2**keybits)
 def last_key(key: int, keybits: int) -> int:
-    """The last key of the range that begins at ``key`` and has 2^keybits keys."""
+    """Return the last of the 2^keybits keys that start at ``key``."""
     return key + (1 << keybits) - 1
 
 
 @slow_contracts.require(lambda data_off: data_off >= 0)
 @slow_contracts.ensure(lambda data_off, result: result == (2 ** (data_off % 64) if data_off % 64 else 0))
 def size_of(data_off: int) -> int:
-    """The size in bytes that a media offset's radix says; 0 for no block."""
+    """Return the size in bytes that a media offset's radix encodes, or 0 for no block."""
     radix = data_off & OFF_MASK_RADIX
     return 1 << radix if radix else 0
 
@@ -65,12 +65,12 @@ def size_of(data_off: int) -> int:
 @slow_contracts.require(lambda data_off: data_off >= 0)
 @slow_contracts.ensure(lambda data_off, result: result % 64 == 0 and 0 <= data_off - result < 64)
 def offset_of(data_off: int) -> int:
-    """Where a block begins, in bytes: its media offset without the radix."""
+    """Return a media offset without its radix bits."""
     return data_off - (data_off & OFF_MASK_RADIX)
 
 
 def entry_of(bref: Blockref, check: bytes) -> Entry:
-    """A chain's blockref and check code as a table entry."""
+    """Convert a blockref and check code to a table entry."""
     return Entry(
         bref.type,
         bref.methods,
@@ -87,15 +87,15 @@ def entry_of(bref: Blockref, check: bytes) -> Entry:
 
 
 def bref_of(entry: Entry) -> Blockref:
-    """A table entry as a chain's blockref."""
+    """Convert a table entry to a blockref."""
     return Blockref(*entry[:-1])
 
 
 def pack(entry: Entry) -> bytes:
-    """To bytes."""
+    """Serialize an entry."""
     return _FIELDS.pack(*entry)
 
 
 def unpack(table: bytes | bytearray, offset: int) -> Entry:
-    """From 64 bytes at an offset."""
+    """Parse the entry at an offset."""
     return Entry(*_FIELDS.unpack_from(table, offset))

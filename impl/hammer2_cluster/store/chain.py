@@ -1,4 +1,4 @@
-"""A blockref of one node in memory, with what the original's hammer2_chain_core holds: children, lock, data."""
+"""A blockref in memory, with the children, lock and data of hammer2_chain_core."""
 
 from bisect import bisect_left, insort
 from dataclasses import dataclass, field
@@ -19,7 +19,7 @@ HAS_TABLE: Final = frozenset({BrefType.INODE, BrefType.INDIRECT, BrefType.VOLUME
 
 
 class Children:
-    """The chains in memory below one parent, by key; their ranges never overlap."""
+    """The in-memory children of one chain, by key. Their ranges never overlap."""
 
     __slots__ = ("_by_key", "_keys")
 
@@ -31,22 +31,22 @@ class Children:
         return len(self._keys)
 
     def all(self) -> "list[StoredChain]":
-        """In order of their keys; a list of its own, that stays as it is."""
+        """Return a new list of the children in key order."""
         return [self._by_key[key] for key in self._keys]
 
     def get(self, key: int) -> "StoredChain | None":
-        """The one that begins at exactly this key."""
+        """Return the child that starts at exactly this key."""
         return self._by_key.get(key)
 
     def first_from(self, key: int) -> "StoredChain | None":
-        """The first one that ends at ``key`` or behind it."""
+        """Return the first child that ends at or after ``key``."""
         at = bisect_left(self._keys, key)
         if at and self._by_key[self._keys[at - 1]].last >= key:
             at -= 1
         return self._by_key[self._keys[at]] if at < len(self._keys) else None
 
     def add(self, child: "StoredChain") -> None:
-        """One more. Raises ValueError if its keys overlap those of another one."""
+        """Add a child. Raises ValueError if it overlaps another."""
         key = child.bref.key
         near = self.first_from(key)
         if near is not None and near.bref.key <= child.last:
@@ -55,7 +55,7 @@ class Children:
         insort(self._keys, key)
 
     def remove(self, child: "StoredChain") -> None:
-        """One less."""
+        """Remove a child."""
         del self._by_key[child.bref.key]
         del self._keys[bisect_left(self._keys, child.bref.key)]
 
@@ -66,22 +66,22 @@ class StoredChain(Chain):
 
     volume: "Volume" = field(kw_only=True, repr=False)
     check: bytes = NO_CHECK
-    """The check code of the block, as its parent's table says."""
+    """The block's check code, from its parent's table."""
     children: Children = field(default_factory=Children, repr=False)
     lock: ChainLock = field(default_factory=ChainLock, repr=False)
     buffer: bytearray | None = field(default=None, repr=False)
-    """Content that is newer than the medium's, while nobody has the chain locked."""
+    """Unwritten content, kept here while the chain is unlocked."""
     written: bool = False
-    """MODIFIED, but the content is on the medium already, written behind the caller's back."""
+    """Whether write-behind has already written this MODIFIED chain."""
     stamp: int | None = None
-    """The mirror_tid that the next flush gives it instead of the flush's own: it was copied from another node."""
+    """The mirror_tid to keep at the next flush, because the chain was copied from another node."""
     promised: int = 0
-    """Bytes that are set aside for the copy that the next flush makes of this chain."""
+    """Bytes reserved for the copy that the next flush makes of this chain."""
 
     def subtree(self) -> "list[StoredChain]":
-        """It, and all chains below it that are in memory, parents before their children."""
+        """Return this chain and its in-memory descendants, parents first."""
         found = [self]
-        for chain in found:  # grows meanwhile
+        for chain in found:  # the list grows during the loop
             found.extend(chain.children.all())
         return found
 
@@ -96,41 +96,41 @@ class StoredChain(Chain):
         return self.buffer if self.data is None else self.data
 
     def has_table(self) -> bool:
-        """Whether there are blocks below it; its content must be in memory if it is an inode."""
+        """Return whether the chain has a block table. An inode's content must be in memory."""
         if self.bref.type == BrefType.INODE:
             content = self.content
             return content is not None and not is_direct(content)
         return self.bref.type in HAS_TABLE
 
     def table(self) -> BlockTable:
-        """The block table within its content, which must be in memory."""
+        """Return the chain's block table. Its content must be in memory."""
         content = self.content
         if content is None:
             raise RuntimeError(f"{self.name} has no content in memory")
         return table_in(self.bref.type, content)
 
     def entry(self) -> Entry:
-        """What its parent's table should say of it."""
+        """Return the chain's entry for its parent's table."""
         return entry_of(self.bref, self.check)
 
     @property
     def name(self) -> str:
-        """For messages."""
+        """The chain's node and location, for messages."""
         return f"{self.volume.name}: {self.place}"
 
     @property
     def place(self) -> str:
-        """For messages about its node."""
+        """The chain's location, for messages."""
         kind = BrefType(self.bref.type).name.lower().replace("_", " ")
         return f"{kind} {self.bref.key:#x} at block {self.bref.data_off & ~0x3F:#x}"
 
     def is_boundary(self) -> bool:
-        """Whether it is the root of a PFS that is mounted: a flush from above does not enter."""
+        """Return whether this is the root of a mounted PFS, where a flush from above stops."""
         return bool(self.flags & ChainFlag.PFSBOUNDARY) and self.pmp is not None
 
 
 def table_in(kind: int, content: bytes | bytearray) -> BlockTable:
-    """The block table within the content of a block of this type."""
+    """Return the block table inside a block of this type."""
     if kind == BrefType.INODE:
         return BlockTable(content, TABLE_AT, INODE_CAPACITY)
     if kind == BrefType.VOLUME:

@@ -1,4 +1,4 @@
-"""The nodes of a cluster as the chain layer that the cluster operations call."""
+"""ChainLayer implemented on the volumes of a cluster."""
 
 import sys
 from collections.abc import Callable, Coroutine, Sequence
@@ -32,7 +32,7 @@ Uuids = Callable[[int, int], bytes]
 
 
 def at_once(operation: Coroutine[Any, Any, Result]) -> Result:
-    """The result of something that the Protocol does not let wait. Raises WouldWaitError if it does."""
+    """Run a coroutine that must not wait, and return its result. Raises WouldWaitError if it does wait."""
     try:
         operation.send(None)
     except StopIteration as stop:
@@ -43,92 +43,92 @@ def at_once(operation: Coroutine[Any, Any, Result]) -> Result:
 
 
 def own(chain: Chain) -> StoredChain:
-    """A chain of this layer. Raises TypeError for one of another layer."""
+    """Downcast a chain to StoredChain. Raises TypeError for a chain of another layer."""
     if not isinstance(chain, StoredChain):
         raise TypeError(f"chain {chain.id} is not stored")
     return chain
 
 
 def dirhash(name: bytes) -> int:
-    """The first of the keys at which an entry of this name may stand; the last is ``dirhash | DIRHASH_LOMASK``."""
+    """Return the first key that an entry of this name may have. The last is ``dirhash | DIRHASH_LOMASK``."""
     return (crc64.xz(name) | DIRHASH_VISIBLE) & DIRHASH_HIMASK | DIRHASH_FORCED
 
 
 def no_uuids(hmp: int, offset: int) -> bytes:
-    """For layers on which nobody makes snapshots."""
+    """Refuse to make an id. This is the default for layers that never create snapshots."""
     raise NotImplementedError(f"node {hmp}: no source of unique ids was given, for field {offset:#x}")
 
 
 class StoredChains:
-    """hammer2_chain.c and its neighbours, on volumes."""
+    """ChainLayer on volumes. The protocol states each method's assumptions and guarantees."""
 
     def __init__(
         self, volumes: Sequence[Volume | None], waiting: Waiting | None = None, uuids: Uuids = no_uuids
     ) -> None:
         self.volumes: Final = list(volumes)
-        """By hmp; None where a node is not there."""
+        """Indexed by hmp; None for a missing node."""
         self.waiting: Final[Waiting] = waiting or NeverWaits()
         self.uuids = uuids
         self.flush_tid = 0
-        """What the next flush stamps on blocks. Who hands out tids says so here before."""
+        """The tid that the next flush stamps on blocks. The caller sets it beforehand."""
         self.messages: Final[list[str]] = []
-        """What was printed on the console."""
+        """Console messages."""
         self.reads: Final[dict[int, int]] = {}
-        """Reads that load_async counted, by BrefType."""
+        """The number of reads by load_async, by BrefType."""
         self._cluster_ids = iter(range(sys.maxsize))  # unlike itertools.count, it can be copied
         self._inode_ids = iter(range(sys.maxsize))
 
     # ---- Kernel
 
     def kmalloc(self) -> Cluster:
-        """As Kernel.kmalloc."""
+        """Allocate a cluster."""
         return Cluster(next(self._cluster_ids))
 
     def kfree(self, cluster: Cluster) -> None:
-        """Nothing to do: Python collects it."""
+        """Do nothing: Python frees the cluster."""
 
     def kprintf_already_locked(self, cluster: Cluster) -> None:
-        """As Kernel."""
+        """Log an attempt to lock a locked cluster."""
         self.messages.append(f"hammer2_cluster_lock: cluster {cluster.id} already locked!")
 
     def kprintf_not_locked(self, cluster: Cluster) -> None:
-        """As Kernel."""
+        """Log an attempt to unlock an unlocked cluster."""
         self.messages.append(f"hammer2_cluster_unlock: cluster {cluster.id} not locked")
 
     def kprintf_cparent_null(self) -> None:
-        """As Kernel."""
+        """Log a delete without a parent."""
         self.messages.append("cparent is NULL")
 
     def kprintf_parent_mismatch(self, chain: Chain, against: Chain | None) -> None:
-        """As Kernel."""
+        """Log a delete under the wrong parent."""
         parent, other = (None if one is None else one.id for one in (chain.parent, against))
         self.messages.append(
             f"hammer2_cluster_delete: parent mismatch chain={chain.id} parent={parent} against={other}"
         )
 
     def kprintf_snapshot(self, name: str) -> None:
-        """As Kernel."""
+        """Log the start of a snapshot."""
         self.messages.append(f"snapshot {name}")
 
     def tsleep(self, ident: Chain | None, ticks: int) -> None:
-        """A plain call cannot wait here: the clock stands still."""
+        """Do nothing: a plain method cannot wait."""
 
     # ---- references and locks
 
     def ref(self, chain: Chain) -> None:
-        """As ChainLayer."""
+        """Add a reference."""
         own(chain).volume.ref(own(chain))
 
     def drop(self, chain: Chain) -> None:
-        """As ChainLayer."""
+        """Drop a reference."""
         own(chain).volume.drop(own(chain))
 
     async def lock(self, chain: Chain, how: int) -> None:
-        """As ChainLayer."""
+        """Lock a chain."""
         await own(chain).volume.lock(own(chain), how)
 
     def unlock(self, chain: Chain) -> None:
-        """As ChainLayer."""
+        """Unlock a chain."""
         own(chain).volume.unlock(own(chain))
 
     # ---- lookups
@@ -136,7 +136,7 @@ class StoredChains:
     async def lookup(
         self, parent: ClusterItem, key_next: int, key_beg: int, key_end: int, flags: int
     ) -> tuple[Chain | None, int]:
-        """As ChainLayer."""
+        """Find the first entry in a range of keys."""
         return await lookup.lookup(parent, key_next, key_beg, key_end, flags)
 
     async def next(
@@ -144,11 +144,11 @@ class StoredChains:
         parent: ClusterItem,
         chain: Chain,
         key_next: int,
-        key_beg: int,  # noqa: ARG002 - the chain says where to go on
+        key_beg: int,  # noqa: ARG002 - the scan continues after the chain
         key_end: int,
         flags: int,
     ) -> tuple[Chain | None, int]:
-        """As ChainLayer."""
+        """Find the entry after a chain."""
         return await lookup.next_entry(parent, own(chain), key_next, key_end, flags)
 
     # ---- modifying
@@ -164,7 +164,7 @@ class StoredChains:
         bytes: int,
         flags: int,
     ) -> int:
-        """As ChainLayer."""
+        """Create or attach a chain."""
         child = None if item.chain is None else own(item.chain)
         await lookup.stored(parent).volume.write_behind()
         bref = Blockref(type, key=key, keybits=keybits)
@@ -172,56 +172,56 @@ class StoredChains:
         return error
 
     async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:
-        """As ChainLayer."""
+        """Attach a chain under a new parent."""
         await insertion.rename(parent, own(chain), bref, flags)
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
-        """As ChainLayer. A chain without a parent is deleted already."""
+        """Delete a chain. One without a parent is already deleted."""
         if parent is not None:
             await deletion.delete(own(parent), own(chain), flags)
 
     async def modify(self, chain: Chain, flags: int) -> None:
-        """As ChainLayer."""
+        """Make a chain writable."""
         await modification.modify(own(chain), flags)
 
     async def resize(self, ip: Inode | None, parent: Chain, chain: Chain, nradix: int, flags: int) -> None:  # noqa: ARG002 - a chain is resized where it is
-        """As ChainLayer: the content is cut, or followed by zeros."""
+        """Resize a chain, truncating its content or padding it with zeros."""
         await modification.modify(own(chain), flags, nradix)
 
     def setflush(self, chain: Chain) -> None:
-        """As ChainLayer."""
+        """Mark the path to a chain for the next flush."""
         modification.setflush(own(chain))
 
     async def flush(self, chain: Chain) -> None:
-        """As ChainLayer, with flush_tid."""
+        """Flush a chain with ``flush_tid``."""
         await flush.flush(own(chain), self.flush_tid)
 
     async def sync(self, chain: Chain) -> None:
-        """Make what was flushed on the chain's node durable: super-root, freemap, volume header."""
+        """Make the flushed changes on the chain's node durable: super-root, freemap and volume header."""
         await flush.sync(own(chain).volume, self.flush_tid)
 
     async def prepare(self, chain: Chain) -> None:
-        """As sync, but so that it can be undone."""
+        """Run the first phase of a sync, which can still be undone."""
         await flush.prepare(own(chain).volume, self.flush_tid)
 
     async def confirm(self, chain: Chain) -> None:
-        """All nodes have prepared."""
+        """Run the second phase of a sync, after all nodes have prepared."""
         await flush.confirm(own(chain).volume)
 
-    # ---- neighbours
+    # ---- inodes and device buffers
 
     def inode_repoint(self, ip: Inode, cluster: Cluster) -> None:
-        """Nothing to do: an inode here has no cluster of its own."""
+        """Do nothing: inodes here have no cluster of their own."""
 
     def vsetisdirty(self, ip: Inode) -> None:
-        """Nothing to do: there are no vnodes."""
+        """Do nothing: there are no vnodes."""
 
     def dirhash(self, name: str) -> int:
-        """As ChainLayer; bytes that are no UTF-8 come as surrogates."""
+        """Return the key of a name, in which surrogates stand for bytes that are not UTF-8."""
         return dirhash(name.encode("utf-8", "surrogateescape"))
 
     async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
-        """As ChainLayer."""
+        """Create a directory under a node's super-root."""
         volume = self.volumes[hmp]
         if volume is None or volume.super_root is None:
             return None, None, Error.IO
@@ -230,14 +230,14 @@ class StoredChains:
             return None, None, error
         cluster = self.kmalloc()
         cluster.refs = cluster.nchains = 1
-        cluster.flags = ClusterFlag.LOCKED | ClusterFlag.WRHARD | ClusterFlag.RDHARD  # as a super-root's is resolved
+        cluster.flags = ClusterFlag.LOCKED | ClusterFlag.WRHARD | ClusterFlag.RDHARD  # as for a resolved super-root
         cluster.array[0].chain = cluster.focus = chain
         return Inode(next(self._inode_ids), vp=False), cluster, Error.NONE
 
     async def _create_under(
         self, volume: Volume, root: StoredChain, name: str, flags: int
     ) -> tuple[int, StoredChain | None]:
-        """A directory inode, locked, at the first key that the name may have and nobody has."""
+        """Create a locked directory inode at the name's first free key."""
         key = self.dirhash(name)
         item = ClusterItem(root)
         await volume.lock(root, Resolve.ALWAYS)
@@ -259,25 +259,25 @@ class StoredChains:
         return error, chain
 
     def inode_unlock_ex(self, ip: Inode, cluster: Cluster) -> None:
-        """Nothing to do: the cluster is all that inode_create locked."""
+        """Do nothing: inode_create locks only the cluster."""
 
     def uuidgen(self, chain: Chain, offset: int) -> None:
-        """As ChainLayer."""
+        """Write a unique id into a chain's data."""
         stored = own(chain)
         if stored.data is not None:
             stored.data[offset : offset + UUID_BYTES] = self.uuids(stored.volume.hmp, offset)
 
     def adjreadcounter(self, chain: Chain) -> None:
-        """As ChainLayer."""
+        """Count a read."""
         self.reads[chain.bref.type] = self.reads.get(chain.bref.type, 0) + 1
 
     def io_getblk(self, iocb: Iocb) -> None:
-        """As ChainLayer: reads now, then calls back."""
+        """Read a chain immediately, then call back."""
         if iocb.chain is not None:
             at_once(own(iocb.chain).volume.load(own(iocb.chain)))
             iocb.error = iocb.chain.error
         iocb.callback(iocb)
 
     def callback(self, iocb: Iocb) -> None:
-        """As ChainLayer."""
+        """Call the control block's callback."""
         iocb.callback(iocb)

@@ -1,4 +1,4 @@
-"""Check codes: what a blockref says of the content of its block."""
+"""Check codes: the block checksums stored in blockrefs."""
 
 import hashlib
 from collections.abc import Callable
@@ -10,7 +10,7 @@ from hammer2_cluster.core import slow_contracts
 from hammer2_spec.vocabulary import Check
 
 CHECK_BYTES: Final = 24
-"""Room for a check code in a blockref; shorter ones are followed by zeros."""
+"""The size of a blockref's check field. Shorter codes are padded with zeros."""
 
 
 def _crc32c(data: bytes | bytearray) -> bytes:
@@ -36,19 +36,19 @@ _ALGORITHMS: Final[dict[int, Callable[[bytes | bytearray], bytes]]] = {
 @slow_contracts.require(lambda methods: 0 <= methods <= 255)
 @slow_contracts.ensure(lambda methods, result: methods == 16 * result + methods % 16)
 def algorithm(methods: int) -> int:
-    """The check algorithm in a blockref's methods byte."""
+    """Return the check algorithm in a blockref's methods byte."""
     return methods >> 4
 
 
 def check_code(methods: int, data: bytes | bytearray) -> bytes:
-    """The 24 bytes that a blockref with these methods holds for this content.
+    """Compute the 24-byte check code of a block.
 
-    methods: the algorithm is the upper nibble. NONE, DISABLED and numbers without a meaning give zeros.
+    methods: the upper nibble is the algorithm. NONE, DISABLED and unknown algorithms give zeros.
     """
     compute = _ALGORITHMS.get(algorithm(methods))
     return (compute(data) if compute else b"").ljust(CHECK_BYTES, b"\0")
 
 
 def matches(methods: int, check: bytes, data: bytes | bytearray) -> bool:
-    """Whether the content is what the check code says; always, where the algorithm checks nothing."""
+    """Return whether the content matches the check code, or the algorithm checks nothing."""
     return algorithm(methods) not in _ALGORITHMS or check_code(methods, data) == check

@@ -1,4 +1,4 @@
-"""Taking chains away: hammer2_chain_delete, and what becomes of them."""
+"""hammer2_chain_delete, and the destruction of deleted chains."""
 
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.lookup import first_entry
@@ -8,13 +8,13 @@ from hammer2_spec.vocabulary import BrefType, ChainFlag, Delete
 
 
 async def delete(parent: StoredChain, chain: StoredChain, flags: int) -> None:
-    """As ChainLayer.delete. Idempotent. The blocks come free when the table that referred to them is gone."""
+    """Delete a chain, idempotently. Its blocks are freed when the table that referred to them is."""
     if chain.flags & ChainFlag.DELETED:
         return
     if chain.flags & ChainFlag.BMAPPED:
         await modify(parent)
         if parent.error:
-            return  # the volume has failed: nothing of this will be written
+            return  # the volume has failed, so nothing will be written
         index = parent.table().find(chain.bref.key)
         if index is not None:
             parent.table().remove(index)
@@ -41,7 +41,7 @@ async def delete_table(parent: StoredChain, first: int, last: int) -> bool:
 
 
 def destroy(top: StoredChain) -> None:
-    """Below a detached chain nothing will be written: dirty content is thrown away, unused storage given back."""
+    """Discard the unwritten content and unused storage of a detached subtree."""
     volume = top.volume
     volume.detached.discard(top)
     waiting = [top]
@@ -62,7 +62,7 @@ def destroy(top: StoredChain) -> None:
 
 
 def is_detached(chain: StoredChain) -> bool:
-    """Whether no way leads from the root to it."""
+    """Return whether a chain is unreachable from the volume's root."""
     top = chain
     while (above := parent_of(top)) is not None:
         top = above

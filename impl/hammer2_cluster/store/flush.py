@@ -1,8 +1,8 @@
-"""Making it durable: hammer2_flush for one topology, and the sync of a volume, which ends in the volume header.
+"""hammer2_flush for one topology, and the sync that makes a volume durable.
 
-A flush writes every modified block below a chain, children first, to new storage; each block that is written modifies
-its parent, up to the root of the PFS and into the super-root's table. None of this can be seen on the medium until the
-sync writes the header. Whatever fails on the way, the medium holds what the last header leads to.
+A flush writes every modified block below a chain to new storage, children first. Each written block modifies its
+parent, up to the PFS root and the super-root's table. None of this is reachable on the device until the sync writes the
+volume header, so after any failure the device still holds the tree of the last header.
 """
 
 from hammer2_cluster.core.outcomes import deref
@@ -19,14 +19,14 @@ from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, OFF_MASK, SET_COUNT, BrefT
 
 
 def _to_flush(chain: StoredChain) -> list[StoredChain]:
-    """The children that have something to write, or lead to some; not a mounted PFS, which has flushes of its own."""
+    """Return the children that need flushing, except mounted PFSs, which are flushed separately."""
     return [child for child in chain.children.all() if child.flags & CHAIN_FLUSH_MASK and not child.is_boundary()]
 
 
 def _children_first(top: StoredChain) -> list[StoredChain]:
-    """All that has to be visited, parents behind their children."""
+    """Return the chains to flush, children first."""
     order = [top]
-    for chain in order:  # grows meanwhile
+    for chain in order:  # the list grows during the loop
         if chain.flags & ChainFlag.ONFLUSH:
             chain.flags &= ~ChainFlag.ONFLUSH
             order.extend(_to_flush(chain))
@@ -34,9 +34,9 @@ def _children_first(top: StoredChain) -> list[StoredChain]:
 
 
 async def flush(top: StoredChain, tid: int, *, only_below: bool = False) -> None:
-    """As ChainLayer.flush; tid: what the PFS's blocks will carry as mirror_tid. only_below: all but the chain itself.
+    """Flush a chain and its subtree, with ``tid`` as the new mirror_tid. ``only_below`` leaves out the chain itself.
 
-    On a volume that has failed nothing is written (L1411-1414). Raises ValueError if the tid is behind one used before.
+    Nothing is written to a failed volume (L1411-1414). Raises ValueError if the tid is lower than an earlier one.
     """
     volume = top.volume
     if volume.failed:
@@ -57,7 +57,7 @@ async def flush(top: StoredChain, tid: int, *, only_below: bool = False) -> None
 
 
 async def _flush_one(chain: StoredChain, tid: int) -> None:
-    """Write one block, and let its parent's table say so. Raises DeviceError."""
+    """Write one block and update its parent's table. Raises DeviceError."""
     volume = chain.volume
     await volume.lock(chain, Resolve.NEVER)
     try:
@@ -75,7 +75,7 @@ async def _flush_one(chain: StoredChain, tid: int) -> None:
 
 
 def _is_empty_indirect(chain: StoredChain) -> bool:
-    """Whether it is an indirect block with nothing below it, which nobody but the flush has in hand."""
+    """Return whether a chain is an empty indirect block that only the flush refers to."""
     if chain.bref.type != BrefType.INDIRECT or not chain.flags & ChainFlag.MODIFIED or len(chain.children):
         return False
     held = 2 + bool(chain.flags & ChainFlag.UPDATE)  # MODIFIED, the lock of the flush, UPDATE
@@ -83,12 +83,12 @@ def _is_empty_indirect(chain: StoredChain) -> bool:
 
 
 async def _collapse(chain: StoredChain) -> bool:
-    """Delete an empty indirect block instead of writing it. The original of 2015 keeps them."""
+    """Delete an empty indirect block instead of writing it. The 2015 original keeps them."""
     volume = chain.volume
     volume.ref(chain)
     parent = await _lock_parent(chain)
     if parent is not None:
-        if len(chain.children) == len(chain.table()) == 0:  # still, for it was not locked meanwhile
+        if len(chain.children) == len(chain.table()) == 0:  # check again: it was briefly unlocked
             await delete(parent, chain, Delete.PERMANENT)
         volume.unlock(parent)
     volume.drop(chain)
@@ -98,7 +98,7 @@ async def _collapse(chain: StoredChain) -> bool:
 
 
 async def _write(chain: StoredChain, tid: int) -> None:
-    """The block itself, and what it refers to is counted. Raises DeviceError."""
+    """Write a block, and count the references in its table. Raises DeviceError."""
     volume = chain.volume
     if chain.pmp is not None:
         chain.bref.mirror_tid = tid if chain.stamp is None else chain.stamp
@@ -123,7 +123,7 @@ async def _write(chain: StoredChain, tid: int) -> None:
 
 
 async def _lock_parent(chain: StoredChain) -> StoredChain | None:
-    """Parent before child: let go of the chain, lock both, look again."""
+    """Lock a chain's parent in lock order: unlock the chain, lock both, and retry if it has moved."""
     volume = chain.volume
     while (parent := parent_of(chain)) is not None:
         volume.ref(parent)
@@ -137,9 +137,9 @@ async def _lock_parent(chain: StoredChain) -> StoredChain | None:
 
 
 async def _update_parent(chain: StoredChain, tid: int) -> None:
-    """The entry in the parent's table becomes the chain's blockref as it is now. Raises DeviceError.
+    """Store a chain's current blockref in its parent's table. Raises DeviceError.
 
-    Whoever has changed the chain while it was not locked has moved it: it is written once more, where it is now.
+    If another client modified the chain while it was unlocked, it has new storage and is written again.
     """
     volume = chain.volume
     volume.ref(chain)
@@ -174,16 +174,16 @@ async def restamp(root: StoredChain, tid: int) -> None:
 
 
 async def sync(volume: Volume, tid: int) -> None:
-    """Make what was flushed durable on one node, whatever others do (hammer2_vfs_sync, for one device).
+    """Make one node's flushed changes durable, independently of the others (hammer2_vfs_sync for one device).
 
-    ``volume.failed`` says if that was not possible.
+    A failure is reported in ``volume.failed``.
     """
     await prepare(volume, tid)
     await confirm(volume)
 
 
 async def sync_beside(volume: Volume) -> None:
-    """Make durable what was changed beside the versions: the volume stays at its tid. Raises DeviceError."""
+    """Make changes outside the versioned tree durable, keeping the volume's tid. Raises DeviceError."""
     async with volume.settling():
         await sync(volume, volume.header.mirror_tid)
     if volume.failed is not None:
@@ -191,13 +191,13 @@ async def sync_beside(volume: Volume) -> None:
 
 
 async def prepare(volume: Volume, tid: int) -> None:
-    """Write the super-root topology, the freemap and the first copy of the header: all is durable, and can be undone.
+    """Durably write the super-root topology, the freemap and the first copy of the header.
 
-    Until it is confirmed, opening the volume may lead back to the generation before.
+    Until this is confirmed, opening the volume may roll back to the previous generation.
     """
-    if volume.failed:  # then whoever made it fail may still have locks on it
+    if volume.failed:  # the client that hit the failure may still hold locks
         return
-    async with volume.locked(volume.vchain):  # one generation at a time: a session and a resynchronization may be at it
+    async with volume.locked(volume.vchain):  # a session and a resync must not write generations at once
         for chain in list(volume.detached):
             destroy(chain)
         await flush(volume.vchain, tid)
@@ -207,12 +207,12 @@ async def prepare(volume: Volume, tid: int) -> None:
             await _write_header(volume, tid)
         except DeviceError as error:
             volume.fail(error)
-        except BadVolumeError as error:  # a freemap block has gone bad since the volume was opened
+        except BadVolumeError as error:  # a freemap block went bad after the volume was opened
             volume.fail(ReadError(str(error)))
 
 
 async def confirm(volume: Volume) -> None:
-    """Write the second copy of the header, if one was prepared. What came free may be used again then."""
+    """Write the second copy of a prepared header. Freed blocks become reusable afterwards."""
     if volume.failed:
         return
     async with volume.locked(volume.vchain):
@@ -230,9 +230,9 @@ async def confirm(volume: Volume) -> None:
 
 
 async def _write_header(volume: Volume, tid: int) -> None:
-    """The new generation, if anything changed. Raises DeviceError, BadVolumeError.
+    """Write a new generation if anything changed. Raises DeviceError or BadVolumeError.
 
-    What it leads to is durable before the header is there: another node may have confirmed its tid, or a later one.
+    The tree is synced before the header, because another node may already have confirmed this tid or a later one.
     """
     header, device = volume.header, volume.device
     table = volume.vchain.data
@@ -243,7 +243,7 @@ async def _write_header(volume: Volume, tid: int) -> None:
     header.sroot[:] = table
     await _count(volume, before)
     header.generation += 1
-    header.mirror_tid = max(header.mirror_tid, tid, volume.flushed_tid)  # a later version may have been flushed since
+    header.mirror_tid = max(header.mirror_tid, tid, volume.flushed_tid)  # a later version may have been flushed
     volume.highest_tid = max(volume.highest_tid, header.mirror_tid)
     await volume.freemap.write(device, header)
     block = header.pack()
@@ -254,7 +254,7 @@ async def _write_header(volume: Volume, tid: int) -> None:
 
 
 async def _count(volume: Volume, before: list[Entry]) -> None:
-    """Count what the new header refers to, then no longer what the old one did; what nothing refers to dies."""
+    """Add the new header's references, remove the old header's, and free what is no longer referenced."""
     freemap = volume.freemap
     for entry in BlockTable(volume.header.sroot, 0, SET_COUNT):
         freemap.hold(entry.data_off)
@@ -271,7 +271,7 @@ async def _count(volume: Volume, before: list[Entry]) -> None:
 
 
 async def _entries_below(volume: Volume, entry: Entry) -> list[Entry]:
-    """What a dead block refers to. One that cannot be believed keeps what is below it taken: fsck will tell."""
+    """Return the entries of a freed block. If it is damaged, its subtree leaks, which fsck reports."""
     content: bytes | bytearray | None = volume.tables.get(entry.data_off & OFF_MASK)
     if content is None and entry.type in (BrefType.INODE, BrefType.INDIRECT):
         try:

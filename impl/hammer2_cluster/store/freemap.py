@@ -1,9 +1,8 @@
-"""Who uses which block: for each KiB of the volume, how many table entries on the medium refer to it.
+"""Space allocation by reference counting, with one count for each KiB of the volume.
 
-There is one rule. An extent's count is the number of entries, in tables that are written, that refer to it. A snapshot
-copies entries, so what it shares has a count above one; a table whose own count falls to zero is gone, and so are
-the entries in it. Nothing is ever overwritten that the durable volume header leads to: an extent that comes free stays
-taken until the next header is durable.
+An extent's count is the number of entries in written tables that refer to it. A snapshot copies entries, so shared
+extents have counts above one. When a table's count drops to zero, its entries are released too. A freed extent is not
+reused until the next volume header is durable, so nothing reachable from the durable header is ever overwritten.
 """
 
 from collections.abc import AsyncIterator, Collection, Iterable
@@ -31,7 +30,7 @@ from hammer2_cluster.store.volume_header import BadVolumeError, VolumeHeader
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, OFF_MASK_RADIX, SET_COUNT, BrefType, Check, enc_check
 
 RESERVED: Final = 255
-"""The count of a unit that has a fixed use, or is not on the volume."""
+"""The count of a unit that is reserved or beyond the end of the volume."""
 MOST_REFERENCES: Final = 254
 _ZONE_KEYBITS: Final = 24
 _NODE_KEYBITS: Final = 30
@@ -42,7 +41,7 @@ _RADIX_OF_UNIT: Final = 10
 @slow_contracts.ensure(lambda data_off, result: result.start == data_off // UNIT_BYTES)
 @slow_contracts.ensure(lambda data_off, result: (result.stop - result.start) * UNIT_BYTES == 2 ** (data_off % 64))
 def units_of(data_off: int) -> slice:
-    """The units of an extent."""
+    """Return the units of an extent."""
     first = offset_of(data_off) // UNIT_BYTES
     return slice(first, first + (1 << (data_off & OFF_MASK_RADIX) - _RADIX_OF_UNIT))
 
@@ -69,7 +68,7 @@ def units_of(data_off: int) -> slice:
     "whatever is neither of these is one",
 )
 def is_an_extent(data_off: int, size: int) -> bool:
-    """Whether a media offset means an extent that a volume of so many bytes can have allocated."""
+    """Return whether a media offset is a valid extent on a volume of ``size`` bytes."""
     offset, radix = offset_of(data_off), data_off & OFF_MASK_RADIX
     if not MIN_RADIX <= radix <= MAX_RADIX or offset % (1 << radix) or offset + (1 << radix) > size:
         return False
@@ -77,7 +76,7 @@ def is_an_extent(data_off: int, size: int) -> bool:
 
 
 def empty_leaf(zone: int, size: int) -> bytearray:
-    """The counts of a zone in which nothing is allocated."""
+    """Return the counts of a zone in which nothing is allocated."""
     units = (size - zone * ZONE_BYTES) // UNIT_BYTES
     reserved = RESERVED_BYTES // UNIT_BYTES
     counts = bytes((RESERVED,)) * reserved + bytes(max(0, min(units, LEAF_BYTES) - reserved))
@@ -85,21 +84,21 @@ def empty_leaf(zone: int, size: int) -> bytearray:
 
 
 def _in(zone: int) -> slice:
-    """The units of a zone."""
+    """Return the units of a zone."""
     return slice(zone * LEAF_BYTES, (zone + 1) * LEAF_BYTES)
 
 
 class BadFreemapError(BadVolumeError):
-    """A block of the freemap is not what was written."""
+    """A freemap block has a wrong check code."""
 
     def __init__(self, offset: int) -> None:
-        """offset: of the block on the medium."""
+        """Name the block by its offset on the device."""
         super().__init__(f"freemap block {offset:#x}: check code is wrong")
         self.offset: Final = offset
 
 
 class Freemap:
-    """The counts of a whole volume, in memory; the zones that changed are written with each volume header."""
+    """The counts of a whole volume, in memory. Changed zones are written with each volume header."""
 
     def __init__(self, size: int) -> None:
         self.size: Final = size
@@ -107,23 +106,23 @@ class Freemap:
         self._taken: Final = bytearray()
         self._come_free: list[int] = []
         self._kept: list[int] = []
-        """Extents that have come free, and are part of a snapshot that somebody reads."""
+        """Freed extents that a reader's virtual snapshot still contains."""
         self._rotors = dict.fromkeys(range(MIN_RADIX, MAX_RADIX + 1), 0)
         self._on_medium: Final = bytearray(self.counts)
         self._touched: set[int] = set()
-        """Zones in which a count was changed; it may be what it was before by now."""
+        """Zones in which a count was set, possibly back to its old value."""
         self.free_bytes = 0
         self._survey()
 
     def _survey(self) -> None:
-        """Take what is counted, and nothing else."""
+        """Mark exactly the units with nonzero counts as allocated."""
         self._taken[:] = self.counts.translate(bytes((0,)) + bytes((1,)) * 255)
         self.free_bytes = self._taken.count(0) * UNIT_BYTES
 
     # ---- memory
 
     def allocate(self, radix: int) -> int | None:
-        """The media offset of a free extent of 2^radix bytes, now taken; None if there is none."""
+        """Allocate 2^radix bytes and return the media offset, or None if no extent is free."""
         units = 1 << radix - _RADIX_OF_UNIT
         start = self._rotors[radix]
         first = self._find(units, start, len(self._taken))
@@ -137,7 +136,7 @@ class Freemap:
         return first * UNIT_BYTES | radix
 
     def _find(self, units: int, start: int, end: int) -> int | None:
-        """The first aligned run of so many free units."""
+        """Find the first aligned run of ``units`` free units."""
         wanted = bytes(units)
         at = -(-start // units) * units
         while (at := self._taken.find(wanted, at, end)) >= 0:
@@ -148,7 +147,7 @@ class Freemap:
         return None
 
     def count(self, data_off: int) -> int:
-        """How many entries refer to an extent."""
+        """Return an extent's reference count."""
         return self.counts[offset_of(data_off) // UNIT_BYTES]
 
     def _set(self, data_off: int, count: int) -> None:
@@ -157,14 +156,14 @@ class Freemap:
         self._touched.add(offset_of(data_off) // ZONE_BYTES)
 
     def hold(self, data_off: int) -> None:
-        """One more entry refers to an extent. Raises FullError at MOST_REFERENCES: so many snapshots cannot be."""
+        """Add a reference to an extent. Raises FullError at MOST_REFERENCES, which limits the number of snapshots."""
         count = self.count(data_off)
         if count >= MOST_REFERENCES:
             raise FullError(f"block {offset_of(data_off):#x} has {count} references, the most there can be")
         self._set(data_off, count + 1)
 
     def release(self, data_off: int) -> bool:
-        """One entry less; True if that was the last one, and the extent will be free after the next commit."""
+        """Remove a reference. Return True if it was the last: the extent is then free after the next commit."""
         count = self.count(data_off)
         if not 0 < count <= MOST_REFERENCES:
             raise ValueError(f"block {offset_of(data_off):#x} has {count} references, one cannot be released")
@@ -181,13 +180,13 @@ class Freemap:
             self.hold(data_off)
 
     def give_back(self, data_off: int) -> None:
-        """An extent that no entry refers to will be free after the next commit."""
+        """Free an unreferenced extent at the next commit."""
         if self.count(data_off):
             raise ValueError(f"block {offset_of(data_off):#x} is referred to")
         self._come_free.append(data_off)
 
     def give_back_unwritten(self, data_off: int) -> None:
-        """An extent that was allocated and never written is free at once."""
+        """Free an extent immediately. It must never have been written."""
         self._free(data_off)
 
     def _free(self, data_off: int) -> None:
@@ -196,14 +195,14 @@ class Freemap:
         self.free_bytes += (units.stop - units.start) * UNIT_BYTES
 
     def snapshot(self) -> bytes:
-        """For each unit whether what is on the medium has it; not what is only kept for those who read older ones."""
+        """Return a map of the units in use, without those that are only kept for readers of older versions."""
         taken = bytearray(self._taken)
         for units in map(units_of, self._kept):
             taken[units] = bytes(units.stop - units.start)
         return bytes(taken)
 
     def commit(self, snapshots: Collection[bytes] = ()) -> None:
-        """The header is durable: what has come free can be used again, but for what snapshots have that are read."""
+        """Make freed extents reusable now that the header is durable, unless one of ``snapshots`` contains them."""
         come_free, self._come_free, self._kept = self._kept + self._come_free, [], []
         for data_off in come_free:
             if any(snapshot[offset_of(data_off) // UNIT_BYTES] for snapshot in snapshots):
@@ -212,7 +211,7 @@ class Freemap:
                 self._free(data_off)
 
     def has_extents(self, radix: int, count: int) -> bool:
-        """Whether so many extents of 2^radix bytes could be allocated, if nothing else were."""
+        """Return whether ``count`` extents of 2^radix bytes are free."""
         units = 1 << radix - _RADIX_OF_UNIT
         at = 0
         for _ in range(count):
@@ -223,13 +222,13 @@ class Freemap:
         return True
 
     def dirty(self) -> list[int]:
-        """The zones whose counts differ from what is on the medium."""
+        """Return the zones whose counts differ from those on the device."""
         return sorted(zone for zone in self._touched if self.counts[_in(zone)] != self._on_medium[_in(zone)])
 
-    # ---- medium
+    # ---- device
 
     async def load(self, device: Device, header: VolumeHeader) -> None:
-        """Read the counts that a header leads to. Raises ReadError, BadVolumeError if they cannot be believed."""
+        """Read a header's freemap. Raises ReadError, or BadVolumeError if it is damaged."""
         async for zone, leaf in leaves(device, header):
             self.counts[_in(zone)] = leaf
         self._on_medium[:] = self.counts
@@ -237,9 +236,9 @@ class Freemap:
         self._survey()
 
     async def write(self, device: Device, header: VolumeHeader) -> None:
-        """Write the zones that changed beside their old copies, and make the header lead to them.
+        """Write the changed zones beside their old copies, and point the header at them.
 
-        Raises DeviceError, BadVolumeError if the freemap on the medium cannot be believed.
+        Raises DeviceError, or BadVolumeError if the freemap on the device is damaged.
         """
         dirty = self.dirty()
         for number in sorted({zone // ZONES_PER_NODE for zone in dirty}):
@@ -264,7 +263,7 @@ class Freemap:
 async def _replace(
     device: Device, table: BlockTable, kind: BrefType, key: int, keybits: int, data: bytes, places: Iterable[int]
 ) -> None:
-    """Write a freemap block to the place that the table does not lead to, and let it lead there."""
+    """Write a freemap block to its unused location, and point the table at it."""
     index = table.find(key)
     old = None if index is None else table.remove(index).offset
     place = next(place for place in places if place != old)
@@ -275,7 +274,7 @@ async def _replace(
 
 
 async def _believed(device: Device, entry: Entry) -> bytes:
-    """A freemap block. Raises ReadError, BadFreemapError."""
+    """Read and verify a freemap block. Raises ReadError or BadFreemapError."""
     data = await device.read(entry.offset, entry.length)
     if not matches(entry.methods, entry.check, data) or entry.check == NO_CHECK:
         raise BadFreemapError(entry.offset)
@@ -287,7 +286,7 @@ def _is_sound(entry: Entry, kind: BrefType, length: int, places: Iterable[int]) 
 
 
 async def leaves(device: Device, header: VolumeHeader) -> AsyncIterator[tuple[int, bytes]]:
-    """Each zone whose leaf was ever written, with its counts. Raises ReadError, BadVolumeError."""
+    """Yield each zone whose leaf was ever written, with its counts. Raises ReadError or BadVolumeError."""
     for top in BlockTable(header.freemap, 0, SET_COUNT):
         number = top.key >> _NODE_KEYBITS
         if not _is_sound(top, BrefType.FREEMAP_NODE, NODE_BYTES, (node_offset(number, 0), node_offset(number, 1))):

@@ -1,6 +1,6 @@
-"""The fields of an inode's block (hammer2_inode_data, 1024 bytes), as far as they mean something here.
+"""The fields of hammer2_inode_data (1024 bytes) that this store uses.
 
-Where the original's place of a field is known from the cluster layer, it is the same here.
+Fields whose offsets are known from the original's cluster layer have the same offsets here.
 """
 
 import struct
@@ -39,19 +39,19 @@ _FIELDS: Final = struct.Struct(
     "80x"
     "256s"  # 0x100 filename
 )
-assert _FIELDS.size == TABLE_AT == INODE_BYTES - EMBEDDED_BYTES  # noqa: S101 - two descriptions of one thing
+assert _FIELDS.size == TABLE_AT == INODE_BYTES - EMBEDDED_BYTES  # noqa: S101 - the format must match the constants
 
 
 @dataclass(slots=True)
 class InodeData:
-    """What stands before the union."""
+    """The fields before the union."""
 
     pfs_subtype: int = 0
     type: int = 0
     """DIRECTORY or REGULAR_FILE."""
     op_flags: int = 0
     size: int = 0
-    """Of a file, in bytes."""
+    """A file's size in bytes."""
     pfs_nmasters: int = 0
     pfs_type: int = 0
     pfs_clid: bytes = bytes(16)
@@ -59,16 +59,16 @@ class InodeData:
     pfs_fsid: bytes = bytes(16)
     """The filesystem, unique to this PFS on this node."""
     name: bytes = b""
-    """As in the directory; a PFS root's is its label."""
+    """The file name, or the label of a PFS root."""
 
     @classmethod
     def read(cls, data: bytes | bytearray) -> "InodeData":
-        """From an inode's block."""
+        """Parse an inode's block."""
         _, subtype, kind, flags, size, name_len, nmasters, pfs_type, clid, fsid, name = _FIELDS.unpack_from(data)
         return cls(subtype, kind, flags, size, nmasters, pfs_type, clid, fsid, name[:name_len])
 
     def write(self, data: bytearray) -> None:
-        """Into an inode's block; the union stays as it is."""
+        """Store the fields in an inode's block, leaving the union unchanged."""
         _FIELDS.pack_into(
             data,
             0,
@@ -87,5 +87,5 @@ class InodeData:
 
 
 def is_direct(data: bytes | bytearray) -> bool:
-    """Whether the union holds the file's data instead of a block table."""
+    """Return whether the union holds the file's data instead of a block table."""
     return bool(data[OP_FLAGS_AT] & OpFlag.DIRECTDATA)

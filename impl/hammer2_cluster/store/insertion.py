@@ -1,4 +1,4 @@
-"""Putting chains under parents: hammer2_chain_create, hammer2_chain_rename, and the indirect blocks that this needs."""
+"""hammer2_chain_create and hammer2_chain_rename, and the insertion of indirect blocks."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from hammer2_cluster.store.volume import Volume
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, BrefFlag, BrefType, ChainFlag, Error, Insert
 
 NO_SPACE: Final = ENOSPC
-"""What create returns when there is no room; the vocabulary of 2015 has no name for it."""
+"""The error of create on a full volume. The 2015 error codes have none for this."""
 KEY_SPACE_BITS: Final = 64
 
 
@@ -36,7 +36,7 @@ class Range(NamedTuple):
 )
 @slow_contracts.ensure(lambda keybits, result: result.key % 2**keybits == 0)
 def aligned(key: int, keybits: int) -> Range:
-    """The range of that size which a key lies in."""
+    """Return the aligned range of 2^keybits keys that contains ``key``."""
     return Range(key >> keybits << keybits, keybits)
 
 
@@ -45,21 +45,25 @@ def _capacity(parent: StoredChain) -> int:
 
 
 def live_ranges(parent: StoredChain) -> list[Range]:
-    """The keys of all live entries of a parent, in its table or in memory only."""
+    """Return the key ranges of a parent's live entries, both in its table and in memory only."""
     mapped = [Range(entry.key, entry.keybits) for entry in parent.table()]
     unmapped = [chain.bref for chain in parent.children.all() if not chain.flags & ChainFlag.BMAPPED]
     return mapped + [Range(bref.key, bref.keybits) for bref in unmapped]
 
 
 def range_to_move(entries: Sequence[Range], new: Range, capacity: int, room_above: int, limit: int) -> Range:
-    """The range of keys that a new indirect block takes over from a full parent.
+    """Choose the range of keys that a new indirect block takes over from a full parent.
 
-    entries: those of the parent. new: the one that found no place. capacity: entries of the indirect block.
-    room_above: entries of the parent. limit: the most keybits that a range below the parent can have.
+    The range contains at least two entries, so that the parent gains a free slot, and no more than fit in the block,
+    counting the new entry. Data blocks are sequential, so their range is as wide as the block can describe. Name hashes
+    are scattered, so their range is chosen to leave the parent about half full of indirect blocks.
 
-    The range holds at least two of the entries, so that a place comes free, and it and the new one, if that belongs
-    there, fit into the block. Data blocks follow one another: a range is as wide as the block can describe.
-    Names are scattered: a range is such that the parent ends up half filled with indirect blocks.
+    Args:
+        entries: the parent's entries.
+        new: the entry that does not fit.
+        capacity: the number of entries in the indirect block.
+        room_above: the number of entries in the parent.
+        limit: the largest keybits of a range below the parent.
     """
     lowest = min(new.key, *(entry.key for entry in entries))
     highest = max(last_key(*new), *(last_key(*entry) for entry in entries))
@@ -83,9 +87,9 @@ def range_to_move(entries: Sequence[Range], new: Range, capacity: int, room_abov
 
 
 async def insert_indirect(item: ClusterItem, new: Range) -> None:
-    """Make room in a full parent: an indirect block takes over some of its entries.
+    """Move some entries of a full parent to a new indirect block.
 
-    Afterwards the slot holds the block where the new key belongs. Raises FullError with nothing changed.
+    Afterwards the slot holds the block where the new key belongs. Raises FullError without changing anything.
     """
     parent = stored(item)
     volume = parent.volume
@@ -110,7 +114,7 @@ async def insert_indirect(item: ClusterItem, new: Range) -> None:
 
 
 def _move_entries(parent: StoredChain, indirect: StoredChain, span: Range) -> None:
-    """What lies in the range goes below the indirect block: table entries, and chains in memory."""
+    """Move the table entries and in-memory chains of a range below the indirect block."""
     volume = parent.volume
     above, below = parent.table(), indirect.table()
     index = above.first_from(span.key)
@@ -125,7 +129,7 @@ def _move_entries(parent: StoredChain, indirect: StoredChain, span: Range) -> No
 
 
 async def _new_chain(volume: Volume, bref: Blockref, size: int, pmp: Pfs | None) -> StoredChain:
-    """A chain with zero content and storage, locked, with one reference of the caller's. Raises FullError."""
+    """Allocate a zeroed, locked chain with one reference for the caller. Raises FullError."""
     bref.data_off = volume.allocate(size.bit_length() - 1)
     chain = StoredChain(
         volume.new_id(), bref, size, ChainFlag.INITIAL | ChainFlag.ALLOCATED, hmp=volume.hmp, pmp=pmp, volume=volume
@@ -142,9 +146,9 @@ async def _new_chain(volume: Volume, bref: Blockref, size: int, pmp: Pfs | None)
 async def create(
     item: ClusterItem, child: StoredChain | None, pmp: Pfs | None, bref: Blockref, size: int, flags: int = 0
 ) -> tuple[int, StoredChain | None]:
-    """As ChainLayer.create. child: a detached chain to attach, or None for a new one of ``size`` bytes.
+    """Attach the detached ``child``, or a new chain of ``size`` bytes, with the type, key and keybits of ``bref``.
 
-    bref: type, key and keybits of it. Returns an Error, or NO_SPACE, and the chain.
+    Returns an Error or NO_SPACE, and the chain.
     """
     parent = stored(item)
     volume = parent.volume
@@ -168,7 +172,7 @@ async def create(
 
 
 def _attach(parent: StoredChain, child: StoredChain, pmp: Pfs | None, flags: int) -> None:
-    """Below the parent, in memory; its content and MODIFIED stay as they are."""
+    """Attach a chain in memory, leaving its content and MODIFIED flag unchanged."""
     volume = parent.volume
     child.pmp = pmp
     child.flags &= ~(ChainFlag.DELETED | ChainFlag.BMAPPED | ChainFlag.BMAPUPD | ChainFlag.PFSBOUNDARY)
@@ -182,7 +186,7 @@ def _attach(parent: StoredChain, child: StoredChain, pmp: Pfs | None, flags: int
 
 
 async def rename(item: ClusterItem, chain: StoredChain, bref: Blockref | None, flags: int) -> None:
-    """As ChainLayer.rename: attach, keeping the key unless bref says another."""
+    """Attach a detached chain, with the key of ``bref`` if given."""
     where = bref or chain.bref
     target = Blockref(chain.bref.type, key=where.key, keybits=where.keybits)
     error, _ = await create(item, chain, chain.pmp, target, chain.bytes, flags)

@@ -1,7 +1,7 @@
-"""Where things are on the medium; docs/reference/media-layout.md tells the same in prose.
+"""Locations on the device, as described in docs/reference/media-layout.md.
 
-A volume is divided into zones of 16 MiB. The first 64 KiB of each zone are reserved for what has a fixed place, the
-rest is allocated in extents: powers of two from 1 KiB to 64 KiB, aligned to their size. Integers are little-endian.
+A volume is divided into zones of 16 MiB. The first 64 KiB of each zone are reserved for fixed structures. The rest is
+allocated in aligned extents of 1 KiB to 64 KiB, in powers of two. Integers are little-endian.
 """
 
 from typing import Final
@@ -12,7 +12,7 @@ MAGIC: Final = b"H2CLUST1"
 FORMAT_VERSION: Final = 2
 
 UNIT_BYTES: Final = 1024
-"""The freemap's grain: the smallest extent."""
+"""The freemap's granularity, and the smallest extent."""
 MIN_RADIX: Final = 10
 MAX_RADIX: Final = 16
 """An extent has 2^MIN_RADIX to 2^MAX_RADIX bytes."""
@@ -28,13 +28,13 @@ MAX_VOLUME_BYTES: Final = 1 << 33
 # Within the reserved part of a zone:
 HEADER_BYTES: Final = 4096
 HEADER_COUNT: Final = 4
-"""Volume headers stand at 0, 4, 8 and 12 KiB of the first zone."""
+"""The volume headers are at 0, 4, 8 and 12 KiB in the first zone."""
 NODE_OFFSET: Final = 1 << 14
 NODE_BYTES: Final = 4096
 ZONES_PER_NODE: Final = 64
 """Two copies of a freemap node, in every 64th zone."""
 PROMISE_OFFSET: Final = NODE_OFFSET + 2 * NODE_BYTES
-"""What the node has promised to a session, a block of 1 KiB in the first zone."""
+"""The highest epoch that the node has promised, a block of 1 KiB in the first zone."""
 RECEIPT_OFFSET: Final = PROMISE_OFFSET + NODE_BYTES
 """The last version that the node knows to be committed, a block of 1 KiB in the first zone."""
 LEAF_OFFSET: Final = 1 << 15
@@ -42,13 +42,13 @@ LEAF_BYTES: Final = ZONE_BYTES // UNIT_BYTES
 """Two copies of a freemap leaf, in every zone: one byte per unit."""
 
 INDIRECT_RADIX: Final = 12
-"""An indirect block has 4 KiB, 64 entries, unless the volume was made otherwise."""
+"""By default an indirect block has 4 KiB, or 64 entries."""
 
 
 @slow_contracts.require(lambda size: size > 0)
 @slow_contracts.ensure(lambda size, result: (result - 1) * ZONE_BYTES < size <= result * ZONE_BYTES)
 def zones(size: int) -> int:
-    """How many zones a volume of so many bytes has; the last one may be incomplete."""
+    """Return the number of zones in a volume. The last one may be partial."""
     return -(-size // ZONE_BYTES)
 
 
@@ -58,7 +58,7 @@ def zones(size: int) -> int:
     lambda result: 0 <= result <= NODE_OFFSET - HEADER_BYTES, "headers end where freemap nodes begin"
 )
 def header_offset(slot: int) -> int:
-    """Where volume header 0..3 stands."""
+    """Return the offset of volume header 0..3."""
     return slot * HEADER_BYTES
 
 
@@ -71,7 +71,7 @@ def header_offset(slot: int) -> int:
     "a leaf lies in the reserved part of its zone, behind the nodes",
 )
 def leaf_offset(zone: int, copy: int) -> int:
-    """Where copy 0 or 1 of a zone's freemap leaf stands."""
+    """Return the offset of copy 0 or 1 of a zone's freemap leaf."""
     return zone * ZONE_BYTES + LEAF_OFFSET + copy * LEAF_BYTES
 
 
@@ -84,5 +84,5 @@ def leaf_offset(zone: int, copy: int) -> int:
     "a node lies in the reserved part of its first zone, between the headers and the leaves",
 )
 def node_offset(node: int, copy: int) -> int:
-    """Where copy 0 or 1 of a freemap node stands."""
+    """Return the offset of copy 0 or 1 of a freemap node."""
     return node * ZONES_PER_NODE * ZONE_BYTES + NODE_OFFSET + copy * NODE_BYTES

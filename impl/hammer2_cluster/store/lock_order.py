@@ -1,8 +1,7 @@
-"""The lock order, checked whenever somebody locks: on each node a parent before its children.
+"""A run-time check of the lock order: on each node, parents are locked before their children.
 
-Two clients that lock in one order do not wait for each other in a circle. Across nodes the order is that of the queues:
-all nodes see all clients' questions in one order, and each grants its locks in the order in which they were asked for
-(``node``). So this is what is left to check.
+A common lock order prevents deadlock within a node. Across nodes it is prevented by the queues: all nodes see the
+clients' requests in the same order and grant locks in that order (see ``node``).
 """
 
 from collections.abc import AsyncIterator
@@ -15,14 +14,14 @@ from hammer2_cluster.store.volume import Volume, parent_of
 
 @asynccontextmanager
 async def to_be_flushed(root: StoredChain) -> AsyncIterator[None]:
-    """The root of a PFS, locked behind all that is above it, from the super-root on: its flush changes that."""
+    """Lock the path from the super-root to a PFS root, because flushing the root changes all of it."""
     async with _locked_down_to(root, deref(root.volume.super_root)):
         yield
 
 
 @asynccontextmanager
 async def _locked_down_to(root: StoredChain, chain: StoredChain) -> AsyncIterator[None]:
-    """A chain, and then what leads from it to the root: indirect blocks, where there are many snapshots."""
+    """Lock the path from a chain down to the root. With many snapshots it includes indirect blocks."""
     async with chain.volume.locked(chain):
         if chain is root:
             yield
@@ -35,11 +34,11 @@ async def _locked_down_to(root: StoredChain, chain: StoredChain) -> AsyncIterato
 
 
 class OutOfOrder(AssertionError):
-    """Somebody locks a chain while it holds one that is below it."""
+    """A client locked a chain while holding one of its descendants."""
 
 
 def watch(volume: Volume) -> None:
-    """Let every lock that is taken on a volume from now on be checked."""
+    """Check the order of all future locks on a volume."""
     take = volume.lock
 
     async def lock(chain: StoredChain, how: int) -> None:
@@ -50,4 +49,4 @@ def watch(volume: Volume) -> None:
                 raise OutOfOrder(f"client {caller} holds {', '.join(held)} and locks {chain.name}, which is above")
         await take(chain, how)
 
-    volume.lock = lock  # type: ignore[method-assign]  # the only way in, as long as it is watched
+    volume.lock = lock  # type: ignore[method-assign]  # all locking goes through this method

@@ -8,27 +8,27 @@ from hammer2_cluster.core.waiting import Waiting
 
 
 class ChainLock:
-    """Held by callers, each of whom may hold it several times; the last hold taken is the first given back."""
+    """A lock that each caller may hold several times. Holds are released in reverse order."""
 
     __slots__ = ("_holders", "_queue")
 
     def __init__(self) -> None:
         self._holders: dict[Hashable, list[bool]] = {}
-        """For each caller its holds, in order; True is shared."""
+        """Each caller's holds in order; True means shared."""
         self._queue: deque[object] = deque()
 
     def _is_free_for(self, caller: Hashable, shared: bool) -> bool:
         return self._holders.keys() <= {caller} or (shared and not self.is_exclusive)
 
     def try_acquire(self, waiting: Waiting, shared: bool) -> bool:
-        """Take it if nobody holds it or waits for it."""
+        """Take the lock if it has no holders or waiters, and return whether that succeeded."""
         if self._holders or self._queue:
             return False
         self._holders[waiting.caller()] = [shared]
         return True
 
     async def acquire(self, waiting: Waiting, shared: bool, name: str) -> None:
-        """Return once the caller holds the lock, once more. A caller who holds it already does not queue."""
+        """Wait for the lock. A caller that already holds it skips the queue."""
         caller = waiting.caller()
         if caller not in self._holders and (self._queue or not self._is_free_for(caller, shared)):
             ticket = object()
@@ -42,7 +42,7 @@ class ChainLock:
         self._holders.setdefault(caller, []).append(shared)
 
     def release(self, waiting: Waiting) -> None:
-        """Give back the caller's last hold. Raises RuntimeError without one."""
+        """Release the caller's last hold. Raises RuntimeError if it has none."""
         caller = waiting.caller()
         holds = self._holders.get(caller)
         if not holds:
@@ -53,7 +53,7 @@ class ChainLock:
 
     @asynccontextmanager
     async def exclusively(self, waiting: Waiting, name: str) -> AsyncIterator[None]:
-        """Held by the caller alone meanwhile."""
+        """Hold the lock exclusively for the duration of the block."""
         await self.acquire(waiting, False, name)
         try:
             yield
@@ -61,10 +61,10 @@ class ChainLock:
             self.release(waiting)
 
     def is_held_by(self, caller: Hashable) -> bool:
-        """Whether the caller holds it, in whatever way."""
+        """Return whether the caller holds the lock, shared or exclusively."""
         return caller in self._holders
 
     @property
     def is_exclusive(self) -> bool:
-        """Whether someone holds it exclusively."""
+        """Whether any caller holds the lock exclusively."""
         return any(not all(holds) for holds in self._holders.values())

@@ -1,4 +1,4 @@
-"""Finding entries: hammer2_chain_lookup, hammer2_chain_next. Memory and table are merged, memory wins."""
+"""hammer2_chain_lookup and hammer2_chain_next. In-memory chains take precedence over table entries."""
 
 from hammer2_cluster.core.objects import ClusterItem
 from hammer2_cluster.core.outcomes import KernelPanic
@@ -10,16 +10,16 @@ from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, Resolve
 
 
 def stored(item: ClusterItem) -> StoredChain:
-    """The chain in a slot. Raises KernelPanic if there is none."""
+    """Return the chain in a slot. Raises KernelPanic if it is empty."""
     if not isinstance(item.chain, StoredChain):
         raise KernelPanic("no_stored_chain")
     return item.chain
 
 
 def first_entry(parent: StoredChain, beg: int, end: int) -> StoredChain | None:
-    """The live entry below the parent that overlaps beg..end and has the lowest key, in memory now, unreferenced.
+    """Return the parent's lowest live entry that overlaps beg..end, as an unreferenced in-memory chain.
 
-    Entries that are deleted are in neither of the two places.
+    Deleted entries are neither in the table nor among the children.
     """
     table = parent.table()
     index = table.first_from(beg)
@@ -37,7 +37,7 @@ def _covers(parent: StoredChain, key: int) -> bool:
 
 
 async def _climb(item: ClusterItem, how: int) -> None:
-    """From an indirect block to its parent, which is locked in its stead."""
+    """Move the slot, and its lock, from an indirect block to its parent."""
     chain = stored(item)
     volume = chain.volume
     while (above := parent_of(chain)) is not None:
@@ -51,12 +51,12 @@ async def _climb(item: ClusterItem, how: int) -> None:
 
 
 def _is_live(chain: StoredChain) -> bool:
-    """Whether it is still below something: it may have been deleted while its lock was waited for."""
+    """Return whether a chain is still attached. It may have been deleted while its lock was awaited."""
     return parent_of(chain) is not None or chain.bref.type in (BrefType.VOLUME, BrefType.INODE)
 
 
 async def _descend(item: ClusterItem, child: StoredChain, how: int) -> None:
-    """From a block to an indirect block below it, which is locked in its stead."""
+    """Move the slot, and its lock, to an indirect block below it."""
     parent = stored(item)
     await parent.volume.lock(child, how)
     parent.volume.unlock(parent)
@@ -81,13 +81,13 @@ async def _as_asked(chain: StoredChain, flags: int) -> StoredChain:
 async def lookup(
     item: ClusterItem, key_next: int, key_beg: int, key_end: int, flags: int
 ) -> tuple[StoredChain | None, int]:
-    """As ChainLayer.lookup.
+    """Find the first entry in a range of keys, as ChainLayer.lookup specifies.
 
-    A block on the way that cannot be believed stays in the slot, with its error, and nothing is found: what is below it
-    is not known. Raises KernelPanic if the parent was locked without its data.
+    A damaged block on the path stays in the slot with its error, and nothing is found. Raises KernelPanic if the parent
+    was locked without its data.
     """
     how = Resolve.ALWAYS | (Resolve.SHARED if flags & Lookup.SHARED else 0)
-    while not _covers(stored(item), key_beg):  # whether it covers the whole range is seen at its end
+    while not _covers(stored(item), key_beg):  # the end of the range is handled below
         await _climb(item, how)
     beg = key_beg
     while True:
@@ -113,7 +113,7 @@ async def lookup(
 async def next_entry(
     item: ClusterItem, chain: StoredChain, key_next: int, key_end: int, flags: int
 ) -> tuple[StoredChain | None, int]:
-    """As ChainLayer.next."""
+    """Find the entry after a chain, as ChainLayer.next specifies."""
     beg = last_key(chain.bref.key, chain.bref.keybits) + 1
     is_parent = chain is item.chain
     if flags & Lookup.NOLOCK:

@@ -1,4 +1,4 @@
-"""A volume comes into being, and is opened again."""
+"""Formatting, opening and closing a volume."""
 
 from hammer2_cluster.core.objects import Blockref, ClusterItem
 from hammer2_cluster.core.waiting import Waiting
@@ -41,11 +41,11 @@ async def format_volume(
     indirect_radix: int = INDIRECT_RADIX,
     check: int = Check.ISCSI32,
 ) -> None:
-    """Make an empty volume with a super-root. What the device held is lost.
+    """Format a device as an empty volume with a super-root, destroying its contents.
 
-    volume_id, clid: 16 bytes each, unique to the volume and to the volumes that are made together.
-    slot, nodes: which one of these it is, and how many they are, 1..8.
-    Raises ValueError if a volume cannot have this size or radix, DeviceError.
+    volume_id, clid: 16-byte ids of this volume and of the set of volumes formatted together.
+    slot, nodes: this volume's index in the set, and the size of the set, 1..8.
+    Raises ValueError for an invalid size or radix, and DeviceError.
     """
     check_geometry(device.size, indirect_radix, slot, nodes)
     header = VolumeHeader(device.size, 0, 0, indirect_radix, check, volume_id, clid, slot, nodes)
@@ -53,7 +53,7 @@ async def format_volume(
         await device.write(header_offset(place), bytes(HEADER_BYTES))
     for offset in (PROMISE_OFFSET, RECEIPT_OFFSET):
         await device.write(offset, bytes(MIN_BLOCK_BYTES))
-    for offset in header.offsets():  # generation 0, without a super-root: what the first flush is seen to follow
+    for offset in header.offsets():  # generation 0 has no super-root; it precedes the first flush
         await device.write(offset, header.pack())
     await device.sync()
     volume = Volume(device, header)
@@ -72,11 +72,10 @@ async def format_volume(
 
 
 async def _settle(device: Device, found: Generations, header: VolumeHeader) -> None:
-    """Make it plain on the device which generation counts, before anything else is written. Raises WriteError.
+    """Record on the device which generation is current, before anything else is written. Raises WriteError.
 
-    One that does not is wiped out, and so is whatever cannot be read now where one was perhaps prepared: it would be
-    there again later, without its freemap. Second copies that are not valid are written anew: a bad one would make the
-    next generation that stands there look confirmed.
+    A rejected generation is erased. So is an unreadable first copy, which could reappear later without its freemap.
+    Invalid second copies are rewritten, because a bad one would make the next generation there look confirmed.
     """
     own = header.offsets()
     seconds = {header_offset(place): header.pack() for place in found.bad if place in SECOND_COPIES}
@@ -85,9 +84,9 @@ async def _settle(device: Device, found: Generations, header: VolumeHeader) -> N
     first, second = found.newest.offsets()
     if header is not found.newest:
         firsts[first] = bytes(HEADER_BYTES)
-    if (header is found.newest) != found.is_confirmed:  # it confirms what does not count, or not yet what does
+    if (header is found.newest) != found.is_confirmed:  # the second copy disagrees with the choice
         seconds[second] = header.pack()
-    for copies in (seconds, firsts):  # a crash may tear what is written at once: never both copies
+    for copies in (seconds, firsts):  # sync in between, so that a crash never tears both copies
         for offset, block in copies.items():
             await device.write(offset, block)
         if copies:
@@ -104,15 +103,20 @@ async def open_volume(
     latest_tid: int = ANY_TID,
     must_settle: bool = True,
 ) -> Volume:
-    """The volume on a device, as of the newest generation that counts. Raises BadVolumeError, DeviceError.
+    """Open a volume at its current generation. Raises BadVolumeError or DeviceError.
 
-    A generation that a crash left open is confirmed or wiped out on the device.
+    A generation that a crash left unconfirmed is confirmed or erased on the device.
 
-    confirmed_tid: the highest tid that some node of the cluster has confirmed. latest_tid: the highest one that anybody
-    knows this node to have; what is later never counts. must_settle: False for those who only read: then a volume
-    will do which cannot be written, or must not be because its newest headers may have been lost: they may be there
-    again another time, and what an older generation leads to may have been used again. If another node has confirmed a
-    later tid they have been lost, and what is left is no evidence.
+    Args:
+        device: the device that holds the volume.
+        hmp: its number in the cluster.
+        name: its name in messages.
+        waiting: the runner's waiting primitives.
+        confirmed_tid: the highest tid that any node of the cluster has confirmed.
+        latest_tid: the highest tid that this node is known to have. Later generations are rejected.
+        must_settle: False for read-only use. That accepts an unwritable volume, and one whose newest headers may be
+            lost, unless another node has confirmed a later tid. Such a volume must not be written: the headers may
+            reappear, and the blocks of an older generation may have been reused.
     """
     found = await generations(device)
     header = found.current(confirmed_tid, latest_tid)
@@ -141,7 +145,7 @@ async def open_volume(
 
 
 async def close_volume(volume: Volume) -> None:
-    """Close the device. What was not synced is lost. Raises WriteError."""
+    """Close the device, discarding unsynced changes. Raises WriteError."""
     if volume.failed is None:
         await volume.device.sync()
     volume.device.close()

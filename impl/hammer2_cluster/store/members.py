@@ -1,4 +1,4 @@
-"""Which devices hold the volumes of one store, each in its place. Nothing is written."""
+"""Matching devices to the slots of a store, without writing to them."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -18,25 +18,26 @@ def in_one_line(trouble: Sequence[str]) -> str:
 
 
 class Members(NamedTuple):
-    """A store's devices by slot: as many as were made together, even if the last ones are missing."""
+    """A store's devices by slot, with one slot for each volume that was formatted, even if it is missing."""
 
     devices: list[Device | None]
     found: list[Generations | None]
-    """What the headers say; None for whoever takes no part."""
+    """Each volume's headers; None if it is excluded."""
     trouble: list[str]
-    """Why it takes no part, or nothing."""
+    """Why each volume is excluded; empty if it is not."""
 
     @property
     def confirmed_tid(self) -> int:
-        """The highest tid that one of them has confirmed."""
+        """The highest tid that any member has confirmed."""
         return confirmed_tid(one for one in self.found if one is not None)
 
 
 async def members_of(devices: Sequence[Device | None]) -> Members:
-    """Look at the headers on devices, given by slot.
+    """Read the headers of the devices, given by slot.
 
-    The store is the one that most of those were made for that stand in their own place. What was made for another one
-    takes no part, nor does what stands in another one's place: a copy would vote twice.
+    The store is the one that most correctly placed volumes belong to. A volume of another store is excluded. So is one
+    in
+    the wrong slot, because a copied image would vote twice.
     """
     members = Members(list(devices), [], [])
     for device in devices:

@@ -7,7 +7,7 @@ from hammer2_spec.vocabulary import OFF_MASK, BrefType, ChainFlag, Error, Modify
 
 
 def setflush(chain: StoredChain | None) -> None:
-    """Let the next flush descend from the root to this chain, and see to it that it will find room."""
+    """Mark the path from the root to this chain for the next flush, and reserve space for its copies."""
     while chain is not None:
         chain.volume.promise(chain)
         chain.flags |= ChainFlag.ONFLUSH
@@ -15,7 +15,7 @@ def setflush(chain: StoredChain | None) -> None:
 
 
 def set_modified(chain: StoredChain) -> None:
-    """MODIFIED, and the reference that it holds."""
+    """Set MODIFIED, which holds a reference."""
     if not chain.flags & ChainFlag.MODIFIED:
         chain.flags |= ChainFlag.MODIFIED
         chain.volume.ref(chain)
@@ -23,7 +23,7 @@ def set_modified(chain: StoredChain) -> None:
 
 
 def set_update(chain: StoredChain) -> None:
-    """UPDATE, and the reference that it holds: the parent's table says something else."""
+    """Set UPDATE, which holds a reference and means that the parent's table is out of date."""
     if chain.flags & ChainFlag.BMAPPED:
         chain.flags |= ChainFlag.BMAPUPD
     if not chain.flags & ChainFlag.UPDATE and chain.bref.type != BrefType.VOLUME:
@@ -32,16 +32,16 @@ def set_update(chain: StoredChain) -> None:
 
 
 def clear(chain: StoredChain, flag: ChainFlag) -> None:
-    """MODIFIED or UPDATE, and its reference."""
+    """Clear MODIFIED or UPDATE, and drop its reference."""
     if chain.flags & flag:
         chain.flags &= ~flag
         chain.volume.drop(chain)
 
 
 async def modify(chain: StoredChain, flags: int = 0, nradix: int | None = None) -> None:
-    """As ChainLayer.modify; with nradix also as resize. Every copy goes to new storage, whatever the flags say.
+    """Make a chain writable, and resize it if nradix is given. The copy always goes to new storage.
 
-    What is on the medium with a wrong check code is not copied: that would give it a right one.
+    Data with a wrong check code is not copied, because the copy would get a valid one.
     """
     volume = chain.volume
     was_modified = bool(chain.flags & ChainFlag.MODIFIED)
@@ -65,7 +65,7 @@ async def modify(chain: StoredChain, flags: int = 0, nradix: int | None = None) 
 
 
 async def _bring_content(chain: StoredChain, overwritten: bool) -> None:
-    """The content, from wherever it is. Raises ReadError if it cannot be had or believed."""
+    """Load a chain's content. Raises ReadError if it is unreadable or damaged."""
     if overwritten and chain.content is None:
         chain.data = bytearray(chain.bytes)
         return
@@ -77,7 +77,7 @@ async def _bring_content(chain: StoredChain, overwritten: bool) -> None:
 
 
 def _move(chain: StoredChain, size: int) -> None:
-    """New storage, and the content cut or extended with zeros. Raises FullError with nothing changed."""
+    """Move a chain to new storage, truncating or zero-padding it. Raises FullError without changing anything."""
     volume = chain.volume
     data_off = volume.allocate(size.bit_length() - 1)
     if chain.has_table() and chain.data is not None:

@@ -1,7 +1,7 @@
-"""The highest epoch that a node has promised itself to, on its medium: a block of one sector that changes as a whole.
+"""The highest epoch that a node has promised, stored in one sector so that it changes atomically.
 
-It stands in the reserved part of the first zone, behind the freemap nodes. It is no part of any generation: a promise
-is kept whatever becomes of what the node has in memory.
+It is in the reserved part of the first zone, after the freemap nodes. It belongs to no generation, so it survives a
+rollback.
 """
 
 from collections.abc import Sequence
@@ -17,11 +17,11 @@ from hammer2_cluster.store.volume import Volume
 _MAGIC: Final = b"H2PROMIS"
 _EPOCH_BYTES: Final = 8
 EPOCH_BITS: Final = 32
-"""A tid on media is its session's epoch, and so many bits of sequence number."""
+"""A stored tid is its session's epoch followed by this many bits of sequence number."""
 
 
 async def read_promise(device: Device) -> int:
-    """The epoch, or 0 if none was ever promised. Raises ReadError if that cannot be known."""
+    """Return the promised epoch, or 0 if there is none. Raises ReadError if it is unreadable."""
     block = await device.read(PROMISE_OFFSET, MIN_BLOCK_BYTES)
     said, check = block[: len(_MAGIC) + _EPOCH_BYTES], block[len(_MAGIC) + _EPOCH_BYTES :][:4]
     if not any(said):
@@ -33,17 +33,18 @@ async def read_promise(device: Device) -> int:
 
 @icontract.require(lambda epoch: epoch > 0, "0 stands for no promise")
 async def write_promise(device: Device, epoch: int) -> None:
-    """Durable when this returns. Raises WriteError."""
+    """Write a promise durably. Raises WriteError."""
     said = _MAGIC + epoch.to_bytes(_EPOCH_BYTES, "little")
     await device.write(PROMISE_OFFSET, (said + crc32.iscsi(said).to_bytes(4, "little")).ljust(MIN_BLOCK_BYTES, b"\0"))
     await device.sync()
 
 
 async def begin_epoch(volumes: Sequence[Volume | None]) -> int:
-    """Let all volumes that are there promise an epoch that none of them has heard of; the tid that it begins with.
+    """Have all present volumes promise a new epoch, and return its first tid.
 
-    So whoever is not there may have any tid of an earlier session, and none of it is used again. A volume whose promise
-    cannot be read or written has failed.
+    No tid of an earlier session, which an absent node may hold, is ever reused. A volume whose promise cannot be read
+    or
+    written is marked failed.
     """
     there = [volume for volume in volumes if volume is not None and volume.failed is None]
     highest = 0

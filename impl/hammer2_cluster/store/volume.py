@@ -1,4 +1,4 @@
-"""One node: a device, the header and the freemap on it, and the chains in memory."""
+"""One node: its device, volume header and freemap, and its chains in memory."""
 
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
@@ -25,11 +25,11 @@ from hammer2_spec.vocabulary import (
 )
 
 WRITE_BEHIND_BYTES: Final = 1 << 23
-"""File data that may wait in memory for the flush."""
+"""The amount of file data that may wait in memory for a flush."""
 
 
 class Volume:
-    """A node's storage. Made by ``format_volume`` and ``open_volume``."""
+    """A node's storage, as returned by ``open_volume``."""
 
     def __init__(
         self, device: Device, header: VolumeHeader, hmp: int = 0, name: str = "", waiting: Waiting | None = None
@@ -37,79 +37,79 @@ class Volume:
         self.device: Final = device
         self.header: Final = header
         self.hmp: Final = hmp
-        """The number of the device among those of a cluster."""
+        """The device's number in the cluster."""
         self.name: Final = name or f"node {hmp}"
         self.waiting: Final[Waiting] = waiting or NeverWaits()
         self.freemap: Final = Freemap(header.size)
         self.failed: DeviceError | None = None
-        """Why nothing is written any more (L1395-1401): what is in memory cannot become durable as a whole."""
+        """The error that stopped all writing (L1395-1401): the changes in memory can no longer all be stored."""
         self.unreadable = ""
-        """The first block that could not be read or not be believed, and why: others answered in its place."""
+        """The first unreadable or damaged block, and its error."""
         self.pfs: Final[dict[int, Pfs]] = {}
-        """The PFSs that are mounted, by the key of their root under the super-root."""
+        """The mounted PFSs, by the key of their root under the super-root."""
         self.detached: Final[set[StoredChain]] = set()
         """Deleted chains that are still in memory, and may be attached elsewhere until the next sync."""
         self.tables: Final[dict[int, bytes]] = {}
-        """Contents of blocks that were replaced since the last sync and have a table, by media offset."""
+        """The contents of table blocks replaced since the last sync, by media offset."""
         self.holding: Final[set[int]] = set()
-        """Blocks written since the last sync, whose entries have been counted: their blockrefs' data_off."""
+        """The data_off of each block written since the last sync, whose entries have been counted."""
         self.dying: Final[list[Entry]] = []
-        """Those of them that were replaced or deleted before anything referred to them."""
+        """Blocks in ``holding`` that were replaced or deleted before any table referred to them."""
         self.buffered: Final[dict[int, StoredChain]] = {}
-        """Data chains whose buffer is to be written sooner or later, by id, the oldest first."""
+        """Data chains with unwritten buffers, by id, oldest first."""
         self._promising: Final = ChainLock()
         self._settling: Final = ChainLock()
         self.promised = 0
         """Bytes that the next flush will allocate for the copies it makes on the way to the root."""
         self.refused: FullError | None = None
-        """Why something did not fit since the last flush became durable."""
+        """The last allocation failure since the last durable flush."""
         self.pins: Final[dict[object, bytes]] = {}
-        """Who reads a virtual snapshot (L1440-1443), and what that has: while he does, none of it is used again."""
+        """For each reader of a virtual snapshot (L1440-1443), the map of units that must not be reused."""
         self.staged: Final[dict[object, Entry]] = {}
         """Blocks that a resync has written for snapshots, and that no table refers to yet."""
         self.is_settled = True
-        """False if it was opened for reading although its headers allow no further generation."""
+        """False if the volume was opened read-only with headers that allow no further generation."""
         self.is_copied_to = False
-        """Whether what is in memory and not on the medium is of a resynchronization alone."""
+        """Whether all unwritten changes in memory come from a resynchronization."""
         self.prepared: bytes | None = None
-        """The header of a generation that is durable, and not yet confirmed."""
+        """The header of a generation that is durable but not yet confirmed."""
         self.opened_tid: Final = header.mirror_tid
-        """Of the generation that counted then: later than that of the PFS's root if a snapshot was made last."""
+        """The header's tid when the volume was opened. It is later than the PFS root's if a snapshot came last."""
         self.flushed_tid = 0
-        """Of the last flush of a PFS: the next sync makes it durable, whoever began that."""
+        """The tid of the last PFS flush, which the next sync by any client makes durable."""
         self.highest_tid = header.mirror_tid
-        """Of all generations that are on the device, those that do not count included."""
+        """The highest tid of any generation on the device, including rejected ones."""
         self.super_root: StoredChain | None = None
-        """Its inode, once the volume is open."""
+        """The super-root inode, once the volume is open."""
         self._next_id = 0
         bref = Blockref(BrefType.VOLUME, enc_check(header.check), keybits=64)
         table = bytearray(header.sroot)
         self.vchain: Final = StoredChain(self.new_id(), bref, volume=self, hmp=hmp, refs=1, data=table)
 
     def new_id(self) -> int:
-        """A number for a chain, unique on this volume."""
+        """Return a chain id that is unique on this volume."""
         self._next_id += 1
         return self._next_id
 
     def pin(self, reader: object) -> None:
-        """Somebody begins to read a virtual snapshot of what is on the medium, until it leaves the pins."""
+        """Keep the blocks now on the device from being reused until ``reader`` is removed from ``pins``."""
         self.pins[reader] = self.freemap.snapshot()
 
     def promising(self) -> AbstractAsyncContextManager[None]:
-        """One promise of an epoch is written at a time."""
+        """Serialize the writing of promises."""
         return self._promising.exclusively(self.waiting, "another promise")
 
     def settling(self) -> AbstractAsyncContextManager[None]:
-        """One flush becomes durable, and known to be, before the next one, and before another session stamps the node.
+        """Serialize the commits of flushes with each other and with another session's stamp.
 
-        Else two generations could follow the last one that is known, and only one can be undone.
+        Otherwise two generations could follow the last known one, and only one can be undone.
         """
         return self._settling.exclusively(self.waiting, "the end of another flush")
 
     # ---- chains in memory
 
     def child_of(self, parent: StoredChain, entry: Entry) -> StoredChain:
-        """The chain in memory for an entry of the parent's table, made if need be, without a reference."""
+        """Return the unreferenced in-memory chain for an entry of the parent's table, creating it if needed."""
         child = parent.children.get(entry.key)
         if child is None:
             child = StoredChain(
@@ -128,19 +128,19 @@ class Volume:
         return child
 
     def _join_pfs(self, chain: StoredChain) -> None:
-        """A PFS root belongs to its PFS if that is mounted."""
+        """Associate a PFS root with its PFS, if that is mounted."""
         if chain.bref.flags & BrefFlag.PFSROOT and (pmp := self.pfs.get(chain.bref.key)):
             chain.pmp = pmp
             chain.flags |= ChainFlag.PFSBOUNDARY
 
     def put_below(self, parent: StoredChain, child: StoredChain) -> None:
-        """Make it a child in memory."""
+        """Link a child to its parent in memory."""
         parent.children.add(child)
         child.parent = parent
         child.flags |= ChainFlag.ONRBTREE
 
     def take_out(self, chain: StoredChain) -> None:
-        """Undo put_below; a parent that nobody needs any more goes too."""
+        """Unlink a chain from its parent, and free the parent if it is now unused."""
         parent = parent_of(chain)
         if parent is not None:
             parent.children.remove(chain)
@@ -149,18 +149,18 @@ class Volume:
             self._free_if_unused(parent)
 
     def ref(self, chain: StoredChain) -> None:
-        """One more reference."""
+        """Add a reference."""
         chain.refs += 1
 
     def drop(self, chain: StoredChain) -> None:
-        """One reference less. Raises RuntimeError if there is none."""
+        """Drop a reference. Raises RuntimeError if there is none."""
         if chain.refs <= 0:
             raise RuntimeError(f"{chain.name} has no reference to drop")
         chain.refs -= 1
         self._free_if_unused(chain)
 
     def _free_if_unused(self, chain: StoredChain) -> None:
-        """Forget a chain without references and children, then perhaps its parent."""
+        """Free a chain that has no references and no children, and then its parent if that is unused too."""
         if chain.refs == 0 and not len(chain.children):
             self.unpromise(chain)
             if chain in self.detached:
@@ -171,11 +171,11 @@ class Volume:
     # ---- locks and data
 
     async def lock(self, chain: StoredChain, how: int) -> None:
-        """As ChainLayer.lock."""
+        """Lock a chain, as ChainLayer.lock specifies."""
         if not how & Resolve.NOREF:
             self.ref(chain)
         shared = bool(how & Resolve.SHARED)
-        if not chain.lock.try_acquire(self.waiting, shared):  # a chain's name costs more than its lock
+        if not chain.lock.try_acquire(self.waiting, shared):  # fast path: formatting the name costs more than locking
             await chain.lock.acquire(self.waiting, shared, f"the lock of {chain.name}")
         chain.locks += 1
         wanted = how & Resolve.MASK
@@ -187,7 +187,7 @@ class Volume:
 
     @asynccontextmanager
     async def locked(self, chain: StoredChain) -> AsyncIterator[None]:
-        """A chain, locked meanwhile with its data."""
+        """Hold a chain locked, with its data loaded, for the duration of the block."""
         await self.lock(chain, Resolve.ALWAYS)
         try:
             yield
@@ -195,7 +195,7 @@ class Volume:
             self.unlock(chain)
 
     def unlock(self, chain: StoredChain) -> None:
-        """As ChainLayer.unlock."""
+        """Unlock a chain, as ChainLayer.unlock specifies."""
         chain.lock.release(self.waiting)
         chain.locks -= 1
         if chain.locks == 0 and chain is not self.vchain:
@@ -207,7 +207,7 @@ class Volume:
         self.drop(chain)
 
     async def load(self, chain: StoredChain) -> None:
-        """Make the content present, if that can be done; ``chain.error`` says how it went."""
+        """Load a chain's content, and set ``chain.error`` to the result."""
         if chain.data is not None:
             return
         if chain.buffer is not None:
@@ -222,11 +222,11 @@ class Volume:
             return
         if error:
             self.unreadable = self.unreadable or f"{chain.place}: check code is wrong"
-        if chain.data is None:  # someone who shares the lock may have been quicker
+        if chain.data is None:  # another holder of a shared lock may have loaded it first
             chain.data, chain.error = data, error
 
     async def read(self, entry: Entry) -> tuple[bytearray, Error]:
-        """The content of a block, and CHECK if it is not what the entry says. Raises ReadError."""
+        """Return a block's content, and CHECK if it does not match its check code. Raises ReadError."""
         if not is_an_extent(entry.data_off, self.header.size):
             raise ReadError(f"an entry says block {entry.data_off:#x}, which is none")
         data = bytearray(await self.device.read(entry.offset, entry.length))
@@ -234,9 +234,9 @@ class Volume:
         return data, Error.NONE if good else Error.CHECK
 
     async def write_behind(self) -> None:
-        """Write data that nobody has locked, if much has gathered: its new place on the medium is nobody else's.
+        """Write unlocked data chains early when too many are buffered. This is safe because they have new storage.
 
-        The chains stay MODIFIED. After an error nothing is written any more.
+        The chains stay MODIFIED. After an error nothing more is written.
         """
         while len(self.buffered) * MAX_BLOCK_BYTES > WRITE_BEHIND_BYTES and self.failed is None:
             chain = next(iter(self.buffered.values()))
@@ -252,16 +252,16 @@ class Volume:
     # ---- space
 
     def fail(self, error: DeviceError) -> None:
-        """Write nothing any more; the first reason is kept."""
+        """Stop all writing. The first error is kept."""
         self.failed = self.failed or error
 
     def must_have_room(self, size: int) -> None:
-        """Raises FullError unless so many bytes can be allocated, and what is promised still be kept."""
+        """Raise FullError unless ``size`` bytes are free beyond those reserved for the flush."""
         if self.freemap.free_bytes - self.promised < size:
             raise self._refusal_of(size)
 
     def allocate(self, radix: int) -> int:
-        """A new extent of 2^radix bytes. Raises FullError."""
+        """Allocate an extent of 2^radix bytes. Raises FullError."""
         self.must_have_room(1 << radix)
         data_off = self.freemap.allocate(radix)
         if data_off is None:
@@ -273,18 +273,18 @@ class Volume:
         return self.refused
 
     def promise(self, chain: StoredChain) -> None:
-        """Set space aside for the copy of the chain that the next flush will make."""
+        """Reserve space for the copy of the chain that the next flush will make."""
         if not chain.promised and not chain.flags & ChainFlag.MODIFIED:
             chain.promised = chain.bytes
             self.promised += chain.promised
 
     def unpromise(self, chain: StoredChain) -> None:
-        """It was made, or is not needed."""
+        """Release a chain's reservation."""
         self.promised -= chain.promised
         chain.promised = 0
 
     def cost_of_path(self, chain: StoredChain | None) -> int:
-        """Bytes that a change below this chain makes the next flush allocate, beyond what is promised."""
+        """Return the unreserved bytes that the next flush must allocate for a change below this chain."""
         cost = 0
         while chain is not None:
             if not chain.promised and not chain.flags & ChainFlag.MODIFIED:
@@ -293,7 +293,7 @@ class Volume:
         return cost
 
     def abandon(self, chain: StoredChain) -> None:
-        """The chain does not live in its block any more. What a table refers to stays until that table goes."""
+        """Give up a chain's current block. If a table still refers to it, it is freed with that table."""
         data_off = chain.bref.data_off
         if not size_of(data_off) or self.freemap.count(data_off):
             return
@@ -305,14 +305,14 @@ class Volume:
 
 
 def parent_of(chain: StoredChain) -> StoredChain | None:
-    """Its parent, which is of the same volume."""
+    """Return a chain's parent."""
     parent = chain.parent
-    assert parent is None or isinstance(parent, StoredChain)  # noqa: S101 - what a type checker has to be told
+    assert parent is None or isinstance(parent, StoredChain)  # noqa: S101 - for the type checker
     return parent
 
 
 def entries_in(kind: int, content: bytes | bytearray) -> list[Entry]:
-    """The entries of a block's table; none if it has no table."""
+    """Return the entries of a block's table, if it has one."""
     if kind not in (BrefType.INODE, BrefType.INDIRECT) or (kind == BrefType.INODE and is_direct(content)):
         return []
     return list(table_in(kind, content))

@@ -1,16 +1,16 @@
-"""The volume header: where everything on a volume begins.
+"""The volume header: the root of everything on a volume.
 
-Four places hold a header each, generation g in places 2g mod 4 and 2g + 1 mod 4. The first copy prepares a generation.
-The second copy confirms it: all nodes of the cluster have prepared theirs, and all that it leads to is durable. Writing
-one generation leaves both copies of the one before alone, and one bad block never hides the newest.
+There are four header slots. Generation g uses slots 2g mod 4 and 2g + 1 mod 4. The first copy prepares the generation.
+The second confirms that all nodes have prepared theirs and that its tree is durable. Writing a generation leaves both
+copies of the previous one intact, and a single bad block never hides the newest.
 
-After a crash the newest generation counts if it was confirmed here or, for the same tid, on another node; else it is
-undone by going on from the one before. Either way this is made plain, by the second copy or by wiping out the first,
-before anything else is written. A second place that holds no valid header was being written, or has gone bad since;
-either way the generation was confirmed.
+After a crash, the newest generation is current if it was confirmed here or, for the same tid, on another node.
+Otherwise the volume rolls back to the previous one. The choice is recorded before anything else is written, by writing
+the second copy or erasing the first. An invalid second copy was either being written or has gone bad since, so it
+counts as a confirmation.
 
-No crash leaves both copies of a generation bad. Where they are, the newest valid one still wins, but it may be an old
-one, whose blocks have been used again: the volume is only read.
+A crash never damages both copies of a generation. If both are bad anyway, the newest valid header is used, but the
+volume is read-only, because that header may be old and its blocks reused.
 """
 
 import struct
@@ -47,7 +47,7 @@ _CRC_AT: Final = HEADER_BYTES - 4
 
 
 class BadVolumeError(Exception):
-    """What is on a device is no volume of this format, or not one that can be believed. The text says why."""
+    """The device holds no volume of this format, or a damaged one."""
 
 
 @dataclass(slots=True)
@@ -55,23 +55,23 @@ class VolumeHeader:
     """One generation of a volume."""
 
     size: int
-    """Of the volume, in bytes."""
+    """The volume's size in bytes."""
     generation: int = 0
-    """How many flushes led here, from 1."""
+    """The number of flushes so far."""
     mirror_tid: int = 0
     """The tid of the last flush."""
     indirect_radix: int = INDIRECT_RADIX
     """New indirect blocks have 2^indirect_radix bytes."""
     check: int = Check.ISCSI32
-    """The check algorithm that the super-root hands down."""
+    """The check algorithm that chains inherit from the super-root."""
     volume_id: bytes = bytes(16)
     """Unique to this volume."""
     clid: bytes = bytes(16)
-    """The set of volumes that it was made with."""
+    """The id of the set of volumes that were formatted together."""
     slot: int = 0
-    """Which one of them it is, from 0."""
+    """This volume's index in the set."""
     nodes: int = 1
-    """How many they are."""
+    """The number of volumes in the set."""
     sroot: bytearray = field(default_factory=lambda: bytearray(_SET_BYTES))
     """Block set: the super-root inode."""
     freemap: bytearray = field(default_factory=lambda: bytearray(_SET_BYTES))
@@ -81,7 +81,7 @@ class VolumeHeader:
     """The writes that each master took part in (see ``lineage``); zeros if unknown."""
 
     def pack(self) -> bytes:
-        """To a block of HEADER_BYTES."""
+        """Serialize the header to a block of HEADER_BYTES."""
         block = bytearray(HEADER_BYTES)
         _FIELDS.pack_into(
             block,
@@ -106,7 +106,7 @@ class VolumeHeader:
 
     @classmethod
     def unpack(cls, block: bytes) -> "VolumeHeader | None":
-        """From a block of HEADER_BYTES; None if it holds no header, or a damaged one."""
+        """Parse a block of HEADER_BYTES. Return None if it holds no valid header."""
         if block[: len(MAGIC)] != MAGIC or crc32.iscsi(block[:_CRC_AT]) != int.from_bytes(block[_CRC_AT:], "little"):
             return None
         _, version, slot, nodes, radix, check, size, generation, tid, volume_id, clid = _FIELDS.unpack_from(block)
@@ -124,13 +124,13 @@ class VolumeHeader:
         "two generations that follow each other share no place",
     )
     def offsets(self) -> tuple[int, int]:
-        """Where the copy that prepares this generation stands, and the one that confirms it."""
+        """Return the offsets of the copies that prepare and confirm this generation."""
         first = 2 * self.generation % HEADER_COUNT
         return header_offset(first), header_offset(first + 1)
 
 
 def check_geometry(size: int, indirect_radix: int, slot: int, nodes: int) -> None:
-    """Raises ValueError unless a volume may be like this."""
+    """Raise ValueError unless these are valid parameters of a volume."""
     if not 0 <= slot < nodes <= MAXCLUSTER:
         raise ValueError(f"1 to {MAXCLUSTER} volumes are made together, this one as {slot} of {nodes}")
     if not MIN_VOLUME_BYTES <= size <= MAX_VOLUME_BYTES:
@@ -140,16 +140,16 @@ def check_geometry(size: int, indirect_radix: int, slot: int, nodes: int) -> Non
 
 
 class Places(NamedTuple):
-    """What stands where headers belong."""
+    """The contents of the four header slots."""
 
     headers: list[VolumeHeader | None]
-    """The four of them; None for one that is not there, damaged or unreadable."""
+    """None for a header that is missing, damaged or unreadable."""
     errors: list[ReadError]
-    """Of those that are unreadable."""
+    """The errors of the unreadable ones."""
 
 
 async def read_headers(device: Device) -> Places:
-    """The four headers."""
+    """Read the four header slots."""
     places = Places([], [])
     for place in range(HEADER_COUNT):
         try:
@@ -164,28 +164,28 @@ async def read_headers(device: Device) -> Places:
 
 ANY_TID: Final = 2**64
 SECOND_COPIES: Final = (1, 3)
-"""The places of copies that confirm."""
+"""The slots of confirming copies."""
 
 
 class Generations:
-    """What the four places of a volume say. Raises BadVolumeError if they say nothing, or what cannot be."""
+    """The generations in a volume's header slots. Raises BadVolumeError if none is valid or consistent."""
 
     def __init__(self, places: Places, size: int) -> None:
         headers, errors = places
         self.bad: Final = [place for place, header in enumerate(headers) if header is None]
-        """Places that hold no valid header."""
+        """The slots without a valid header."""
         why = f", {len(errors)} cannot be read: {errors[0]}" if errors else ""
         valid = sorted({header.generation: header for header in headers if header is not None}.items())
         if not valid:
             raise BadVolumeError(f"none of the four volume headers is valid{why or ': not a volume, or destroyed'}")
         self.newest: Final = valid[-1][1]
         self.before: Final = valid[-2][1] if len(valid) > 1 else None
-        """The generation before, unless it is gone."""
+        """The previous generation, if it still exists."""
         second = headers[(2 * self.newest.generation + 1) % HEADER_COUNT]
         self.is_confirmed: Final = second is None or second.generation == self.newest.generation
         lost = {0, 1} <= {*self.bad} or {2, 3} <= {*self.bad}
         self.doubt: Final = f"both copies of a volume header are bad, perhaps of the newest one{why}" if lost else ""
-        """Why a newer generation may have been here, or nothing."""
+        """Why a newer generation may have been lost; empty if none can have been."""
         self.highest_tid: Final = max(header.mirror_tid for _, header in valid)
         if self.newest.size != size:
             raise BadVolumeError(f"the volume has {self.newest.size} bytes, the device {size}: truncated?")
@@ -195,7 +195,7 @@ class Generations:
             raise BadVolumeError(str(error)) from None
 
     def current(self, confirmed_tid: int, latest_tid: int = ANY_TID) -> VolumeHeader:
-        """The header that counts, if some node of the cluster has confirmed this tid, and nothing later is known of."""
+        """Choose the current header, given the cluster's highest confirmed tid and this node's latest known tid."""
         if self.newest.mirror_tid > latest_tid and self.before is not None:
             return self.before
         if self.is_confirmed or self.newest.mirror_tid <= confirmed_tid or self.before is None:
@@ -207,11 +207,11 @@ NOTHING_CONFIRMED: Final = -1
 
 
 async def generations(device: Device) -> Generations:
-    """The generations on a device. Raises BadVolumeError."""
+    """Read the generations on a device. Raises BadVolumeError."""
     return Generations(await read_headers(device), device.size)
 
 
 def confirmed_tid(nodes: Iterable[Generations]) -> int:
-    """The highest tid that some node has confirmed. What another generation was begun upon had been confirmed."""
+    """Return the highest tid that any node has confirmed. A generation with a successor counts as confirmed."""
     headers = (node.newest if node.is_confirmed else node.before for node in nodes)
     return max((header.mirror_tid for header in headers if header is not None), default=NOTHING_CONFIRMED)

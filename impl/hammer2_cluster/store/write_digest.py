@@ -1,7 +1,6 @@
-"""What a write has changed at each node, as a digest: equal on nodes that did the same.
+"""Per-node digests of a write's changes, which are equal on nodes that made the same changes.
 
-It is a fence too: at a node that has promised itself to a later session, and for a write whose session is over, nothing
-is changed any more.
+This layer also fences: it refuses changes on a node that has promised a later epoch, or for a session that has ended.
 """
 
 from collections.abc import Callable
@@ -19,48 +18,48 @@ SPOILED: Final = b"spoiled"
 
 
 class Journal:
-    """A chain layer that keeps, for each node, a digest of the changes that succeeded there since the last ``begin``.
+    """A chain layer wrapper that digests each node's successful changes since the last ``begin``.
 
-    It stands for the one below it: what it does not watch it passes on. A node's digest is written at the node.
+    Other calls pass through. Each digest is updated only on its own node.
     """
 
     def __init__(self, below: ChainLayer) -> None:
-        """below: the layer that does the work."""
+        """Wrap the layer that does the work."""
         self._below: Final = below
         self._digests: Final[dict[int, bytes]] = {}
         self._begun_in: Final[dict[int, int]] = {}
-        """The epoch of the write that has begun at each node."""
+        """The epoch of the current write on each node."""
         self.may_change: Callable[[int, int], bool] = lambda _n, _epoch: True
-        """Whether a write that was begun in an epoch may still change something at a node."""
+        """(node, epoch) -> whether a write begun in that epoch may still change the node."""
 
-    def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - whatever the layer below has
+    def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - delegates any attribute
         return getattr(self._below, name)
 
     def begin(self, n: int, epoch: int) -> None:
-        """A session's write begins at a node."""
+        """Start a session's write on a node."""
         self._digests[n] = NOTHING
         self._begun_in[n] = epoch
 
     def forget(self) -> None:
-        """A write begins: what was changed for those before it counts no more, at any node."""
+        """Discard all nodes' digests of earlier writes."""
         self._digests.clear()
 
     def digest(self, n: int) -> bytes:
-        """Of what was changed at a node; NOTHING if nothing was."""
+        """Return a node's digest, or NOTHING if it is unchanged."""
         return self._digests.get(n, NOTHING)
 
     def spoil(self, n: int) -> None:
-        """A node has missed something, which a digest of what it did may not show: it is not in step any more."""
+        """Mark a node as out of sync, because it missed a change that its digest may not show."""
         self._digests[n] = SPOILED
 
     def _fence(self, chain: Chain) -> None:
-        """Before anything is changed. Raises Fenced."""
+        """Raise Fenced unless the chain's node may be changed."""
         n = deref(chain.hmp)
         if not self.may_change(n, self._begun_in.get(n, 0)):
             raise Fenced(f"node {n}: another session has begun")
 
     def _fence_content(self, chain: Chain) -> None:
-        """Before a chain is edited. Raises Fenced, and then nothing that was edited elsewhere is copied into it."""
+        """Raise Fenced unless the chain may be edited, and set its error so that modsync skips it."""
         try:
             self._fence(chain)
         except Fenced:
@@ -71,7 +70,7 @@ class Journal:
         n = deref(chain.hmp)
         before = self._digests.get(n, NOTHING)
         if before is not SPOILED:
-            # Roots of PFSs stand where their names belong, a node's own affair.
+            # The key of a PFS root differs between nodes.
             key = None if chain.bref.flags & BrefFlag.PFSROOT else chain.bref.key
             entry = (what.__name__, chain.bref.type, key, chain.bref.keybits, chain.bytes)
             self._digests[n] = blake2b(before + repr(entry).encode(), digest_size=16).digest()
@@ -87,7 +86,7 @@ class Journal:
         bytes: int,
         flags: int,
     ) -> int:
-        """As ChainLayer."""
+        """Create a chain and digest the change."""
         self._fence(deref(parent.chain))
         error = await self._below.create(parent, item, pmp, key, keybits, type, bytes, flags)
         if not error and item.chain is not None:
@@ -95,28 +94,28 @@ class Journal:
         return error
 
     async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:
-        """As ChainLayer."""
+        """Rename a chain and digest the change."""
         self._fence(chain)
         await self._below.rename(parent, chain, bref, flags)
         if chain.parent is not None and chain.parent is parent.chain:
             self._note(chain, self.rename)
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
-        """As ChainLayer."""
+        """Delete a chain and digest the change."""
         self._fence(chain)
         await self._below.delete(parent, chain, flags)
         if chain.flags & ChainFlag.DELETED:
             self._note(chain, self.delete)
 
     async def modify(self, chain: Chain, flags: int) -> None:
-        """As ChainLayer."""
+        """Modify a chain and digest the change."""
         self._fence_content(chain)
         await self._below.modify(chain, flags)
         if not chain.error:
             self._note(chain, self.modify)
 
     async def resize(self, ip: Inode | None, parent: Chain, chain: Chain, nradix: int, flags: int) -> None:
-        """As ChainLayer."""
+        """Resize a chain and digest the change."""
         self._fence_content(chain)
         await self._below.resize(ip, parent, chain, nradix, flags)
         if not chain.error:
