@@ -1,28 +1,28 @@
-# The Python that makes .venv: the one in it while that works, else python3, unless you say make PYTHON=...
+# The interpreter for .venv: its current one if that works, else python3. Override it with make PYTHON=...
 PYTHON ?= $(shell .venv/bin/python -c '' 2>/dev/null && echo .venv/bin/python || echo python3)
 PY := .venv/bin/python
 MINUTES ?= 10
 ARGS ?=
-# Hundreds of processes are started: where this is set, as in many images for CI, each would compile all modules anew.
+# Many CI images set this, which would make each of hundreds of subprocesses recompile every module.
 unexport PYTHONDONTWRITEBYTECODE
 
 enough := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo yes
 found = $(or $(shell $(PYTHON) -c 'import platform; print("Python " + platform.python_version())' 2>/dev/null),not there)
 
-.PHONY: help environment verify verify-deep verify-nightly test test-slow lint format regenerate fuzz bench lock clean
+.PHONY: help environment verify verify-deep verify-nightly test test-slow lint format regenerate docs fuzz bench lock clean
 
 help:
 	@sed -n 's/^## \{0,1\}//p' Makefile
 
-## make verify           what is proved, what is refuted, what was explored (the main job)
+## make verify           run the proofs and model checkers
 verify: environment
 	@.venv/bin/hammer2-cluster verify $(ARGS)
 
-## make verify-deep      the same to larger bounds (about an hour)
+## make verify-deep      also larger bounds and more mutation testing (about an hour)
 verify-deep: environment
 	@.venv/bin/hammer2-cluster verify --deep $(ARGS)
 
-## make verify-nightly   and whatever takes hours: 10,000 random days of 200 steps, a hostile one in real time, all mutants
+## make verify-nightly   also the stateful, stress and mutation runs that take hours
 verify-nightly: environment
 	@.venv/bin/hammer2-cluster verify --nightly $(ARGS)
 
@@ -41,12 +41,12 @@ lint: environment
 	@.venv/bin/lint-imports --no-cache
 	@$(PY) -m mypy
 
-## make format           let ruff put the layout right
+## make format           apply ruff's fixes and formatting
 format: environment
 	@$(PY) -m ruff check --fix --quiet . || true
 	@$(PY) -m ruff format .
 
-## make regenerate       renew the generated pages, the schemas and the quick stored results
+## make regenerate       update the generated pages, the schemas and the quick stored results
 regenerate: environment
 	$(PY) -m hammer2_oracle.schemas docs/reference
 	$(PY) -m hammer2_proofs.contracts.check --write
@@ -56,11 +56,16 @@ regenerate: environment
 	$(PY) tools/findings.py
 	$(PY) tools/claims.py
 
-## make fuzz             random testing for 10 minutes, every round from a new printed seed; what failed before comes first
+## make docs             build the manual in build/site
+docs: environment
+	@NO_MKDOCS_2_WARNING=1 $(PY) -m mkdocs build $(ARGS)
+	@echo "To read and search it: $(PY) -m http.server --bind 127.0.0.1 --directory build/site"
+
+## make fuzz             random testing for 10 minutes, starting with earlier failures
 fuzz: environment
 	@.venv/bin/hammer2-cluster fuzz --minutes $(MINUTES) $(ARGS)
 
-## make bench            figures: how fast, how much memory
+## make bench            run the benchmarks
 bench: environment
 	@$(PY) -m bench $(ARGS)
 
@@ -69,13 +74,13 @@ lock: environment
 	@$(PY) -m uv --quiet pip compile --universal --generate-hashes --python-version 3.11 --no-header $(ARGS) \
 		--group dev --output-file requirements-dev.lock pyproject.toml
 
-## make clean            remove .venv and everything else that can be made again
+## make clean            remove .venv and all build output
 clean:
 	@rm -rf .venv .hypothesis .mypy_cache .pytest_cache .ruff_cache build dist reports
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 ##
-## Each makes .venv itself when it is missing or out of date. Examples:
+## Each target creates or updates .venv first. Examples:
 ##   make verify PYTHON=python3.12
 ##   make verify ARGS="--json verify.json"
 ##   make test ARGS="-k packaging"

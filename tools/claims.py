@@ -18,20 +18,19 @@ from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import FINDINGS
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
-HEAD: Final = """# The claims of the original, and what checks each
+HEAD: Final = """# Claims and their checks
 
-Written by `tools/claims.py` from where the checks stand; `make test` fails when it is out of date. What came of them
-when they last ran: `hammer2-cluster claims`.
-Lines are those of [the original](../explanation/trusted-base.md#the-original).
+A claim is a promise in the comments of [the original](../explanation/trusted-base.md#the-original), whose lines are
+given in parentheses. `hammer2-cluster claims` shows each check's latest result. `make regenerate` writes this page.
 
-- *proved*: for all inputs, by z3, and where two solvers are promised by cvc5 too
-- *confirmed*: a contract, by CrossHair, over all paths
-- *explored*: every run, or every reachable state, up to the bounds that `make verify` prints
-- *tested*: by the tests named
+- *proved*: for all inputs, by z3, and in some cases also by cvc5
+- *confirmed*: a contract, on all paths, by CrossHair
+- *explored*: every run or reachable state, up to the bounds that `make verify` prints
+- *tested*: by the named tests
 
-*Mutants* are wrong versions, made mechanically or by leaving out a repair, that a check has noticed: here those of the
-findings and of stored long runs, which may be out of date. `hammer2-cluster claims C34` lists them, marks those that
-are out of date, and adds those of the last `make verify`.
+The mutant counts show how many wrong versions a check has killed, including versions with a repair disabled. They come
+from the findings and from stored long runs, which may be out of date. `hammer2-cluster claims C34` lists the mutants
+and marks stale results.
 """
 WORDS: Final = {
     Means.PROOF: "proved",
@@ -58,7 +57,7 @@ def _claims() -> Iterator[str]:
         yield f"**{number}**{where} {claim.promise}\n"
         for finding in findings_of(number):
             repair = FINDINGS[finding].repair
-            yield f"- broken by the original: {finding}, {FINDINGS[finding].title}; mended by `{repair}`"
+            yield f"- broken by the original: [{finding}](findings/{finding}.md), repaired by `{repair}`"
         yield from (_line(check, records) for check in every[number])
         if number in NOT_MODELLED:
             yield f"- not modelled: {NOT_MODELLED[number]}"

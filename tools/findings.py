@@ -38,48 +38,46 @@ from needs import Needs
 ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
 WIDTH: Final = 110
-HEAD: Final = """# What is wrong with the original
+HEAD: Final = """# Findings in the 2015 code
 
-Written by `tools/findings.py` from what the machines stored; `make test` fails when a page is out of date. The same in
-a terminal: `hammer2-cluster findings`, `hammer2-cluster findings F01`. `F` are mistakes of the decision and of the
-operations, `P` what the comments on failures and resynchronization leave out, `V` what goes wrong if those comments are
-read literally.
+Each page has the broken claims, the smallest counterexample and the repair. `hammer2-cluster findings F01` shows the
+same in a terminal. `make regenerate` writes these pages. Current HAMMER2 has [its own list](../current-findings.md).
 
-A *node* is a disk or a machine with a copy of the filesystem. A *chain* is a block of one node, in memory; a *cluster*
-is the same block of several nodes, a *slot* for each, and the *focus* is the chain that it is read through. A *tid*,
-mirror_tid in the code, numbers changes: the higher, the newer. A *quorum* is more than half of the masters, at one tid.
-The [glossary](../../glossary.md) has more.
+- **F** findings are defects in the code of [the original](../../explanation/trusted-base.md#the-original).
+- **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.
+- **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
-| | | breaks | steps or slots | CPU-seconds |
+The [glossary](../../glossary.md) explains HAMMER2's terms. The last two columns give the size of the counterexample,
+and the time that `findings --again` takes to find it.
+
+| finding | defect | claims | steps or slots | CPU-seconds |
 | --- | --- | --- | --- | --- |"""
 NOTATION: Final = {
-    "protocol": "A tid is written `epoch.number`. A content is the writes in it, a letter each: `-` is none, `!` a "
-    "mixture of versions. `volatile` is what a node has in memory, `durable` what is on its disk; `known` is what "
-    "was acknowledged or read. A node that is not `eligible` is write-disabled.",
-    "tree": "Element 0 is the root, 1 and 2 are directories, 3 and 4 leaves in the first, 5 a leaf in the second, of "
-    "the node that is resynchronized. `durable` is what is on its disk, `tids` the newest tid of the other nodes.",
+    "protocol": "A tid is written `epoch.number`. A content has one letter for each write: `-` is empty, and `!` is a "
+    "mixture of versions. `volatile` is a node's memory and `durable` its disk. `known` is the set of acknowledged or "
+    "read writes. A node that is not `eligible` is write-disabled.",
+    "tree": "On the resync target, element 0 is the root, 1 and 2 are directories, 3 and 4 are leaves in "
+    "the first, and 5 is a leaf in the second. `durable` is its disk, and `tids` the other nodes' newest tid.",
 }
 TAIL: Final = """
-## Looked at, and no finding
+## Suspicious code that is not a defect
 
-- Parent locks exclusively what was locked shared (L1232-1233). The child stays locked, more strictly; nobody
-  waits for himself, since it is let go before. That no client locks exclusively what it holds shared is a rule of the
-  [model](../../../impl/hammer2_cluster/model.py), and so is that only what is locked exclusively is modified.
-- Parent tries again for as long as the child is moved meanwhile (L1229-1238): whoever moves it gets on.
-- Drop and unlock look at the references before they take one away (L310, L608): whoever sees the last one has it.
-- Lookup and next compare whatever the nodes return (L863, L953). With MATCHIND those are block tables too, which
-  differ from node to node (L36-38): that flag is for chains.
-- Modify promises that the data is accessible (L670). With OPTDATA the caller does without it, and the focus may have
-  none.
-- From_chain puts a chain into slot 0 whatever its node is (L257): it is for the super-root topology, which has one
-  (L260).
-- The root directory of a snapshot belongs to root and has mode 0755, whatever the original's owner and mode are
-  (L1149-1152). Which bytes of an inode say so is not known from here, so no machine shows it.
-- A snapshot copies the block table as it is in memory (L1193). A delete changes that at once, an insertion with the
-  next flush: a file that is renamed after the caller's sync and before its lock (L1098-1100) would be in neither place.
-  That nothing comes between is for the caller to see to.
-- Modsync copies data, but no check or compression method of its blockref (L740-742): for the former there is
-  setmethod_check; whoever compresses has to tell each chain."""
+- `parent` relocks a shared child exclusively (L1232-1233). It unlocks the child first, so it cannot deadlock with
+  itself. The [model](../../../impl/hammer2_cluster/model.py) checks that no client upgrades a lock that it holds.
+- `parent` retries for as long as the child keeps moving (L1229-1238). Each retry means that another client made
+  progress.
+- `drop` and `unlock` read the reference count before they decrement it (L310, L608). A caller that reads 1 is the only
+  holder.
+- `lookup` and `next` compare whatever the nodes return (L863, L953). With MATCHIND that includes block tables, which
+  differ between nodes (L36-38), but that flag is meant for chains.
+- `modify` promises accessible data (L670). With OPTDATA the caller has waived that.
+- `from_chain` always uses slot 0 (L257). It is meant for super-roots, which have one node (L260).
+- A snapshot's root directory is owned by root with mode 0755, whatever the source has (L1149-1152). Owners and modes
+  are not modelled.
+- A snapshot copies the in-memory block table (L1193), which shows deletions at once and insertions only after a flush.
+  A file renamed between the caller's sync and its lock (L1098-1100) would be lost, so the caller must prevent that.
+- `modsync` copies data but not the check or compression method (L740-742). `setmethod_check` sets the former, and the
+  code that compresses must set the latter on each chain."""
 
 
 # ---------------------------------------------------------------- the parts of a page
@@ -103,22 +101,22 @@ def block(lines: Iterator[str] | list[str]) -> Iterator[str]:
     yield "```"
 
 
-def broken(finding: Finding | LiteralFinding) -> Iterator[str]:
+def introduction(finding: Finding | LiteralFinding) -> Iterator[str]:
     """The beginning of each page: what the original promises, and what it does instead."""
-    yield "## What is promised\n"
+    yield "## Claims\n"
     for name in finding.claims:
         claim = CLAIMS[name]
         where = f"lines {claim.lines}" if claim.lines else "derived"
         yield from wrapped(f"- **{name}** ({where}) {claim.promise}")
-    yield "\n## What goes wrong\n"
+    yield "\n## Defect\n"
     yield from [*wrapped(finding.story), ""]
     yield f"See lines {finding.lines} of [the original](../../explanation/trusted-base.md#the-original)."
 
 
-def mended(finding: Finding, mender: str) -> Iterator[str]:
+def repair_section(finding: Finding, kind: str) -> Iterator[str]:
     """What mends it."""
-    yield "\n## The repair\n"
-    yield from wrapped(f"{finding.mended} This is the {mender} `{finding.repair}`.")
+    yield "\n## Repair\n"
+    yield from wrapped(f"{finding.mended} This is the {kind} `{finding.repair}`.")
 
 
 def links(numbers: Collection[str]) -> str:
@@ -129,8 +127,8 @@ def links(numbers: Collection[str]) -> str:
 def effort(number: str, how: str, *search: str) -> Iterator[str]:
     """The end of each page: how it is found again, and how long that takes; and a command that shows the search."""
     kept = efforts()[number]
-    yield "\n## How it is found\n"
-    shows = " The second command shows the search itself." if search else ""
+    yield "\n## Reproduce\n"
+    shows = " The second command runs the search directly." if search else ""
     yield from [*wrapped(f"{how} That takes {kept['cpu_seconds']:.1f} CPU-seconds ({kept['seen']}).{shows}"), ""]
     yield from block([f"$ {NAME} findings {number} --again", *(f"$ {command}" for command in search)])
 
@@ -153,8 +151,8 @@ def who_needs(name: str) -> list[str]:
 def needing(number: str, meanings: Mapping[str, str]) -> Iterator[str]:
     """Which sentences fail without the repair, and which other repairs each of them needs."""
     kept = needs()[number]
-    yield "\n## Which properties need it\n"
-    yield from [*wrapped(f"With all repairs but this one these fail ({kept['seen']}):"), ""]
+    yield "\n## Affected properties\n"
+    yield from [*wrapped(f"With only this repair missing, these properties fail ({kept['seen']}):"), ""]
     for name in sorted(kept["fail"], key=lambda name: not efforts()[number]["breaks"].startswith(name)):
         others = [other for other in who_needs(name) if other != number]
         meaning = f" {meanings[name]}" if name in meanings else ""
@@ -168,28 +166,28 @@ def needing(number: str, meanings: Mapping[str, str]) -> Iterator[str]:
 def of_the_decision(number: str, finding: Finding) -> Iterator[str]:
     """A mistake of resolve."""
     stored = findings_report.current_matrix()
-    yield from broken(finding)
+    yield from introduction(finding)
     if in_the_seed := findings_report.broken_in_the_seed(stored, finding):
-        yield from _example("The smallest counterexample: the original breaks", in_the_seed)
+        yield from _example("Counterexample in the original", in_the_seed)
     without = findings_report.broken_without(stored, finding)
-    yield from mended(finding, "repair")
-    yield "\n## Which properties need it\n"
-    yield f"With all repairs but this one {counted(len(without), 'property')} of the decision can be refuted:\n"
+    yield from repair_section(finding, "repair")
+    yield "\n## Affected properties\n"
+    yield f"With only this repair missing, z3 refutes {counted(len(without), 'property')}:\n"
     enough = {row["property"]: row["enough"] for row in stored["rows"]}
     for shown in without:
         sets = " or ".join(" + ".join(f"`{name}`" for name in names) for names in enough[shown.prop.name])
-        yield f"- `{shown.prop.name}` ({', '.join(shown.prop.claims)}); enough for it: {sets}"
-    yield from _example("Without it: the decision breaks", without[0])
+        yield f"- `{shown.prop.name}` ({', '.join(shown.prop.claims)}); holds with {sets}"
+    yield from _example("Counterexample without this repair", without[0])
     yield from effort(
         number,
-        "A solver looks for the smallest cluster that refutes the property, and CPython decides it again.",
+        "z3 finds the smallest cluster that violates the property, and CPython confirms it.",
         f"{NAME} prove --semantics -{finding.repair} {without[0].prop.name}",
     )
 
 
 def _example(title: str, shown: Shown) -> Iterator[str]:
-    yield f"\n## {title} `{shown.prop.name}`\n"
-    yield f"{shown.prop.sentence}\n"
+    yield f"\n## {title}\n"
+    yield f"This violates `{shown.prop.name}`: {shown.prop.sentence}\n"
     yield from block(list(drawn(*shown)))
 
 
@@ -198,15 +196,15 @@ def _example(title: str, shown: Shown) -> Iterator[str]:
 
 def of_the_operations(number: str, finding: Finding) -> Iterator[str]:
     """A mistake of an operation."""
-    yield from broken(finding)
-    yield "\n## The smallest counterexample: all repairs but this one\n"
+    yield from introduction(finding)
+    yield "\n## Counterexample without this repair\n"
     yield from block(findings_report.stored_trace(finding.repair))
-    yield from mended(finding, "repair")
+    yield from repair_section(finding, "repair")
     yield from needing(number, {})
     yield from effort(
         number,
-        f"Every program runs in every world, with every answer of the layer below, up to {MOST_BAD} that are not the "
-        "good day's; the first run that breaks a rule is the smallest.",
+        f"The search runs every test program on every initial cluster (world), with up to {MOST_BAD} faults or other "
+        "unusual answers from the chain layer, smallest runs first.",
     )
 
 
@@ -216,33 +214,33 @@ def of_the_operations(number: str, finding: Finding) -> Iterator[str]:
 def of_the_protocol(number: str, row: Row) -> Iterator[str]:
     """What the protocol needs, or what the original's comments break."""
     finding = protocol_report.finding_of(number, row)
-    yield from broken(finding)
-    yield f"\n## The shortest way there ({row['situation']})\n"
+    yield from introduction(finding)
+    yield f"\n## Counterexample ({row['situation']})\n"
     if isinstance(finding, LiteralFinding):
         yield from literally(row)
-    meanings = sentences(row)
+    meanings = invariant_meanings(row)
     name = row["sentence"].rpartition(": ")[2]
-    yield from [*wrapped(f"Its last step {protocol_report.ends(row)}: {row['sentence']}. {meanings[name]}"), ""]
+    yield from [*wrapped(f"The last step {protocol_report.ends(row)}: {row['sentence']}. {meanings[name]}"), ""]
     yield from block(list(protocol_report.drawn(row)))
     yield from steps_in_words(row)
     if isinstance(finding, LiteralFinding):
-        yield from mending(row)
+        yield from needed_repairs(row)
     else:
-        yield from mended(finding, "ingredient")
+        yield from repair_section(finding, "mechanism")
         yield from needing(number, meanings)
     command = [NAME, *protocol_report.command(row)[1:]]
-    yield from effort(number, "The explorer goes through all states, breadth first.", shlex.join(command))
+    yield from effort(number, "The model checker searches all states breadth first.", shlex.join(command))
 
 
 def literally(row: Row) -> Iterator[str]:
     """What the original's comments have of the protocol."""
-    yield "Of what the mended protocol has, the comments, read literally, have only this:\n"
+    yield "The comments, read literally, describe only these mechanisms:\n"
     for name in protocol_report.the_seed_has(row):
         yield from wrapped(f"- {protocol_report.ingredients()[name]} (`{name}`)")
     yield ""
 
 
-def sentences(row: Row) -> Mapping[str, str]:
+def invariant_meanings(row: Row) -> Mapping[str, str]:
     """What each sentence of a row's model means."""
     model = protocol_findings.model_of(row)
     functions: list[Callable[..., object]] = [*model.invariants, *(step.holds for step in model.step_invariants)]
@@ -259,20 +257,20 @@ def steps_in_words(row: Row) -> Iterator[str]:
     """What each kind of step in a counterexample is, in the order in which they come."""
     actions = {action.name: action for action in protocol_findings.model_of(row).actions}
     ways = protocol_findings.ways({"also": [], **row})
-    yield "\nThe steps, as they are in the mended protocol:\n"
+    yield "\nIn the repaired protocol, these actions mean:\n"
     for name in dict.fromkeys(name for way in ways for name, _ in (*way["steps"], *way.get("cycle", ()))):
         yield from wrapped(f"- `{name}`: {first_paragraph(actions[name].step.__doc__)}")
     yield ""
     yield from wrapped(NOTATION[row["model"]])
 
 
-def mending(row: Row) -> Iterator[str]:
+def needed_repairs(row: Row) -> Iterator[str]:
     """The repairs that a sentence needs which the original's comments break."""
-    yield "\n## The repair\n"
+    yield "\n## Repair\n"
     needed = who_needs(row["sentence"])
     enough = [number for number in needed if closes(row, PROTOCOL_FINDINGS[number].repair)]
-    closing = f" The way above is closed by {' and also by '.join(links([it]) for it in enough)}." if enough else ""
-    text = f"With all repairs this holds wherever it was explored. If one of these is missing it fails.{closing}"
+    closing = f" The trace above is prevented by {' or '.join(links([it]) for it in enough)}." if enough else ""
+    text = f"With all repairs, this invariant holds in every explored state. It needs each one below.{closing}"
     yield from [*wrapped(text), ""]
     for number in needed:
         repair = PROTOCOL_FINDINGS[number]
@@ -315,7 +313,7 @@ def page(number: str) -> str:
         body = of_the_decision(number, FINDINGS[number])
     else:
         body = of_the_operations(number, FINDINGS[number])
-    end = "\n[All findings, and what the words mean](README.md)\n"
+    end = "\n[All findings](README.md)\n"
     return "\n".join([f"# {number}: {titles()[number]}\n", *body, end])
 
 

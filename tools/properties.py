@@ -1,49 +1,42 @@
-"""Writes the list of properties into README.md, from what the machines have stored: ``python tools/properties.py``."""
+"""Write docs/reference/properties.md from the stored results: ``python tools/properties.py``."""
 
-import sys
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from hammer2_proofs.decision import stored_matrix
 from hammer2_spec.properties import PROPERTIES, hypothesis_of
 
-README: Final = Path(__file__).parent.parent / "README.md"
-BEGIN: Final = "<!-- properties: written by tools/properties.py -->"
-END: Final = "<!-- end of properties -->"
-WORDS: Final = {"holds": "holds", "refuted": "**refuted**", "undecided": "undecided"}
+PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "properties.md"
+HEAD: Final = """# Properties of resolve
+
+z3 proves or refutes each property of the [2015 decision](../explanation/decision.md) for every configuration of up to
+eight slots. The last column gives the smallest sets of repairs that make it hold. A *view* is the cluster as one client
+sees it.
+
+The properties are defined in [properties.py](../../spec/hammer2_spec/properties.py), and formalize the
+[claims](claims.md) in the first column. `make regenerate` writes this page. Current HAMMER2 has
+[its own table](current-findings.md#properties).
+
+| claims | property | original | repaired | sufficient repairs |
+|---|---|---|---|---|"""
+WORDS: Final = {"holds": "proved", "refuted": "**refuted**", "undecided": "undecided"}
 
 
-def table(stored: Mapping[str, Any]) -> str:
-    """The properties as a table."""
-    sentences = {prop.name: prop for prop in PROPERTIES}
-    lines = ["| claims | property | original | repaired | enough to mend it |", "|---|---|---|---|---|"]
-    for row in stored["rows"]:
-        prop = sentences[row["property"]]
+def page() -> str:
+    """Return the text of the page."""
+    by_name = {prop.name: prop for prop in PROPERTIES}
+    lines = [HEAD]
+    for row in stored_matrix.load()["rows"]:
+        prop = by_name[row["property"]]
         enough = " or ".join(" + ".join(f"`{name}`" for name in names) for names in row["enough"] if names)
         hypothesis = hypothesis_of(prop)
-        sentence = f"{prop.sentence} *Given:* {hypothesis}" if hypothesis else prop.sentence
+        statement = f"{prop.sentence} *Given:* {hypothesis}" if hypothesis else prop.sentence
         lines.append(
-            f"| {', '.join(prop.claims)} | {sentence} | {WORDS[row['seed']['standing']]} "
+            f"| {', '.join(prop.claims)} | {statement} | {WORDS[row['seed']['standing']]} "
             f"| {WORDS[row['repaired']['standing']]} | {enough} |"
         )
-    return "\n".join(lines)
-
-
-def current(text: str) -> str:
-    """The README with the list as it must be. Raises ValueError where it has no place for it."""
-    before, begin, rest = text.partition(BEGIN)
-    _, end, after = rest.partition(END)
-    if not begin or not end:
-        raise ValueError(f"no lines {BEGIN} and {END}")
-    return f"{before}{begin}\n{table(stored_matrix.load())}\n{end}{after}"
-
-
-def main() -> int:
-    """Write the list."""
-    README.write_text(current(README.read_text()))
-    return 0
+    return "\n".join(lines) + "\n"
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    PAGE.write_text(page(), encoding="utf-8")

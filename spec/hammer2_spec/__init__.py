@@ -1,1 +1,24 @@
-"""The specification: constants, decisions, properties and the protocol model. Uses only the standard library."""
+"""The specification: constants, decisions, properties and the protocol model. Uses only the standard library.
+
+This module exports the types of the 2015 decision. ``hammer2_spec.vote`` has those of current HAMMER2.
+"""
+
+from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.semantics import REPAIRED, REPAIRED_2, SEED, Semantics
+from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
+
+__all__ = [
+    "ABSENT",
+    "FOREIGN",
+    "REPAIRED",
+    "REPAIRED_2",
+    "SEED",
+    "ClusterFlag",
+    "Configuration",
+    "Error",
+    "Outcome",
+    "PfsType",
+    "Semantics",
+    "Slot",
+    "Verdict",
+]

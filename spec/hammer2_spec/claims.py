@@ -45,7 +45,7 @@ CLAIMS: dict[str, Claim] = {
     "C05": Claim(
         "The module as a whole",
         "79-88",
-        "A modifying operation goes on through node failures as long as the quorum holds; if the quorum "
+        "A modifying operation continues through node failures as long as the quorum holds; if the quorum "
         "is lost it waits for resynchronization, or fails, by management mode.",
     ),
     "C06": Claim(
@@ -185,7 +185,7 @@ CLAIMS: dict[str, Claim] = {
     "C36": Claim(
         "Locking and resolving",
         "477-482, 498-502",
-        "A master is preferred over a slave as focus, in whatever order they stand.",
+        "A master is preferred over a slave as focus, whatever their slot order.",
         derived=True,
     ),
     "C37": Claim(
@@ -247,7 +247,7 @@ CLAIMS: dict[str, Claim] = {
     "C53": Claim(
         "Modifying",
         "699-755",
-        "modsync: what was edited in the focus is in every other chain; block tables are never copied (an"
+        "modsync: the focus's edits are copied to every other chain; block tables are never copied (an"
         " inode's metadata only, unless its data is embedded).",
     ),
     "C54": Claim(
@@ -285,7 +285,7 @@ CLAIMS: dict[str, Claim] = {
         "Lookups",
         "794-882",
         "lookup: the first match or overlap under the parent, as a new cluster; none if no node has one; "
-        "the focus follows the parent's focus; key_next is where to go on.",
+        "the focus follows the parent's focus; key_next is the key to continue at.",
     ),
     "C62": Claim(
         "Lookups",
@@ -378,18 +378,18 @@ CLAIMS: dict[str, Claim] = {
     "C92": Claim(
         "Resynchronization",
         "1413, 1430",
-        "Incremental: mirror_tid tells what need not be visited; a pass copies only what changed.",
+        "Resync is incremental: a pass skips unchanged subtrees by their mirror_tid.",
     ),
     "C93": Claim(
         "Resynchronization",
         "1431-1434",
-        "It waits for a disconnected node to come back, and for space to be freed on a full one.",
+        "Resync waits for a disconnected node to return, and for space to be freed on a full one.",
     ),
     "C94": Claim(
         "Resynchronization",
         "1436-1438",
-        "On a full node, older unlocked snapshots are removed to make space, space is recovered, then it "
-        "starts. (Derived:) Not one that no quorum elsewhere holds.",
+        "On a full node, older unlocked snapshots are deleted and their space is recovered before resync "
+        "starts. (Derived:) A snapshot is deleted only if a quorum of other nodes holds it.",
         derived=True,
     ),
     "C95": Claim(

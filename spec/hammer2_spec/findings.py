@@ -23,87 +23,83 @@ class Finding(NamedTuple):
 FINDINGS: dict[str, Finding] = {
     "F01": Finding(
         repair="fresh_focus",
-        title="A focus left from before is never given up",
+        title="A stale focus is never replaced",
         lines="394, 477, 498",
         claims=("C30", "C33", "C35", "C36", "C41", "C42"),
         story=(
-            "Resolve clears the error but not the focus, and selects a master or a slave only where there is no focus "
-            "yet. A focus from an earlier call therefore stays: errored, out of date, or a chain that the cluster no "
-            "longer holds, and without its error. Modify calls resolve again just to get away from a master that "
-            "failed (L672-696), and never does."
+            "Resolve clears the error but not the focus, and selects a master or slave only if there is no focus yet. "
+            "The focus of an earlier call therefore survives, without its error, even if it has failed, is out of date "
+            "or is no longer a member. Modify calls resolve precisely to replace a failed master (L672-696), which "
+            "never works."
         ),
         mended="Resolve starts without a focus.",
     ),
     "F02": Finding(
         repair="sound_votes",
-        title="Broken masters vote",
+        title="Masters with an error count towards the quorum",
         lines="421-428, 472",
         claims=("C34", "C35", "C40", "C05"),
         story=(
-            "Pass 1 counts every master at the highest tid, errored or not; pass 2 only looks whether enough were "
-            "counted. One sound master and a majority of broken ones make a quorum, so that two views that share no "
-            "sound master may both write."
+            "Pass 1 counts every master at the highest tid, with or without an error, and pass 2 checks only the "
+            "count. One good master and enough failed ones form a quorum, so two views with no good master in common "
+            "can both write."
         ),
-        mended="Only masters without error count towards a quorum. The tid of an errored one stays evidence of what "
-        "exists.",
+        mended="Only masters without an error vote. A failed master's tid still shows that the version exists.",
     ),
     "F03": Finding(
         repair="majority_tid",
-        title="One master with a higher tid takes the quorum away from all others",
+        title="One master with a higher tid breaks the quorum",
         lines="422-425",
         claims=("C02", "C05", "C34", "C40"),
         story=(
-            "The highest tid seen restarts the count. A single master that got further than the rest, by a write that "
-            "nobody acknowledged, is one vote for its own tid, and the majority that agrees on the tid before it "
-            "counts for nothing: the cluster stops when a node joins it. And a lone master without a quorum is "
-            "declared synchronized, being all the masters at its own tid."
+            "A higher tid restarts the count. If an unacknowledged write reached only one master, that master's single "
+            "vote displaces the majority that agrees on the previous tid, so adding a node stops the cluster. A lone "
+            "master without a quorum is also reported as synchronized."
         ),
-        mended="The highest tid that a majority of pfs_nmasters holds decides; where there is none, nobody votes.",
+        mended="The highest tid that a majority of pfs_nmasters holds wins. Without one there is no quorum.",
     ),
     "F04": Finding(
         repair="ranked_roots",
-        title="Of several super-roots the last one is the focus, even if it is broken",
+        title="The last super-root becomes the focus, even if it has an error",
         lines="447-448",
         claims=("C39", "C42"),
         story=(
-            "Pass 1 overwrites the focus with each super-root. The super-root is a one-device cluster, readable and "
-            "writable; with two chains the order decides, and an errored one hides a sound one."
+            "Pass 1 overwrites the focus with each super-root. A super-root is a readable and writable one-device "
+            "cluster, but with two of them the slot order decides, and a failed one can hide a good one."
         ),
-        mended="The best one is the focus: no error, then the higher tid, then the lower error number.",
+        mended="The best super-root is the focus: no error first, then the higher tid, then the lower error number.",
     ),
     "F05": Finding(
         repair="ranked_soft",
-        title="A second soft master or soft slave panics the kernel, in some orders",
+        title="A second soft master or soft slave panics the kernel",
         lines="510, 520",
         claims=("C37", "C38", "C42"),
         story=(
-            "There should be only one soft master and one soft slave, but that is for the user to keep, who can mount "
-            "two. The assertions turn the mistake into a panic: always for two soft masters; for two soft slaves "
-            "unless a soft master stands before the second one."
+            "The code expects at most one soft master and one soft slave, but a user can mount two. Two soft masters "
+            "always fail an assertion. Two soft slaves do unless a soft master precedes the second one."
         ),
-        mended="The best one of its kind is the focus, as among super-roots, and nothing is asserted.",
+        mended="The best member of the type is the focus, ranked like super-roots, and nothing is asserted.",
     ),
     "F06": Finding(
         repair="honest_access",
-        title="Reading and writing are declared possible through a focus that allows neither",
+        title="The access flags allow more than the focus does",
         lines="434-446, 475-476, 497, 521",
         claims=("C33", "C41"),
         story=(
-            "The access flags are collected from all members, the focus is chosen on its own. An errored super-root, "
-            "soft master or soft slave is readable by its flags while the cluster has an error. And beside a quorum of "
-            "masters a soft master or soft slave in focus is read and written as if the quorum had agreed on it, "
-            "however old it is; what is written to it would then be copied to the masters."
+            "The access flags are collected from all members, independently of the focus. A failed super-root, soft "
+            "master or soft slave is flagged readable while the cluster has an error. Beside a quorum of masters, a "
+            "soft focus of any age gets hard access, and writes to it would be copied to the masters."
         ),
-        mended="An error, or no focus, grants no access; a soft focus grants soft access, never hard.",
+        mended="A cluster with an error or without a focus grants no access. A soft focus grants only soft access.",
     ),
     "F07": Finding(
         repair="no_focus_error",
-        title="A cluster that cannot be used has no error",
+        title="An unusable cluster has no error",
         lines="394, 543-546",
         claims=("C33", "C41"),
         story=(
-            "The comment says that an error code is generated if the cluster cannot be locked for the operation. "
-            "Without a quorum there is no focus, and the error stays 0: the caller goes on and follows a NULL pointer."
+            "A comment promises an error code if the cluster cannot be locked for the operation. Without a quorum "
+            "there is no focus, but the error stays 0, so the caller continues and dereferences NULL."
         ),
         mended="Without a focus the error is INCOMPLETE.",
     ),
@@ -113,232 +109,179 @@ FINDINGS: dict[str, Finding] = {
         lines="408, 419, 463",
         claims=("C39", "C43"),
         story=(
-            "Six comments say that the PFS pointer can be NULL, and from_chain makes such clusters of the chains of "
-            "the super-root topology (L260). Resolve asserts that there is a PFS as soon as there is a slot."
+            "Six comments say that the PFS pointer can be NULL, and from_chain creates such clusters from chains of "
+            "the super-root topology (L260). Resolve asserts that any cluster with a slot has a PFS."
         ),
-        mended="Without a PFS every member is a super-root: the degenerate cluster of one device.",
+        mended="Without a PFS, every member is treated as a super-root.",
     ),
     "F09": Finding(
         repair="failed_lock",
-        title="A lock that fails leaves everything locked",
+        title="A failed lock leaves everything locked",
         lines="376-377, 543-546",
-        claims=(
-            "C30",
-            "C33",
-        ),
+        claims=("C30", "C33"),
         story=(
-            "The comments say that the cluster is neither locked nor referenced if the lock fails. The code resolves "
-            "and returns: the chains stay locked, the references stay taken, and the caller, who gets no result, "
-            "cannot know."
+            "The comments promise that a failed lock leaves the cluster neither locked nor referenced. The code keeps "
+            "all locks and references, and returns no result to tell the caller."
         ),
-        mended=("Lock returns the cluster's error; then nothing is locked and no reference taken."),
+        mended="Lock returns the cluster's error, after releasing its locks and references.",
     ),
     "F10": Finding(
         repair="relocked_lookup",
-        title="Locking what a lookup found without locks panics the kernel",
+        title="Locking the result of a NOLOCK lookup panics the kernel",
         lines="826-854, 359",
-        claims=(
-            "C30",
-            "C61",
-        ),
+        claims=("C30", "C61"),
         story=(
-            "A lookup with NOLOCK returns an unlocked cluster with a focus. Lock asserts that a cluster that is not "
-            "locked has none."
+            "A lookup with NOLOCK returns an unlocked cluster with a focus. Lock asserts that an unlocked cluster has "
+            "none."
         ),
-        mended=("Lock forgets such a focus; it sets its own in any case."),
+        mended="Lock ignores the old focus and chooses its own.",
     ),
     "F11": Finding(
         repair="inode_tids",
-        title="An indirect block makes a sound node look out of date",
+        title="An indirect block makes a healthy node look out of date",
         lines="422, 474, 495, 1229-1247",
-        claims=(
-            "C01",
-            "C04",
-            "C64",
-        ),
+        claims=("C01", "C04", "C64"),
         story=(
-            "Block tables differ from node to node: after a lookup, or on the way up from a child, one node's member "
-            "is the directory and another's an indirect block beneath it, whose tid only moves when something below it "
-            "changes. Resolve compares the two and counts the node out."
+            "Block tables differ between nodes. After a lookup or a call of parent, one node's member can be the "
+            "directory and another's an indirect block below it, whose tid changes only with its own subtree. Resolve "
+            "compares the two tids and excludes the node."
         ),
-        mended=("A member that is an indirect block is judged by the tid of the inode that it belongs to."),
+        mended="An indirect block votes with the tid of its inode.",
     ),
     "F12": Finding(
         repair="believed_lookups",
-        title="Nodes that may not be believed are searched all the same",
+        title="Lookups search untrusted nodes",
         lines="827-870, 915-960",
-        claims=(
-            "C31",
-            "C61",
-            "C63",
-        ),
+        claims=("C31", "C61", "C63"),
         story=(
-            "Lookups ask every member of the parent, also those that are errored or behind the quorum. They find "
-            "something else, or nothing, or fail for want of data, and each of these panics the kernel."
+            "Lookups ask every member of the parent, including those that have an error or are behind the quorum. Such "
+            "a member finds a different element, finds none, or has no data to search, and each case panics the "
+            "kernel."
         ),
-        mended=("Only members without error at the quorum's tid are asked."),
+        mended="Only members without an error and at the quorum's tid are asked.",
     ),
     "F13": Finding(
         repair="outvoted_members",
-        title="One node that finds something else panics the kernel",
+        title="One node with a different lookup result panics the kernel",
         lines="863-867, 953-957",
-        claims=(
-            "C02",
-            "C63",
-            "C81",
-        ),
+        claims=("C02", "C63", "C81"),
         story=(
-            "Five assertions demand that all members find the same. A node failure is exactly that they do not: the "
-            "text below says that an unexpected or missing chain is marked as failed and leaves the cluster."
+            "Five assertions require all members to find the same element. A differing result is an expected node "
+            "failure: a later comment says that an unexpected or missing chain is marked failed and leaves the "
+            "cluster."
         ),
         mended=(
-            "What a majority of the masters found is the result; members that found something else are removed from "
-            "both clusters. If no majority agrees, nothing is found and the parent has an error."
+            "The result is the element that a majority of masters found. Other members are removed from both clusters. "
+            "Without a majority, nothing is found and the parent has an error."
         ),
     ),
     "F14": Finding(
         repair="fresh_key_next",
-        title="A lookup does not say where to go on",
+        title="Lookup returns a wrong key_next",
         lines="814, 869-872",
-        claims=(
-            "C61",
-            "C62",
-        ),
+        claims=("C61", "C62"),
         story=(
-            "The next key is the minimum of the members' answers and of what the caller's variable held before, so it "
-            "never moves beyond where the search began. Members that found nothing take part, and their answer wraps "
-            "to 0 at the end of the key space, where the scan begins anew."
+            "key_next is the minimum of the members' answers and of the variable's previous value, so it never "
+            "advances past the start of the search. It also includes members that found nothing, whose answer wraps to "
+            "0 at the end of the key space and restarts the scan."
         ),
-        mended=(
-            "It is the least of the answers of those members that found the element; 0 is the end of the key space."
-        ),
+        mended="key_next is the lowest answer of the members that found the element. 0 means the end of the key space.",
     ),
     "F15": Finding(
         repair="stored_key_next",
-        title="The next step of a scan does not say where to go on",
+        title="Next does not return key_next",
         lines="959-963",
         claims=("C62",),
-        story=("Lookup stores the key that it accumulated; next accumulates the same and returns without storing it."),
-        mended=("It is stored."),
+        story="Next computes key_next as lookup does, but returns without storing it.",
+        mended="Next stores key_next.",
     ),
     "F16": Finding(
         repair="kept_focus",
-        title="A scan and a rename take away the parent's focus",
+        title="Next and rename clear the parent's focus",
         lines="905, 1040-1041",
-        claims=(
-            "C30",
-            "C55",
-            "C61",
-        ),
+        claims=("C30", "C55", "C61"),
         story=(
-            "Next clears the focus of the parent before it asks whether a member is the parent's focus, so the result "
-            "never follows it and the parent, still locked, is left without one: the next accessor follows a NULL "
-            "pointer. Rename does the same to both clusters."
+            "Next clears the parent's focus before it compares the members with it, so the result never follows it. "
+            "The locked parent is left without a focus, and the next accessor dereferences NULL. Rename does the same "
+            "to both clusters."
         ),
-        mended=("The parent keeps its focus, and after a rename both clusters are decided anew."),
+        mended="The parent keeps its focus, and rename resolves both clusters again.",
     ),
     "F17": Finding(
         repair="moved_parent",
-        title="The parent's focus is left on a block that was unlocked",
+        title="The parent's focus is left on an unlocked block",
         lines="833, 860, 928, 950, 1006, 1013, 1050",
-        claims=(
-            "C30",
-            "C61",
-        ),
+        claims=("C30", "C61"),
         story=(
-            "A lookup or an insertion may replace the block in a parent slot by the one beneath it where the search "
-            "ended; the old one is unlocked. If it was the focus, the focus is now no member of the cluster, unlocked "
-            "and perhaps freed."
+            "A lookup or insertion may move a parent slot to a deeper block, and unlocks the old one. If that was the "
+            "focus, the focus is now unlocked, outside the cluster and possibly freed."
         ),
-        mended=("The focus moves along with the slot."),
+        mended="The focus moves with the slot.",
     ),
     "F18": Finding(
         repair="followed_focus",
         title="The focus does not follow the parent's",
         lines="857-861, 947-951, 1013-1014, 1239-1240",
-        claims=(
-            "C54",
-            "C61",
-            "C64",
-        ),
+        claims=("C54", "C61", "C64"),
         story=(
-            "The comments promise that the focus follows the parent's or the child's. What is set before the decision "
-            "lasts only because resolve forgets to clear the focus; decided afresh, it is lost, and the child is read "
-            "through another node than its parent."
+            "The comments promise that the focus follows the parent's or the child's. The code sets it before calling "
+            "resolve, which works only because resolve fails to clear it (F01). With that fixed, the child can be read "
+            "through a different node than its parent."
         ),
         mended=(
-            "After the decision, the member in the slot of the parent's focus becomes the focus if it is as good as "
-            "the chosen one."
+            "After resolving, the focus moves to the slot of the parent's focus if that member is as good as the "
+            "chosen one."
         ),
     ),
     "F19": Finding(
         repair="emptied_slot",
-        title="A member that a scan has released stays in its slot",
+        title="A chain that a scan has released stays in its slot",
         lines="920-926",
-        claims=(
-            "C22",
-            "C62",
-        ),
+        claims=("C22", "C62"),
         story=(
-            "If the parent has lost a member, next drops or unlocks the child's chain and counts it as none, but "
-            "leaves the pointer in the slot. Later the chain is released once more."
+            "If the parent has lost a member, next drops or unlocks the child's chain but leaves the pointer in the "
+            "slot. The chain is later released a second time."
         ),
-        mended=("The slot is emptied."),
+        mended="The slot is emptied.",
     ),
     "F20": Finding(
         repair="believed_writes",
-        title="Writes go to nodes that must not be written, and under parents that are not there",
+        title="Writes go to unwritable nodes and under missing parents",
         lines="638, 684-694, 1002-1017, 1043-1061, 1079-1092",
-        claims=(
-            "C05",
-            "C31",
-            "C50",
-            "C54",
-            "C55",
-            "C83",
-        ),
+        claims=("C05", "C31", "C50", "C54", "C55", "C83"),
         story=(
-            "Every present member is modified, attached or deleted: slaves, masters behind the quorum, and errored "
-            "ones. A node that is behind gets the new tid with the next flush and passes for synchronized. In create "
-            "and rename the parent's chain may be NULL, and resize asserts that it is not."
+            "Every present member is modified, attached or deleted, including slaves, failed members and masters "
+            "behind the quorum. A lagging node then gets the new tid at the next flush and looks synchronized. In "
+            "create and rename the parent's chain may be NULL, and resize asserts that it is not."
         ),
         mended=(
-            "A write goes only to masters at the quorum's tid, soft masters and the super-root, without error, whose "
-            "parent qualifies too; under a soft focus only to the soft masters, as the decision grants."
+            "Writes go only to error-free masters at the quorum's tid, soft masters and super-roots whose parent also "
+            "qualifies. Under a soft focus they go only to soft masters."
         ),
     ),
     "F21": Finding(
         repair="rechecked_write",
         title="A write that fails on most nodes succeeds",
         lines="688-696, 637-643",
-        claims=(
-            "C05",
-            "C41",
-            "C52",
-        ),
+        claims=("C05", "C41", "C52"),
         story=(
-            "Modify looks only whether the focus has failed. If other masters fail, however many, the flags go on "
-            "claiming that the cluster may be written. Resize does not look at all. Neither has a result."
+            "Modify checks only whether the focus failed. If any number of other masters fail, the flags still say "
+            "that the cluster is writable. Resize checks nothing, and neither function returns a result."
         ),
         mended=(
-            "A failure of any member decides the cluster anew, and the call returns an error when it may not be "
-            "written."
+            "The cluster is resolved again after the write, and the call returns an error if it is no longer writable."
         ),
     ),
     "F22": Finding(
         repair="tolerant_modsync",
         title="A member that missed the modification panics the kernel",
         lines="726-741",
-        claims=(
-            "C02",
-            "C53",
-        ),
+        claims=("C02", "C53"),
         story=(
-            "A member that could not be read when the cluster was modified, and can be again because another client "
-            "has locked it since, was not modified. Modsync asserts that it was, and follows the data pointer of one "
-            "that has lost its data."
+            "A member that was unreadable during modify is not MODIFIED, even if another client has since loaded it. "
+            "Modsync asserts that it is, and dereferences the data pointer of a member that has lost its data."
         ),
-        mended=("Such a member is removed from the cluster; the call returns an error if a quorum is lost by that."),
+        mended="Such a member is removed from the cluster. The call returns an error if that loses the quorum.",
     ),
     "F23": Finding(
         repair="own_identity",
@@ -346,10 +289,10 @@ FINDINGS: dict[str, Finding] = {
         lines="735-736",
         claims=("C53",),
         story=(
-            "The metadata of a PFS's root inode holds what the PFS is on this node: its type, subtype and filesystem "
-            "id. Modsync copies all of it from the focus."
+            "A PFS's root inode holds per-node fields: the PFS type, subtype and filesystem id. Modsync copies all of "
+            "them from the focus."
         ),
-        mended=("The PFS identity of a root inode stays the node's own."),
+        mended="Each node keeps its own PFS identity.",
     ),
     "F24": Finding(
         repair="fresh_block_table",
@@ -358,248 +301,226 @@ FINDINGS: dict[str, Finding] = {
         claims=("C53",),
         story=(
             "When a file outgrows its inode, the front end clears the flag and the embedded data in the focus. Modsync "
-            "sees that there is no embedded data and copies the metadata alone: the other nodes keep the old data, and "
-            "their flag now says that it is a block table."
+            "then copies only the metadata, so the other nodes keep the old data while their flag says that it is a "
+            "block table."
         ),
-        mended=("A member whose embedded data ends gets an empty block table."),
+        mended="A member whose data is no longer embedded gets an empty block table.",
     ),
     "F25": Finding(
         repair="reported_create",
-        title="A node without space panics the kernel",
+        title="A full node panics the kernel",
         lines="1010, 1020",
-        claims=(
-            "C02",
-            "C54",
-            "C80",
-            "C82",
-        ),
-        story=(
-            "Creation asserts that no node fails. If no member was asked the result is a variable that was never set."
-        ),
+        claims=("C02", "C54", "C80", "C82"),
+        story="Create asserts that no node fails. If no member was asked, it returns an uninitialized variable.",
         mended=(
-            "A node that fails is removed from both clusters. If too few remain, the error is returned and what was "
-            "created is taken back."
+            "A failing node is removed from both clusters. If too few remain, the creation is undone and an error is "
+            "returned."
         ),
     ),
     "F26": Finding(
         repair="reported_delete",
         title="A delete that did nothing looks like success",
         lines="1074-1077, 1085-1088",
-        claims=(
-            "C05",
-            "C56",
-        ),
+        claims=("C05", "C56"),
         story=(
-            "Without a parent, or where a chain's parent is another one, a line is printed and nothing is deleted; the "
-            "caller is told nothing. Nor does anybody look whether the chain layer's delete, which has no result, has "
-            "deleted. A chain that others have detached, under an empty slot, passes for a match: NULL is NULL, and is "
-            "followed."
+            "If there is no parent, or a chain has a different one, delete logs a message and does nothing, without "
+            "telling the caller. It never checks whether the chain layer deleted the chain. A chain that another "
+            "client detached matches an empty parent slot, because both are NULL, and that pointer is then "
+            "dereferenced."
         ),
         mended=(
-            "Members that could not be deleted are removed, and the call returns an error unless a quorum deleted."
+            "Members that could not be deleted are removed from the cluster. The call returns an error unless a quorum "
+            "succeeded."
         ),
     ),
     "F27": Finding(
         repair="reported_rename",
-        title="A rename that was not done looks like success",
+        title="A failed rename looks like success",
         lines="1050-1057",
-        claims=(
-            "C05",
-            "C55",
+        claims=("C05", "C55"),
+        story=(
+            "The chain layer's rename returns no result, and the code does not check whether the chain has its new "
+            "parent."
         ),
-        story=("The chain layer's rename has no result. Nobody looks whether the chain has its new parent."),
         mended=(
-            "The chain's parent tells; members that were not moved are removed, and the call returns an error unless a "
-            "quorum moved."
+            "Members without the new parent are removed from the cluster. The call returns an error unless a quorum "
+            "succeeded."
         ),
     ),
     "F28": Finding(
         repair="whole_snapshot",
-        title="A snapshot of a cluster of more than one node panics the kernel",
+        title="A snapshot of a multi-node cluster panics the kernel",
         lines="1135, 1157, 1191-1193",
-        claims=(
-            "C02",
-            "C57",
-        ),
+        claims=("C02", "C57"),
         story=(
-            "The snapshot is made on the focus's device only, and at the end asserts that there is no other. The block "
-            "table of one node means nothing on another. A device or data that is missing, or a modification that "
-            "fails, is a NULL pointer."
+            "The snapshot is created only on the focus's device, and the code then asserts that there is no other. One "
+            "node's block table would be meaningless on another. A missing device, missing data or a failed "
+            "modification causes a NULL dereference."
         ),
         mended=(
-            "Each node that may be written makes the snapshot under its own super-root, with its own block table and "
-            "the same ids; the call returns an error unless a quorum did."
+            "Each writable node creates the snapshot under its own super-root, with its own block table and common "
+            "ids. The call returns an error unless a quorum succeeded."
         ),
     ),
     "F29": Finding(
         repair="rechecked_child",
-        title="On the way up the child may break unseen",
+        title="parent() does not notice that the child has failed",
         lines="1231-1240",
-        claims=(
-            "C35",
-            "C64",
-        ),
+        claims=("C35", "C64"),
         story=(
-            "To lock the parent first, the child is unlocked and locked again. In between it may have been moved or "
-            "deleted, and reading it again may fail. The child's cluster keeps its focus and has no error."
+            "To lock the parent first, the child is unlocked and locked again. Meanwhile it may be moved or deleted, "
+            "and reloading it may fail. Its cluster keeps the old focus and shows no error."
         ),
-        mended=("The child's cluster is decided anew."),
+        mended="The child's cluster is resolved again.",
     ),
     "F30": Finding(
         repair="valid_data",
-        title="Invalid data is delivered, and without data a NULL pointer is followed",
+        title="load_async delivers invalid data or dereferences NULL",
         lines="1303-1311, 1326, 1348",
-        claims=(
-            "C70",
-            "C71",
-        ),
+        claims=("C70", "C71"),
         story=(
-            "The first member whose data is there is taken, also if its check code is wrong or its node is behind the "
-            "quorum. If no member has data, slot 0 is read, though it may be empty, and a read that fails ends the "
-            "matter though others are left."
+            "The first member with data is used, even if its check code is wrong or its node is behind the quorum. If "
+            "no member has data, slot 0 is read even if it is empty. A failed read is not retried on another member."
         ),
         mended=(
-            "Only members that may be believed are asked, those first whose data is there, and no slave that missed "
-            "what was written since the last flush; if all fail the callback says so."
+            "Only trusted members are tried, those with data first, and no slave that missed a write since the last "
+            "flush. If all fail, the callback gets an error."
         ),
     ),
     "F31": Finding(
         repair="reported_chain",
-        title="A cluster of one broken chain claims that all is well",
+        title="A cluster made from a failed chain reports no error",
         lines="259-268",
         claims=("C20", "C33", "C41"),
         story=(
-            "from_chain fakes the flags: readable, writable, synchronized. If the chain could not be read when it was "
-            "locked, its error stays in the chain; the cluster has none, and its focus has no data."
+            "from_chain always sets the flags to readable, writable and synchronized. If the chain could not be read, "
+            "the cluster has no error and its focus has no data."
         ),
-        mended="The chain's error is the cluster's, and then no access is granted.",
+        mended="The chain's error becomes the cluster's, and denies access.",
     ),
     "F32": Finding(
         repair="known_ddflag",
-        title="Copies and new clusters forget that their elements are inodes",
+        title="Copies and new clusters lose ddflag",
         lines="256-266, 571-582, 988-1018",
         claims=("C20", "C24", "C54"),
         story=(
-            "Lookup and next note in ddflag whether the elements found are inodes. A copy, a new element's cluster and "
-            "that of one chain start from zeroed memory and get the PFS and the chains, but not this."
+            "Lookup and next record in ddflag whether the elements are inodes. The clusters made by copy, create and "
+            "from_chain leave it at 0."
         ),
-        mended="It is copied, or set by the type; a parent, which is made by way of a copy, starts without.",
+        mended="ddflag is copied, or derived from the type. parent(), which starts from a copy, clears it.",
     ),
     "F33": Finding(
         repair="abstaining_members",
-        title="A directory that cannot be read looks empty",
+        title="An unreadable directory looks empty",
         lines="838-840, 932-934",
         claims=("C02", "C63", "C81"),
         story=(
-            "When a block of a directory cannot be read, the node's lookup returns nothing, and the parent slot holds "
-            "that block with its error. Lookup and next take it for an answer: nothing there. If all nodes that are "
-            "left answer so, the caller learns that the name does not exist."
+            "If a directory block cannot be read, the node's lookup returns nothing and leaves the block, with its "
+            "error, in the parent slot. Lookup and next treat that as a valid empty answer. If all remaining nodes "
+            "answer so, the caller is told that the name does not exist."
         ),
         mended=(
-            "Such a member has no say and is removed from both clusters, as one that found something else; without a "
-            "majority of answers the parent has an error."
+            "Such a member abstains and is removed from both clusters. Without a majority of answers the parent has an "
+            "error."
         ),
     ),
     "F34": Finding(
         repair="parents_pfs",
-        title="A new element is judged by the PFS of the transaction",
+        title="A new element gets the transaction's PFS",
         lines="986-992, 1018",
         claims=("C43", "C54"),
         story=(
-            "The cluster of a new element gets the PFS of the transaction, which can be NULL, and may be another one "
-            "than that of the parent whose slots it has, as when a snapshot is made under a super-root. Its members' "
-            "types are then those of other nodes. The chains get that PFS too: without one no flush gives them its tid."
+            "A new element's cluster gets the PFS of the transaction. That can be NULL, or differ from the parent's, "
+            "as when a snapshot is created under a super-root, so the members get the types of other nodes. The chains "
+            "get the same PFS, and without one no flush assigns their tid."
         ),
-        mended="It belongs to the PFS of its parent, and so do its chains.",
+        mended="The cluster and its chains belong to the parent's PFS.",
     ),
     "F35": Finding(
         repair="uneven_clusters",
-        title="Members that the parent has no slot for are lost",
+        title="Members beyond the parent's last slot are leaked",
         lines="633, 913, 962, 1002, 1016",
         claims=("C22", "C50", "C54", "C62"),
         story=(
-            "Clusters made before and after a node joined have different numbers of slots, as delete allows for "
-            "(L1080). Next and create set the number of slots to the parent's, and forget the members behind it with "
-            "their locks and references; resize asserts that the numbers are equal."
+            "Clusters created before and after a node joined have different numbers of slots, which delete allows for "
+            "(L1080). Next and create set the number to the parent's, and leak the locks and references of the "
+            "remaining members. Resize asserts that the numbers are equal."
         ),
-        mended="Next releases such members; resize and create remove them as members that failed.",
+        mended="Next releases such members. Resize and create remove them as failed.",
     ),
     "F36": Finding(
         repair="zero_filled",
-        title="What was never written is read from the medium",
+        title="A block that was never written is read from disk",
         lines="1344-1346, 1370-1371",
         claims=("C71", "C72"),
         story=(
-            "The comment promises either a read or a block filled with zeros. The code only reads: of a block "
-            "that was allocated and never written, whatever the medium held there before."
+            "A comment promises either a read or a zero-filled block. The code always reads, so a block that was "
+            "allocated but never written returns the disk's old contents."
         ),
-        mended="Zeroes are delivered, at once and without I/O.",
+        mended="Such a block is returned as zeros, without I/O.",
     ),
     "F37": Finding(
         repair="carried_references",
-        title="A slot that comes to hold another chain leaves references behind",
+        title="References are not moved when a slot changes chains",
         lines="833, 920-928, 1006, 1050",
         claims=("C21", "C22"),
         story=(
-            "A reference to a cluster is one to each of its chains. Where the chain layer puts another chain into a "
-            "slot (a parent that moves to another block, the next element of a scan) it exchanges one reference. The "
-            "others stay with the chain that left, which is never freed, and the one that came is dropped too often, "
-            "and freed while somebody holds it."
+            "Each reference to a cluster includes one to each of its chains. When the chain layer puts another chain "
+            "in a slot (a deeper parent block, or the next element of a scan), it moves only one reference. The old "
+            "chain is never freed, and the new one is dropped too often and freed while in use."
         ),
-        mended="As many references as the cluster has are taken on the new chain and given back on the old one.",
+        mended="All of the cluster's references move from the old chain to the new one.",
     ),
     "F38": Finding(
         repair="agreeing_parents",
-        title="On the way up, different directories become one parent",
+        title="parent() combines different directories into one cluster",
         lines="1229-1241",
         claims=("C01", "C63", "C64", "C81"),
         story=(
-            "While the child is unlocked to lock its parent first, others may move it to another directory, and have "
-            "done so on some nodes sooner than on others. Each member's parent is taken as it is found: what is "
-            "created in that cluster is then in two directories."
+            "While the child is unlocked, another client may have moved it to a different directory on only some "
+            "nodes. Each member's parent is used as found, so an element created in that cluster ends up in two "
+            "directories."
         ),
         mended=(
-            "Members of another directory than that of a majority of masters are removed from child and parent. If no "
-            "majority agrees the parent has an error."
+            "Members whose directory differs from that of a majority of masters are removed from child and parent. "
+            "Without a majority the parent has an error."
         ),
     ),
     "F39": Finding(
         repair="released_children",
-        title="The way up and the way down wait for each other",
+        title="parent() can deadlock with a descending client",
         lines="1218-1238",
         claims=("C02", "C64"),
         story=(
-            "The lock order is parent before child, and the children of one node are let go to keep it. But the slots "
-            "come one after the other: while the parent in the first one is waited for, the children in the others "
-            "stay locked. Somebody who came from above has all parents, and waits for one of those children: neither "
-            "goes on."
+            "Parents are locked before children, so parent() unlocks the child first, but only one slot at a time. "
+            "While it waits for the parent in the first slot, it still holds the children in the others. A descending "
+            "client that holds all the parents then waits for one of those children."
         ),
-        mended="The child is unlocked in all slots before the first of its parents is locked.",
+        mended="The child is unlocked in all slots before any parent is locked.",
     ),
     "F40": Finding(
         repair="superroot_parents",
-        title="Above the root of a PFS, devices pass for members of the PFS",
+        title="The super-roots above a PFS are treated as members of that PFS",
         lines="1216, 572, 1244-1245",
         claims=("C39", "C43", "C64"),
         story=(
-            "A parent's cluster is a copy of the child's, with its PFS. What is above the root of a PFS belongs to the "
-            "super-root topology, where each device is for itself. The copy judges the devices by the parts that they "
-            "play in the PFS below, and compares tids that have nothing to do with each other: a quorum of masters is "
-            "found among them, or none."
+            "The parent's cluster is a copy of the child's, including its PFS. Above a PFS root are the super-roots, "
+            "which are independent on each device. Resolve gives them the types of the PFS below and compares their "
+            "unrelated tids, so a quorum is found or lost by chance."
         ),
-        mended="A parent that is above the PFS of its child is in none: a cluster of super-roots.",
+        mended="A parent above its child's PFS has no PFS, which makes it a cluster of super-roots.",
     ),
     "F41": Finding(
         repair="locked_superroot",
-        title="A snapshot waits for the super-root while it holds what is below it",
+        title="A snapshot locks the super-root out of order",
         lines="1098-1099, 1133, 1151",
         claims=("C02", "C57"),
         story=(
-            "The caller has locked the root of the PFS, exclusively, as the comment demands. The directory of the "
-            "snapshot is created under the super-root, which is above it and is locked now. Somebody who came from "
-            "above has the super-root and waits for the root of the PFS: neither goes on."
+            "The caller holds the PFS root exclusively, as the comment requires. Creating the snapshot's directory "
+            "then locks the super-root, which is above it. This deadlocks with a descending client that holds the "
+            "super-root and waits for the PFS root."
         ),
-        mended="The way up locks the super-roots first, and the original again; they stay locked until the end.",
+        mended="The snapshot first locks the super-roots through parent(), and holds them until the end.",
     ),
     "F42": Finding(
         repair="dated_snapshot",
@@ -607,28 +528,26 @@ FINDINGS: dict[str, Finding] = {
         lines="1151-1156, 1182-1185, 1195-1201",
         claims=("C34", "C57", "C92"),
         story=(
-            "A new inode has tid 0, and a flush gives it another one only if it has a PFS, which what is under a "
-            "super-root has not (L1182-1185). So the root of a snapshot is older than all that is below it, and as old "
-            "as the root of a PFS in which there is nothing yet: a new disk beside its nodes is in step with "
-            "them, and an incremental copy finds nothing to do."
+            "A new inode has tid 0, and a flush assigns another only to chains with a PFS, which those under a "
+            "super-root lack (L1182-1185). The snapshot's root is therefore older than its contents and has the same "
+            "tid as an empty PFS. A blank disk looks in sync with it, and an incremental copy finds nothing to do."
         ),
-        mended="It gets the tid of the root that was frozen, on each node that node's own.",
+        mended="On each node, the snapshot's root gets the tid of the source root.",
     ),
     "F43": Finding(
         repair="searches_from_above",
-        title="A search that goes up waits for those who come down",
+        title="An ascending search can deadlock with a descending client",
         lines="827-833, 915-928",
         claims=("C02", "C04", "C61", "C62"),
         story=(
-            "A search that is done with a block table goes up to the directory, and lets go of the block first: parent "
-            "before child is the lock order. But the slots come one after the other. While the directory is waited for "
-            "on one node, the directory, or blocks and elements below it, stay locked on others. Somebody who came "
-            "from above has the directory, and waits for one of those: two who scan and create in one directory "
-            "can stop for ever."
+            "A search that has exhausted a block table unlocks it and ascends to the directory, but only one slot at a "
+            "time. While it waits for the directory on one node, it still holds the directory or its descendants on "
+            "the others. A descending client that holds the directory then waits for one of those. Two clients that "
+            "scan and create in one directory can hang forever."
         ),
         mended=(
-            "If a search would go up on any node, all slots are let go, a scan's elements too; then the directory is "
-            "locked on all nodes, and searched from there."
+            "If a search would ascend on any node, it first unlocks all slots and the scan's elements. It then locks "
+            "the directory on all nodes and searches from there."
         ),
     ),
     "F44": Finding(
@@ -638,8 +557,8 @@ FINDINGS: dict[str, Finding] = {
         claims=("C05", "C34"),
         story=(
             "The size of a quorum is computed from pfs_nmasters alone, and makefs stores 0 there. One master then "
-            "forms a quorum however many are mounted: two masters at different tids are writable, and two clients "
-            "that reach different masters can both write."
+            "forms a quorum however many are mounted: two masters at different tids are writable, and two clients that "
+            "reach different masters can both write."
         ),
         mended="The count is raised to the number of nodes that are configured as masters, reachable or not.",
     ),

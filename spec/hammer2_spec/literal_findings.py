@@ -19,13 +19,12 @@ class LiteralFinding(NamedTuple):
 
 LITERAL_FINDINGS: dict[str, LiteralFinding] = {
     "every majority of intact media yields what was acknowledged": LiteralFinding(
-        title="A write is acknowledged, and on no disk",
+        title="An acknowledged write is on no disk",
         lines="79-88",
         claims=("C05", "C97"),
         story=(
-            "A modifying operation goes on unless the quorum is lost: it is done when a majority of the nodes has it. "
-            "They have it in memory, and nothing says that it must be on their disks by then. If they crash the write "
-            "is gone, though every disk is intact."
+            "A modifying operation completes once a majority of the nodes has it in memory. Nothing requires it to be "
+            "on their disks. If they crash, the write is lost although every disk is intact."
         ),
     ),
     "a hard read returns everything acknowledged": LiteralFinding(
@@ -33,9 +32,8 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
         lines="57-77, 1411-1414",
         claims=("C32", "C34"),
         story=(
-            "The quorum of a read is judged by the tids of chains in memory, so that a read may return a write that is "
-            "still under way. If that write is given up its dirty data is thrown away, and the next read returns what "
-            "was there before."
+            "A read's quorum is based on the tids of chains in memory, so it may return a write that is still in "
+            "progress. If that write is aborted, its dirty data is discarded and the next read returns the older data."
         ),
     ),
     "a tid has one content": LiteralFinding(
@@ -43,17 +41,17 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
         lines="79-88",
         claims=("C01", "C05"),
         story=(
-            "A write goes on without the nodes that fail. One that missed a write and takes the next gets the newest "
-            "tid, and lacks what it missed. No comparison of tids can tell it from the others any more."
+            "A write continues without the nodes that fail. A node that misses one write and takes the next gets the "
+            "newest tid but lacks data, and comparing tids can no longer detect that."
         ),
     ),
     "a node declared synchronized is": LiteralFinding(
-        title="A node that lacks a write passes for synchronized",
+        title="A node that lacks a write looks synchronized",
         lines="79-88, 1425-1427",
         claims=("C90", "C97"),
         story=(
-            "Any node that is out of sync is to be resynchronized, and its tid tells whether it is. One that missed a "
-            "write and took the next has the newest tid: nobody resynchronizes it, and it stays without the write."
+            "Resynchronization relies on tids to find the nodes that are out of sync. A node that missed one write and "
+            "took the next has the newest tid, so it is never resynchronized."
         ),
     ),
     "the focus is valid": LiteralFinding(
@@ -62,64 +60,62 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
         claims=("C35",),
         story=(
             "The focus is a master at the newest tid. If a node that missed a write is the first to take the next one, "
-            "it is the only one with that tid, and what is read is read from it."
+            "it alone has that tid, and reads go to it."
         ),
     ),
     "msynced and ssynced mean what they say": LiteralFinding(
-        title="All masters are declared synchronized, and one lacks a write",
+        title="MSYNCED is set while a master lacks a write",
         lines="79-88, 532-541",
         claims=("C40",),
         story=(
-            "A node is sent what the last write changed, under the newest tid, whatever it had before. One that missed "
-            "a write, while the write after it was given up, gets the newest tid and no data at all. All masters have "
-            "one tid then, MSYNCED is set, and the synchronization thread sees no work."
+            "A node receives the last write's changes under the newest tid, whatever it had before. If it missed one "
+            "write and the next is aborted, it has the newest tid and none of the data. All masters then have the same "
+            "tid, MSYNCED is set, and the synchronization thread sees no work."
         ),
     ),
     "acknowledged versions are nested": LiteralFinding(
-        title="What was read is missing in what is acknowledged next",
+        title="Data that was read is missing from the next acknowledged version",
         lines="421-428, 1440-1443",
         claims=("C34", "C95"),
         story=(
-            "A pass overwrites its target in place, and the target goes on answering reads. One that has left over a "
-            "write that was given up shows it to a reader; the write that is acknowledged next was made without it."
+            "A resync pass overwrites its target in place while the target keeps answering reads. A target that still "
+            "holds an aborted write shows it to a reader, but the next acknowledged version does not contain it."
         ),
     ),
     "an unmarked root shows one whole version": LiteralFinding(
-        title="The root has the newest tid, and below it is a write that nobody else has",
+        title="A root with the newest tid covers a write that no other node has",
         lines="1411-1413, 1440-1443",
         claims=("C92", "C95"),
         story=(
-            "A pass goes from the root down, by mirror_tid. Nothing says that the root gets its new tid last. If it "
-            "gets it first, and is flushed, the disk shows under the tid of the present version a leaf that is not of "
-            "that version."
+            "A pass descends from the root by mirror_tid, and nothing requires the root to get its new tid last. If it "
+            "gets it first and is flushed, the disk has the current tid above a leaf of another version."
         ),
     ),
     "an element that looks certified is": LiteralFinding(
-        title="The next pass skips what was never copied",
+        title="The next pass skips data that was never copied",
         lines="1411-1413, 1429-1431",
         claims=("C91", "C92"),
         story=(
-            "An incremental pass skips whatever has the mirror_tid of the present version. If a pass that gave the "
-            "root this tid first is cut short, the next one looks at nothing below it."
+            "An incremental pass skips every subtree that has the current mirror_tid. If a pass updates the root's tid "
+            "first and is interrupted, the next pass does not look below the root."
         ),
     ),
     "a target declared in step is": LiteralFinding(
-        title="A node takes part again, with data that nobody else has",
+        title="A node rejoins with data that no other node has",
         lines="1440-1443",
         claims=("C95", "C97"),
         story=(
-            "A pass is over when the root has the tid of the snapshot. If the root gets it before the leaves are "
-            "copied, the node counts as resynchronized: it votes and is read, with the leaf that was to be replaced."
+            "A pass ends when the root has the snapshot's tid. If the root gets it before the leaves are copied, the "
+            "node counts as resynchronized, and votes and serves reads with a stale leaf."
         ),
     ),
     "what a pass ends with is on the media": LiteralFinding(
-        title="A pass ends before its snapshot is on the disk",
+        title="A pass ends before its snapshot is on disk",
         lines="1440-1443",
         claims=("C95",),
         story=(
-            "From the end of a pass on the node counts for what is acknowledged, so that all of the snapshot has to be "
-            "on its disk by then. The comments do not say when a pass ends: here only the root was brought up to date "
-            "and flushed."
+            "After a pass, the node counts towards acknowledged writes, so the whole snapshot must be on its disk by "
+            "then. The comments do not say when a pass ends. In this trace only the root was updated and flushed."
         ),
     ),
 }

@@ -56,7 +56,7 @@ COMMANDS = {
     "every-small-configuration": "python -m hammer2_proofs.decision.enumeration",
     "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness master-count",
     "properties": "python -m hammer2_proofs.decision.matrix",
-    "mutation": "hammer2-cluster prove --teeth",
+    "mutation": "hammer2-cluster prove --mutation",
     "operations": "python -m hammer2_proofs.operations",
     "contracts": "python -m hammer2_proofs.contracts.check",
     "calibration": "python -m hammer2_proofs.protocol.verification calibration",
@@ -125,10 +125,10 @@ EXPLORED = [
 FAMILY_NAMES = {"equivalence", "induction", "counting", "sizes", "completeness", "properties"}
 
 
-def test_every_step_of_verify_is_there_and_the_readme_tells_of_it() -> None:
+def test_every_step_of_verify_is_there_and_is_documented() -> None:
     assert {step.name: " ".join(step.command) for step in STEPS} == COMMANDS
     assert {step.name for step in DEEP_STEPS} >= {
-        "claims-teeth",
+        "claims-mutation",
         "every-configuration-deep",
         "needs",
         "operations-deep",
@@ -136,19 +136,19 @@ def test_every_step_of_verify_is_there_and_the_readme_tells_of_it() -> None:
         "protocol-deep",
         "protocol-findings",
         "protocol-proofs",
-        "protocol-teeth",
-        "tree-teeth",
+        "protocol-mutation",
+        "tree-mutation",
         "store",
-        "failures-teeth",
+        "failures-mutation",
     }
     assert {step.name for step in NIGHTLY_STEPS} >= {
         "days",
         "failures-all-mutants",
         "hostile-day",
-        "operations-teeth",
+        "operations-mutation",
         "schedules-complete",
         "schedules-deep",
-        "schedules-teeth",
+        "schedules-mutation",
     }
     assert "--complete" in {step.name: step.command for step in NIGHTLY_STEPS}["schedules-complete"]
     assert [it.name for it in COMPLETE] == [
@@ -169,14 +169,14 @@ def test_every_step_of_verify_is_there_and_the_readme_tells_of_it() -> None:
         "a-pass-is-cut-short",
         "two-clients-lose-two-nodes",
     ]
-    rows = re.findall(r"(?m)^\| ([a-z-]+(?:, [a-z-]+)*) \|", (ROOT / "README.md").read_text())
-    assert {name for row in rows for name in row.split(", ")} >= {step.name for step in STEPS}
+    page = (ROOT / "docs" / "explanation" / "trusted-base.md").read_text()
+    assert {*re.findall(r"`([a-z-]+)`", page)} >= {step.name for step in STEPS}
 
 
 def test_every_sentence_of_the_protocol_is_there_and_every_exploration_that_judges_its_mutants() -> None:
     assert (len(INVARIANTS), len(INDUCTIVE), len(CONSEQUENCES)) == (7, 20, 5)
     assert len(EXPLORATIONS) - len(TREES) >= 20
-    [step] = [step for step in DEEP_STEPS if step.name == "protocol-teeth"]
+    [step] = [step for step in DEEP_STEPS if step.name == "protocol-mutation"]
     assert int(step.command[step.command.index("--sample") + 1]) >= 100
 
 

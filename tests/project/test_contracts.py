@@ -107,12 +107,12 @@ def test_flag_words_compute_as_integers_do(a: int, b: int, n: int) -> None:
         assert z3.simplify(computed.var).as_long() == expected
 
 
-IN_LESS_TIME = "import contracts; contracts.CONFIRM_SECONDS = contracts.EASY_SECONDS; contracts.main()"
+IN_LESS_TIME = "from hammer2_proofs.contracts import check; check.CONFIRM_SECONDS = check.EASY_SECONDS; check.main()"
 
 
 def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[str]:
     """The command, with a directory's packages first."""
-    paths = os.pathsep.join([str(directory), str(ROOT / "tools"), os.environ.get("PYTHONPATH", "")])
+    paths = os.pathsep.join([str(directory), os.environ.get("PYTHONPATH", "")])
     return subprocess.run(
         [sys.executable, "-c", IN_LESS_TIME, *arguments],
         env=os.environ | {"PYTHONPATH": paths},

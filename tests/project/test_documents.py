@@ -1,15 +1,24 @@
-"""What is written for people: links lead somewhere, and commands exist."""
+"""The documents: their links resolve, their examples run, and they build into a site."""
 
 import doctest
+import json
+import os
 import re
+import shutil
+import subprocess
+import sys
+import textwrap
 from pathlib import Path
 
 import pytest
 
+from hammer2_oracle.cli import COMMANDS
 from tests.support.paths import ROOT
+from tests.support.toolchain_kit import needs
 
 DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("data/**/*.md")])
 LINK = re.compile(r"\]\((?!https?://)([^)\s#]*)(?:#([^)\s]*))?\)")
+SOURCE_PAGE = "repository/spec/hammer2_spec/resolve.py/index.html"
 
 
 def anchors(text: str) -> set[str]:
@@ -33,8 +42,9 @@ def test_links_lead_somewhere(document: Path) -> None:
     assert broken_links(document, document.read_text()) == []
 
 
-def test_a_cluster_is_used_from_python_as_the_page_says() -> None:
-    results = doctest.testfile(str(ROOT / "docs/how-to/use-a-cluster-from-python.md"), module_relative=False)
+@pytest.mark.parametrize("page", ["README.md", "docs/how-to/use-a-cluster-from-python.md"])
+def test_python_examples_print_what_the_page_shows(page: str) -> None:
+    results = doctest.testfile(str(ROOT / page), module_relative=False)
     assert results.attempted
     assert not results.failed
 
@@ -51,3 +61,54 @@ def test_every_make_target_that_is_mentioned_exists(document: Path) -> None:
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     mentioned = set(re.findall(r"(?:^ {4}|`)make ([a-z-]+)", document.read_text(), re.MULTILINE))
     assert mentioned <= targets
+
+
+def check_shell_examples(page, directory, **environment):
+    """Run every `$` line of a page, and compare the output with the indented lines below it."""
+    examples = re.findall(r"(?m)^    \$ (.*)\n((?:    (?!\$ ).*\n)*)", (ROOT / page).read_text())
+    assert examples
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    for command, output in examples:
+        done = subprocess.run(
+            ["/bin/sh", "-c", command],
+            cwd=directory,
+            env={**os.environ, "PATH": path, **environment},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert textwrap.indent(done.stdout, "    ") == output, (command, done.stderr)
+
+
+@pytest.mark.slow
+def test_the_readme_shows_what_the_commands_print(tmp_path):
+    needs("a C compiler with json-c")
+    check_shell_examples("README.md", tmp_path)
+
+
+def test_the_decision_page_shows_what_the_command_prints(tmp_path):
+    check_shell_examples("docs/explanation/decision.md", tmp_path)
+
+
+@pytest.mark.slow
+def test_a_property_is_added_as_the_page_says(tmp_path):
+    page = "docs/how-to/add-a-property.md"
+    [code] = re.findall(r"(?s)```python\n(.*?)```", (ROOT / page).read_text())
+    shutil.copytree(ROOT / "spec", tmp_path / "spec")
+    with (tmp_path / "spec/hammer2_spec/properties.py").open("a") as file:
+        file.write(code)
+    check_shell_examples(page, tmp_path, PYTHONPATH=str(tmp_path / "spec"))
+
+
+@pytest.mark.parametrize(("page", "limit"), [("README.md", 8000), ("CHANGELOG.md", 6000)])
+def test_the_front_pages_stay_short(page, limit):
+    assert (ROOT / page).stat().st_size < limit
+
+
+@pytest.mark.slow
+def test_the_site_builds_strictly_and_its_search_covers_the_generated_reference(tmp_path):
+    subprocess.run([sys.executable, "-m", "mkdocs", "build", "--site-dir", tmp_path], cwd=ROOT, check=True)
+    indexed = {it["location"] for it in json.loads((tmp_path / "search/search_index.json").read_text())["docs"]}
+    assert {f"reference/commands/#{name}" for name in (*COMMANDS, "store-put")} <= indexed
+    assert {"reference/api/#hammer2_cluster.Cluster.put", "reference/findings/F03/"} <= indexed
+    assert "def resolve" in re.sub("<.*?>", "", (tmp_path / SOURCE_PAGE).read_text())

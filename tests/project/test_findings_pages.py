@@ -26,11 +26,11 @@ def test_the_pages_are_current(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_every_page_has_all_parts() -> None:
     for number, text in ((name.removesuffix(".md"), text) for name, text in pages().items() if name != "README.md"):
         found = [line.removeprefix("## ") for line in text.splitlines() if line.startswith("## ")]
-        assert found[:2] == ["What is promised", "What goes wrong"], number
-        assert any(it.startswith(("The smallest counterexample", "Without it", "The shortest way")) for it in found)
-        assert "The repair" in found, number
-        assert ("Which properties need it" in found) == (not number.startswith("V")), "a V is such a property"
-        assert found[-1] == "How it is found", number
+        assert found[:2] == ["Claims", "Defect"], number
+        assert any(it.startswith("Counterexample") for it in found)
+        assert "Repair" in found, number
+        assert ("Affected properties" in found) == (not number.startswith("V")), "a V is such a property"
+        assert found[-1] == "Reproduce", number
         assert f"$ hammer2-cluster findings {number} --again\n" in text
 
 

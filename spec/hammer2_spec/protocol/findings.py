@@ -12,80 +12,85 @@ PROTOCOL_FINDINGS: dict[str, Finding] = {
         lines="44-51, 79-91",
         claims=("C05", "C97"),
         story=(
-            "The comments speak of quorums of nodes, never of who may use them. Two front ends that each see a "
-            "majority both write; each finds the other's half-done write, or misses it."
+            "The comments define quorums of nodes but not which client may use them. Two front ends that each see a "
+            "majority both write, and each finds or misses the other's partial write."
         ),
-        mended="A majority of masters promises an epoch, durably, one by one, before a session's first write.",
+        mended="Before a session's first write, a majority of masters durably promises its epoch.",
     ),
     "P02": Finding(
         repair="restamp",
-        title="What a recovery found may be gone in the next one",
+        title="A recovered write can be lost in the next recovery",
         lines="1421-1447",
         claims=("C97",),
         story=(
-            "A write that only a minority has may be the highest version in one recovery, be read, and be missing in "
-            "the next recovery, which asks other nodes."
+            "A write that only a minority holds may be the highest version in one recovery and be read. The next "
+            "recovery asks other nodes and does not find it."
         ),
-        mended="A session stamps what it recovered as the first version of its own epoch, on a majority, and serves it "
-        "only then.",
+        mended=(
+            "A session restamps the recovered version as the first of its own epoch, and serves it only once a "
+            "majority has flushed that."
+        ),
     ),
     "P03": Finding(
         repair="refuse_lower_epochs",
-        title="An old front end's resynchronization overwrites a node that serves a new one",
+        title="An old session's resync overwrites a node of a new session",
         lines="1421-1443",
         claims=("C95", "C97"),
         story=(
-            "The resynchronization thread is none of the front end's transactions. A pass that an old session began "
-            "takes a node, which has promised itself to a new session, back to the old session's version."
+            "The resynchronization thread is outside the front end's transactions. A pass from an old session can roll "
+            "a node back after that node has made a promise to a new session."
         ),
-        mended="A node refuses lower epochs in resynchronization as it does in writes.",
+        mended="A node refuses lower epochs for resynchronization as well as for writes.",
     ),
     "P04": Finding(
         repair="never_lower",
-        title="Resynchronization takes an acknowledged write away",
+        title="Resynchronization undoes an acknowledged write",
         lines="1440-1443",
         claims=("C95", "C97"),
         story=(
-            "A pass copies the last committed version while a write is under way. A node that has flushed that write, "
-            "and was counted for it, goes away, comes back and is set back by the pass: the acknowledgement rests on "
-            "a minority."
+            "A pass copies the last committed version while a write is in progress. A node that has flushed that "
+            "write, and was counted for it, disconnects, returns and is rolled back by the pass. Only a minority then "
+            "holds the acknowledged write."
         ),
-        mended="A pass is refused by a node whose media has a higher tid.",
+        mended="A node refuses a pass if its disk has a higher tid.",
     ),
     "P05": Finding(
         repair="flush_before_ack",
-        title="What was acknowledged was in memory only",
+        title="An acknowledged write is only in memory",
         lines="79-91, 1395-1401",
         claims=("C86", "C97"),
-        story="A modifying operation is done when the chains in memory are modified; flushes come later, and may fail.",
+        story=(
+            "A modifying operation completes when the chains in memory are modified. The flush comes later and may "
+            "fail."
+        ),
         mended="An operation is acknowledged when a majority of masters has flushed it.",
     ),
     "P06": Finding(
         repair="read_flushed",
-        title="A read returns what is lost afterwards",
+        title="A read returns data that is later lost",
         lines="57-77",
         claims=("C03", "C32", "C97"),
-        story="A lookup's quorum is judged by the tids of chains in memory. What it returned may never be flushed.",
-        mended="A hard read counts what is on the media.",
+        story="A lookup's quorum is based on the tids of chains in memory, which may never be flushed.",
+        mended="A hard read counts only flushed versions.",
     ),
     "P07": Finding(
         repair="unique_tids",
-        title="A tid is given to a second write",
+        title="A tid is reused for a second write",
         lines="1395-1414",
         claims=("C01", "C86"),
         story=(
-            "The dirty data of a write that failed is thrown away, and the next write gets the next tid: the same one. "
-            "A node that had flushed the first one has another content under that tid."
+            "The dirty data of a failed write is discarded, and the next write gets the same tid. A node that had "
+            "flushed the first write has different content under that tid."
         ),
-        mended="A write that was given up keeps its tid.",
+        mended="An aborted write's tid is never reused.",
     ),
     "P08": Finding(
         repair="epoch_in_tid",
         title="Two front ends give the same tid to different writes",
         lines="57-59",
         claims=("C01",),
-        story="Each front end counts on from the highest tid it sees; two see the same one.",
-        mended="A tid begins with the epoch of the session that made it.",
+        story="Each front end increments the highest tid that it sees, and two of them can see the same one.",
+        mended="A tid begins with the epoch of the session that assigned it.",
     ),
     "P09": Finding(
         repair="check_predecessor",
@@ -93,72 +98,74 @@ PROTOCOL_FINDINGS: dict[str, Finding] = {
         lines="79-88",
         claims=("C01", "C05"),
         story=(
-            "An operation continues on the nodes that are left. A node that failed in one operation and takes part in "
-            "the next has the new tid and lacks what it missed."
+            "An operation continues on the remaining nodes. A node that fails in one operation and takes part in the "
+            "next has the new tid but lacks the earlier write."
         ),
-        mended="A write goes only to a node that has exactly the version before it.",
+        mended="A node accepts a write only if it has exactly the preceding version.",
     ),
     "P10": Finding(
         repair="blank_is_no_evidence",
-        title="A new disk votes",
+        title="A blank disk votes",
         lines="1425-1434",
         claims=("C97",),
         story=(
-            "A master with new, empty media is a node that is behind, as any other. With it a majority finds that "
-            "nothing was ever written."
+            "A master with a new, empty disk is treated like any lagging node. A majority that includes it can "
+            "conclude that nothing was ever written."
         ),
-        mended="Blank media neither promises nor shows a version.",
+        mended="A blank disk makes no promise and reports no version.",
     ),
     "P11": Finding(
         repair="record_replacement",
-        title="A master whose disk was replaced votes for what it has forgotten",
+        title="A master votes after its disk was replaced",
         lines="1425-1434",
         claims=("C97",),
         story=(
-            "Its old media may have been what an acknowledgement rested on, and its promise may still be in the pocket "
-            "of a front end. Filled from one session it counts as the old one did."
+            "An acknowledgement may have depended on the old disk, and a front end may still hold its promise. Once "
+            "any session has filled the new disk, it counts as if it were the old one."
         ),
-        mended="A replacement is recorded by a write that commits without the new media; only a version that has "
-        "the record fills it.",
+        mended=(
+            "A replacement is recorded by a write that commits without the new disk. Only a version with that record "
+            "may fill it."
+        ),
     ),
     "P12": Finding(
         repair="disabled_is_evidence",
-        title="After a common outage nobody may recover",
+        title="The cluster cannot recover from a common outage",
         lines="1395-1403",
         claims=("C97",),
         story=(
-            "A node that was disconnected is write-disabled until it is resynchronized from a good node. If a majority "
-            "was disconnected there is no good node, though nothing is lost."
+            "A disconnected node is write-disabled until it is resynchronized from a good node. If a majority was "
+            "disconnected, there is no good node, although no data is lost."
         ),
-        mended="A write-disabled node promises, and its version counts in a recovery.",
+        mended="A write-disabled node can make promises, and its version counts in a recovery.",
     ),
     "P13": Finding(
         repair="volatile_is_evidence",
-        title="A write is flushed after the recovery that did not see it",
+        title="A write is flushed after a recovery that missed it",
         lines="1395-1401",
         claims=("C83", "C97"),
         story=(
-            "A node shows what is on its media while a write is still dirty in its memory, and flushes it afterwards; "
-            "the old session counts that flush and acknowledges a write that the new session does not have."
+            "A node reports its on-disk version while a write is still dirty in memory, and flushes it afterwards. The "
+            "old session counts that flush and acknowledges a write that the new session lacks."
         ),
-        mended="What a node shows in a recovery is the version in memory.",
+        mended="In a recovery, a node reports the version in its memory.",
     ),
     "P14": Finding(
         repair="fixed_majority",
-        title="A majority of those present is none",
+        title="A majority of the reachable nodes is not a quorum",
         lines="408-430",
         claims=("C34", "C97"),
-        story="Two parts of a cluster that do not see each other each have a majority of the nodes that are present.",
-        mended="A majority is of the masters that the PFS was made with.",
+        story="Each side of a partition has a majority of the nodes that it can reach.",
+        mended="A quorum is a majority of all configured masters.",
     ),
     "P15": Finding(
         repair="keep_old_version",
-        title="A resynchronization that is cut short destroys the last copy",
+        title="An interrupted resynchronization destroys the last copy",
         lines="1440-1443",
         claims=("C95", "C97"),
         story=(
-            "The target of a pass is overwritten in place. Until it is complete it is neither version; a node that had "
-            "an unacknowledged, or the only reachable, version has none."
+            "A pass overwrites its target in place, so until it completes the target holds neither version. That can "
+            "destroy the only reachable copy of the highest version."
         ),
         mended="The target keeps its old version until the copy is complete.",
     ),
@@ -167,73 +174,79 @@ PROTOCOL_FINDINGS: dict[str, Finding] = {
         title="A busy front end starves a resynchronization",
         lines="1440-1443",
         claims=("C97",),
-        story="Each pass copies a snapshot; when it is done there is a newer version, again and again.",
-        mended="A target that was overtaken gets one pass during which no write begins.",
+        story=(
+            "Each pass copies a snapshot. Under continuous writes there is always a newer version by the time it "
+            "finishes."
+        ),
+        mended="A target that was overtaken gets one pass during which no write may begin.",
     ),
     "P17": Finding(
         repair="replacement_first",
         title="A busy front end keeps a replaced master out",
         lines="1440-1443",
         claims=("C97",),
-        story="Recording a replacement is a write among others; if others always come first it never happens.",
-        mended="Recording a replacement precedes other writes.",
+        story="Recording a replacement is an ordinary write. If other writes always come first, it never happens.",
+        mended="Recording a replacement takes priority over other writes.",
     ),
     "P18": Finding(
         repair="sound_votes",
-        title="Masters without a sound version answer a read",
+        title="Masters without a valid version answer a read",
         lines="421-428, 472",
         claims=("C34", "C35"),
-        story="F02, seen from the protocol: a blank master and one that is behind are two that agree on an old tid.",
-        mended="Only masters with a whole version answer a hard read.",
+        story="This is F02 at the protocol level: a blank master and a lagging one form a majority for an old tid.",
+        mended="Only masters with a complete version answer a hard read.",
     ),
     "P19": Finding(
         repair="stamp_last",
-        title="A target of a resynchronization votes before it is complete",
+        title="A resync target votes before its copy is complete",
         lines="1409-1414, 1440-1443",
         claims=("C86", "C95"),
         story=(
-            "Incremental resynchronization goes by mirror_tid, from the root. If the root has the new tid before what "
-            "is below it is copied, the node is taken for synchronized."
+            "Incremental resynchronization compares mirror_tid from the root down. If the root gets the new tid before "
+            "its subtree is copied, the node looks synchronized."
         ),
-        mended="A copy gets the tid of its version when it is complete.",
+        mended="A copy gets its version's tid only when it is complete.",
     ),
     "P20": Finding(
         repair="spare_kept_version",
-        title="Making space destroys the last copy",
+        title="Freeing space destroys the last copy",
         lines="1436-1438",
         claims=("C94", "C97"),
         story=(
-            "On a full node older snapshots are removed. The version that a target keeps until the copy is complete is "
-            "such a snapshot."
+            "A full node deletes older snapshots. The version that a target keeps until its copy is complete is such a "
+            "snapshot."
         ),
-        mended="Freeing space spares the version that is kept for a running pass.",
+        mended="Freeing space never deletes the version kept for a running pass.",
     ),
     "P21": Finding(
         repair="durable_mark",
-        title="The tid of a directory hides that the copy of a leaf was cut short",
+        title="A directory's tid hides an interrupted copy",
         lines="1411-1413, 1429-1431",
         claims=("C91", "C92"),
         story=(
-            "Copying a leaf moves the tids above it up to the root, as every change does. If the pass is cut short "
-            "there, the directory's tid is that of the snapshot, and the next pass does not look below it."
+            "Like any change, copying a leaf raises the tids of its ancestors. If the pass is interrupted there, the "
+            "directory has the snapshot's tid and the next pass skips it."
         ),
-        mended="An element whose copying has begun carries a mark, on the media, until all below it is certified.",
+        mended="An element carries a durable mark from the start of its copy until its whole subtree is certified.",
     ),
     "P22": Finding(
         repair="compare_equal",
-        title="A write that nobody was told of survives below the root",
+        title="An unacknowledged write survives below the root",
         lines="1411-1413",
         claims=("C92", "C97"),
-        story="A target that got ahead by a write that was left behind has a higher tid, not a newer version.",
+        story=(
+            "A target that holds an abandoned write has a higher tid but not a newer version, so copying only older "
+            "elements keeps that write."
+        ),
         mended="Only an equal tid certifies a subtree.",
     ),
     "P23": Finding(
         repair="children_first",
-        title="A directory is certified before its leaves are",
+        title="A directory is certified before its leaves",
         lines="1440-1443",
         claims=("C92", "C95"),
-        story="A pass from the root down may finish a directory when it has visited it, not when all below is done.",
-        mended="A mark is taken away when all below it is certified.",
+        story="A top-down pass may finish a directory as soon as it has visited it, before its subtree is done.",
+        mended="A mark is removed only when everything below it is certified.",
     ),
     "P24": Finding(
         repair="whole_flush",
@@ -241,35 +254,38 @@ PROTOCOL_FINDINGS: dict[str, Finding] = {
         lines="1409-1414",
         claims=("C86",),
         story="If blocks are flushed in place, one by one, a crash leaves new leaves under an old root.",
-        mended="A flush writes new blocks and then the volume header that leads to them.",
+        mended="A flush writes new blocks first, and then the volume header that refers to them.",
     ),
     "P25": Finding(
         repair="flush_between_writes",
-        title="Half of a write of several chains is flushed",
+        title="Half of a multi-chain write is flushed",
         lines="1395-1401",
         claims=("C83", "C86"),
-        story="A flush in the middle of an operation puts a part of it on the media, under the tid of the whole.",
-        mended="A flush waits for the operations under way.",
+        story="A flush during an operation stores part of it under the tid of the whole.",
+        mended="A flush waits for running operations.",
     ),
     "P26": Finding(
         repair="lower_tids",
-        title="A target that went astray is never in step again",
+        title="A target with an abandoned write never gets back in sync",
         lines="1411-1413",
         claims=("C97",),
-        story="The chain layer only ever moves tids up. That of a write that was left behind stays, and differs.",
+        story=(
+            "The chain layer only ever raises tids. The higher tid of an abandoned write therefore stays, and never "
+            "matches the source."
+        ),
         mended="A pass gives an element the tid of the version that it certifies, even if it is lower.",
     ),
     "P27": Finding(
         repair="mark_leaf",
-        title="Half of a copy passes for the old version",
+        title="A half-copied element looks like the old version",
         lines="1411-1413, 1429-1431, 1440-1443",
         claims=("C92", "C95", "C97"),
         story=(
-            "An element keeps its old tid until its copy is complete. If the pass is cut short there, and what it "
-            "copied was acknowledged by nobody and is lost with its source, a recovery makes the old version the "
-            "current one: its tid is that of the half-copied element, and the next pass skips it."
+            "An element keeps its old tid until its copy is complete. Suppose that the pass is interrupted, and the "
+            "unacknowledged version that it was copying is lost with its source. A recovery then makes the old version "
+            "current. Its tid matches the half-copied element, which the next pass skips."
         ),
-        mended="An element carries a mark while it is copied, and nothing goes by its tid then.",
+        mended="An element carries a mark while it is copied, and its tid is ignored meanwhile.",
     ),
 }
 

@@ -336,9 +336,9 @@ def test_an_example_comes_back_from_json_as_it_was() -> None:
     assert stored_matrix.example_from_json(json.loads(json.dumps(stored_matrix.example_as_json(example)))) == example
 
 
-def test_the_list_of_properties_in_the_readme_is_current() -> None:
-    text = properties.README.read_text()
-    assert properties.current(text) == text, "python tools/properties.py"
+def test_the_page_of_properties_is_current() -> None:
+    text = properties.PAGE.read_text()
+    assert properties.page() == text, "python tools/properties.py"
     assert text.count("**refuted**") > 10
 
 
