@@ -1,4 +1,4 @@
-"""All proof obligations of this project, and asking the solvers for them one by one."""
+"""The project's proof obligations by family, and running them through the solvers."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -21,17 +21,16 @@ FAMILIES: Final[Mapping[str, Callable[[Semantics, Wanted], Iterator[Obligation]]
     "master-count": lambda _, wanted: master_count.obligations(wanted),
     "protocol": lambda _, wanted: protocol_induction.obligations(wanted),
 }
-"""Where obligations come from. Only the properties are asked under one semantics; the others speak of all, or of none,
-or name those that they speak of."""
+"""The families of obligations. Only "properties" depends on the chosen semantics."""
 
 
 LEAST: Final[Mapping[str, int]] = {"equivalence": 440, "induction": 700, "protocol": 690}
-"""How many obligations such a family has at least, where no test lists them one by one."""
+"""The minimum number of obligations in the families that no test lists individually."""
 
 NOT_PROVED: Final[Mapping[str, str]] = {
     "protocol": f"explored within bounds, not proved: {'; '.join(protocol_induction.ONLY_EXPLORED)}",
 }
-"""What a family leaves open, so that nobody takes it for proved."""
+"""What a family does not prove, which is printed with its results."""
 
 
 class Question(NamedTuple):
@@ -42,11 +41,12 @@ class Question(NamedTuple):
 
 
 def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED, *, lift: bool = True) -> list[Obligation]:
-    """The obligations whose names contain any of these texts; all of them without any.
+    """Return the obligations whose names contain any of ``names``, or all of them.
 
-    Each name begins with its family's. The semantics are those under which the properties are to hold.
-    Without ``lift`` the result is only for listing: an obligation that is slow to lift gets the goal False.
-    Raises ValueError for a text that no name contains, a family that has lost obligations, and two with one name.
+    Each name begins with its family's. ``semantics`` applies to the properties. Without ``lift`` the result is only for
+    listing: an obligation that is slow to lift gets the goal False.
+
+    Raises ValueError for a name that matches nothing, a family with too few obligations, or a duplicate name.
     """
 
     def wanted(name: str) -> bool:
@@ -85,32 +85,32 @@ def obligations(names: Sequence[str] = (), semantics: Semantics = REPAIRED, *, l
 
 
 def questions(asked: Iterable[Obligation], solvers: Sequence[Solver] = ()) -> list[Question]:
-    """Each obligation for each of these solvers; without any, for those that must prove it."""
+    """Pair each obligation with each of these solvers or, by default, with those that must prove it."""
     return [Question(obligation, solver) for obligation in asked for solver in solvers or obligation.solvers]
 
 
 @dataclass
 class Tally:
-    """The answers so far."""
+    """The results so far."""
 
     total: int
-    """How many questions there are."""
+    """The number of questions."""
     results: list[Result] = field(default_factory=list)
 
     def ask(self, asked: Iterable[Question], timeout: float) -> Iterator[Result]:
-        """Ask one question after the other, and give each answer as it comes."""
+        """Discharge the questions in order, and yield each result."""
         for obligation, solver in asked:
             self.results.append(discharge(obligation, solver, timeout))
             yield self.results[-1]
 
     @property
     def counts(self) -> Counter[Status]:
-        """How many questions ended in which way."""
+        """The number of results with each status."""
         return Counter(result.status for result in self.results)
 
     @property
     def complete(self) -> bool:
-        """Whether all have been asked."""
+        """Whether all questions have a result."""
         return len(self.results) == self.total
 
     @property

@@ -1,11 +1,10 @@
-"""What CrossHair confirms of the contracts in hammer2_cluster, over all paths: a step of `make verify`.
+"""Check the contracts of hammer2_cluster with CrossHair. This is a step of `make verify`.
 
-Every function with an icontract contract stands in the list, contract by contract: as confirmed, or with who checks it
-instead. The run fails if a contract of one that is confirmed is refuted or no longer confirmed, if one of the others is
-refuted, and if the list is not that of the contracts in the source.
+contracts.toml lists every function with a contract, either as confirmed or with the step or test that checks it. The
+run fails if any contract is refuted, if a confirmed one is no longer confirmed, or if the list differs from the source.
 
-"All paths" means: for all arguments of the types in the signature that meet the preconditions; clusters and chains are
-those of symbolic_clusters. An exception that the docstring names is no failure.
+"All paths" covers all arguments of the annotated types that meet the preconditions, with clusters and chains from
+symbolic_clusters. An exception that the function's docstring names is not a failure.
 """
 
 import importlib
@@ -26,7 +25,7 @@ from typing import Any, Final
 
 import click
 
-os.environ["ICONTRACT_SLOW"] = "1"  # before the first import of icontract: what is confirmed is else not asserted
+os.environ["ICONTRACT_SLOW"] = "1"  # must precede the import of icontract, to enable the slow contracts
 
 import icontract
 from crosshair.core import Checkable, ClampedCheckable, ConditionCheckable
@@ -45,22 +44,22 @@ LIST: Final = RESULTS / "contracts.toml"
 PACKAGE: Final = "hammer2_cluster"
 
 CONFIRM_SECONDS: Final = 12
-"""CPU seconds for a condition that is on the list as confirmed,"""
+"""CPU seconds allowed for a condition that is listed as confirmed."""
 EASY_SECONDS: Final = CONFIRM_SECONDS / 3
-"""of which it may need so many when it is put there: other machines are slower."""
+"""CPU seconds allowed when a condition is first listed. The margin is for slower machines."""
 SEARCH_SECONDS: Final = 1
-"""CPU seconds that a counterexample to another condition is looked for."""
+"""CPU seconds spent searching for a counterexample to an unconfirmed condition."""
 
 HOLDS, REFUTED, BAD_USAGE, UNDECIDED = Status.AGREE, Status.DIFFER, Status.BAD_INPUT, Status.UNDECIDED
 
 
 class Verdict(Enum):
-    """What became of a function's contracts."""
+    """CrossHair's result for a function."""
 
     CONFIRMED = "confirmed"
     REFUTED = "refuted"
     NOT_CONFIRMED = "not confirmed"
-    """All paths that could be looked at hold."""
+    """The contracts hold on the paths that CrossHair could follow."""
     OUT_OF_TIME = "out of time"
 
 
@@ -77,51 +76,51 @@ class Target:
 
     @property
     def is_coroutine(self) -> bool:
-        """CrossHair sees of a coroutine function only that it returns a coroutine."""
+        """Whether it is a coroutine function, whose body CrossHair does not run."""
         return inspect.iscoroutinefunction(inspect.unwrap(self.function))
 
 
 @dataclass(frozen=True)
 class Entry:
-    """What the list says of a function."""
+    """A function's entry in the list."""
 
     requires: Sequence[str]
     ensures: Sequence[str]
     checked_by: Sequence[str]
-    """Who checks it instead; nobody if CrossHair confirms it."""
+    """The steps and tests that check it. Empty if CrossHair confirms it."""
 
 
 @dataclass(frozen=True)
 class Finding:
-    """What CrossHair said of a function."""
+    """CrossHair's verdict on a function, with its message."""
 
     verdict: Verdict
     message: str
     seconds: float
-    """CPU seconds of the condition that took longest."""
+    """CPU seconds of the slowest condition."""
 
 
 # ---- the contracts in the source
 
 
-def sentence(contract: Any) -> str:  # noqa: ANN401 - icontract's own class
-    """A contract as its author describes it, with its source unless that is a rule of hammer2_spec."""
+def contract_text(contract: Any) -> str:  # noqa: ANN401 - icontract's own class
+    """Return a contract's description, followed by its source if it is a lambda."""
     inspected = icontract._represent.inspect_lambda_condition(condition=contract.condition)  # noqa: SLF001 - as CrossHair does
     source = " ".join(inspected.text.split()) if inspected else ""
     return ": ".join(filter(None, [contract.description, source])) or str(contract.condition.__name__)
 
 
 def target(name: str, owner: type | None, function: object) -> Target | None:
-    """A function with its contracts; None if it has none."""
+    """Return a function with its contracts, or None if it has none."""
     if not inspect.isfunction(function) or not (checker := icontract._checkers.find_checker(func=function)):  # noqa: SLF001 - as CrossHair does
         return None
-    requires = [sentence(contract) for group in getattr(checker, "__preconditions__", []) for contract in group]
-    ensures = [sentence(contract) for contract in getattr(checker, "__postconditions__", [])]
+    requires = [contract_text(contract) for group in getattr(checker, "__preconditions__", []) for contract in group]
+    ensures = [contract_text(contract) for contract in getattr(checker, "__postconditions__", [])]
     return Target(name, owner, function, requires, ensures) if requires or ensures else None
 
 
 def functions_of(module: ModuleType, prefix: str) -> Iterator[tuple[str, type | None, object]]:
-    """The functions and methods that a module defines."""
+    """Yield the functions and methods that a module defines."""
     for name, member in vars(module).items():
         if getattr(member, "__module__", None) != module.__name__:
             continue
@@ -134,7 +133,7 @@ def functions_of(module: ModuleType, prefix: str) -> Iterator[tuple[str, type | 
 
 
 def targets_in(package: str) -> dict[str, Target]:
-    """Every function of a package that has a contract, by name."""
+    """Return a package's functions with contracts, by name."""
     root = importlib.import_module(package)
     names = [package, *(found.name for found in pkgutil.walk_packages(root.__path__, f"{package}."))]
     found: dict[str, Target] = {}
@@ -150,20 +149,20 @@ def targets_in(package: str) -> dict[str, Target]:
 
 
 def exceptions(below: type[BaseException] = BaseException) -> Iterator[type[BaseException]]:
-    """Every class of exceptions that some module has defined."""
+    """Yield every loaded exception class."""
     yield below
     for known in below.__subclasses__():
         yield from exceptions(known)
 
 
 def declared_exceptions(function: Callable[..., Any]) -> frozenset[type[BaseException]]:
-    """The exceptions that a docstring names."""
+    """Return the exceptions that a function's docstring names."""
     words = set(re.findall(r"\w+", function.__doc__ or ""))
     return frozenset(known for known in exceptions() if known.__name__ in words)
 
 
 def checkables(one: Target, seconds: float) -> Iterator[Checkable]:
-    """One for each postcondition; of a function that has none: that it returns."""
+    """Yield a check for each postcondition or, without any, a check that the function returns."""
     options = AnalysisOptionSet(
         analysis_kind=[AnalysisKind.icontract],
         report_all=True,
@@ -182,7 +181,7 @@ def checkables(one: Target, seconds: float) -> Iterator[Checkable]:
 
 
 def examine(one: Target, seconds: float) -> Finding:
-    """Let CrossHair look at each contract of a function for so many CPU seconds."""
+    """Run CrossHair on each contract of a function, with a limit in CPU seconds."""
     if one.is_coroutine:
         return Finding(Verdict.NOT_CONFIRMED, "a coroutine function", 0)
     longest = 0.0
@@ -207,7 +206,7 @@ def examine(one: Target, seconds: float) -> Finding:
 
 
 def examine_all(targets: dict[str, Target], jobs: Sequence[tuple[str, float]]) -> Iterator[tuple[str, Finding]]:
-    """Findings for (name, CPU seconds for each contract), each from a process of its own: CrossHair keeps state."""
+    """Run (name, CPU seconds per contract) jobs, each in a fresh process because CrossHair keeps state."""
     with progress_display("contracts", len(jobs)) as update:
         for name, finding in in_workers(lambda job: (job[0], examine(targets[job[0]], job[1])), jobs, None):
             update(1, name)
@@ -218,7 +217,7 @@ def examine_all(targets: dict[str, Target], jobs: Sequence[tuple[str, float]]) -
 
 
 def read_list(file: Path) -> dict[str, Entry]:
-    """The list in the repository. Raises click.UsageError if it cannot be read."""
+    """Read the list. Raises click.UsageError if it is unreadable."""
     try:
         document = tomllib.loads(file.read_text(encoding="utf-8"))
         return {
@@ -226,16 +225,16 @@ def read_list(file: Path) -> dict[str, Entry]:
             for name, entry in document.items()
         }
     except (OSError, tomllib.TOMLDecodeError, KeyError, TypeError, AttributeError) as error:
-        raise click.UsageError(f"{file}: no list of contracts: {error!r}") from None
+        raise click.UsageError(f"{file}: not a list of contracts: {error!r}") from None
 
 
 def write_list(file: Path, entries: dict[str, Entry]) -> None:
-    """Put the list into the repository."""
+    """Write the list."""
     confirmed = [name for name, entry in entries.items() if not entry.checked_by]
     others = [name for name, entry in entries.items() if entry.checked_by]
     head = [
-        "# The contracts of hammer2_cluster. Written by: .venv/bin/python tools/contracts.py --write",
-        "# What has no checked_by is confirmed by CrossHair over all paths. Edit checked_by to name steps of",
+        "# The contracts of hammer2_cluster. Written by: .venv/bin/python -m hammer2_proofs.contracts.check --write",
+        "# CrossHair confirms the entries without checked_by on all paths. Edit checked_by to name steps of",
         "# `make verify`, and test files.",
     ]
     blocks = ["\n".join(head)]
@@ -252,7 +251,7 @@ def write_list(file: Path, entries: dict[str, Entry]) -> None:
 
 
 def quoted(text: str) -> str:
-    """A TOML string."""
+    """Quote a string for TOML."""
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
@@ -260,7 +259,7 @@ NOBODY: Final = "nobody"
 
 
 def disagreements(found: Mapping[str, Target], listed: Mapping[str, Entry]) -> Iterator[str]:
-    """Where the list is not that of the contracts in the source."""
+    """Yield the differences between the list and the contracts in the source."""
     for name in sorted(found.keys() | listed.keys()):
         if name not in listed:
             yield f"{name}: it has contracts and is not on the list"
@@ -278,7 +277,7 @@ def disagreements(found: Mapping[str, Target], listed: Mapping[str, Entry]) -> I
 
 
 def judged(name: str, confirmed: bool, finding: Finding) -> tuple[Status, str]:
-    """The exit status for a function, which the list calls confirmed or not, and what there is to say of it."""
+    """Return the exit status and message for a function, given whether it is listed as confirmed."""
     if finding.verdict is Verdict.REFUTED:
         return REFUTED, f"{name}: refuted: {finding.message}"
     if confirmed and finding.verdict is Verdict.NOT_CONFIRMED:
@@ -289,7 +288,7 @@ def judged(name: str, confirmed: bool, finding: Finding) -> tuple[Status, str]:
 
 
 def check(found: dict[str, Target], listed: Mapping[str, Entry]) -> int:
-    """Examine what is on the list; print what is wrong, and last a sentence on all of it. Returns the exit status."""
+    """Check the listed functions, print any problems and a summary, and return the exit status."""
     wrong = list(disagreements(found, listed))
     for line in wrong:
         print(line)
@@ -309,7 +308,7 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry]) -> int:
                 print(f"Reproduce with: {shlex.join([sys.executable, '-m', 'hammer2_proofs.contracts.check', name])}")
     except KeyboardInterrupt:
         statuses.add(UNDECIDED)
-        print(f"interrupted: {len(to_do) - sum(counts.values())} functions were not looked at")
+        print(f"interrupted: {len(to_do) - sum(counts.values())} functions were not checked")
     others = counts[Verdict.NOT_CONFIRMED] + counts[Verdict.OUT_OF_TIME]
     print(
         f"{contracts} contracts of {counts[Verdict.CONFIRMED]} functions confirmed over all paths, "
@@ -320,7 +319,7 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry]) -> int:
 
 
 def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> int:
-    """Write the list anew. What is not easily confirmed keeps its checked_by. Returns the exit status."""
+    """Rewrite the list and return the exit status. A function that is not quickly confirmed keeps its checked_by."""
     entries: dict[str, Entry] = {}
     refuted = 0
     for name, finding in examine_all(found, [(name, EASY_SECONDS) for name in sorted(found)]):
@@ -341,11 +340,11 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
 
 @click.command()
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
-@click.option("--write", "writes", is_flag=True, help="Write the list anew.")
-@click.option("--package", default=PACKAGE, show_default=True, help="Whose contracts.")
-@click.option("--list", "file", type=click.Path(path_type=Path), default=LIST, help="The list.")
+@click.option("--write", "writes", is_flag=True, help="Rewrite the list.")
+@click.option("--package", default=PACKAGE, show_default=True, help="The package to check.")
+@click.option("--list", "file", type=click.Path(path_type=Path), default=LIST, help="The list of contracts.")
 def main(functions: Sequence[str], writes: bool, package: str, file: Path) -> None:
-    """Compare what CrossHair confirms of the contracts in a package with the list, or only that of some functions."""
+    """Check the contracts of a package, or of the named functions, with CrossHair, and compare with the list."""
     found = targets_in(package)
     listed = {} if writes and not file.exists() else read_list(file)
     for name in functions:

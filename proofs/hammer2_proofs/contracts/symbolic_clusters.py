@@ -1,8 +1,7 @@
-"""Clusters, chains and flag words as CrossHair is given them.
+"""Symbolic clusters, chains and flag words for CrossHair. Importing this module registers them.
 
-By itself CrossHair would make chains without end, each the parent of the next, and try the values of a flag word one by
-one. Here a cluster has up to MEMBERS members, which have no parents, a chain alone has up to ANCESTORS above it, and a
-flag word has a truth value for each bit. All are registered with CrossHair by importing this module.
+By default CrossHair would build unbounded chains of parents, and try flag values one by one. Here a cluster has up to
+MEMBERS members without parents, a lone chain has up to ANCESTORS ancestors, and a flag word has one Boolean per bit.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,20 +23,20 @@ from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, NMASTERS_MAX, TID_MAX, 
 MEMBERS = 2
 ANCESTORS = 2
 WORDS = frozenset({"flags", "check_algo"})
-"""Arguments that are given as words of WORD_BITS, and not as any integers."""
+"""The arguments that are passed as flag words of WORD_BITS."""
 WORD_BITS = 32
 CHAIN_FLAG_BITS = max(ChainFlag).bit_length() + 1
 CLUSTER_FLAG_BITS = 15
-"""The flags that there are, and one more that nobody knows and that must be kept."""
+"""The defined flags, plus one unknown bit that must be preserved."""
 
 
 class FlagWord(SymbolicInt):
-    """A number bit by bit, lowest first; ``&``, ``|``, ``^``, ``~`` and ``<<`` keep it so."""
+    """A number held bit by bit, lowest first. ``&``, ``|``, ``^``, ``~`` and ``<<`` preserve that form."""
 
     def __init__(self, bits: Sequence[Any], negative: bool = False) -> None:
         self.bits = tuple(bits)
         self.negative = negative
-        """All bits above those are set, as in two's complement."""
+        """Whether all higher bits are set, as in two's complement."""
         above = -(1 << len(bits)) if negative else 0
         super().__init__(z3.Sum([z3.IntVal(above), *(z3.If(bit, 1 << k, 0) for k, bit in enumerate(bits))]))
 
@@ -48,11 +47,11 @@ class FlagWord(SymbolicInt):
         return self
 
     def padded(self, width: int) -> list[Any]:
-        """So many bits."""
+        """Return the bits, sign-extended to ``width``."""
         return [*self.bits, *[z3.BoolVal(self.negative)] * (width - len(self.bits))]
 
     def _with(self, other: object, operator: Callable[[Any, Any], Any]) -> Any:  # noqa: ANN401 - CrossHair has no types
-        """Combined bit by bit with another number; the values of one that is no FlagWord are tried one by one."""
+        """Combine bitwise with another number. Values that are not FlagWords are enumerated."""
         with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
             word = other if isinstance(other, FlagWord) else constant(int(realize(other)))
             width = max(len(self.bits), len(word.bits)) + 1
@@ -83,17 +82,17 @@ class FlagWord(SymbolicInt):
 
 
 def constant(number: int) -> FlagWord:
-    """A number that is known."""
+    """Return a concrete flag word."""
     return FlagWord([z3.BoolVal(number >> k & 1 == 1) for k in range(number.bit_length())], number < 0)
 
 
 def flag_word(make: SymbolicFactory, bits: int, name: str) -> Any:  # noqa: ANN401 - as number
-    """Any number of so many bits."""
+    """Return a symbolic flag word of the given width."""
     return FlagWord([z3.Bool(f"{make.get_suffixed_varname(name)}.{k}") for k in range(bits)])
 
 
-def number(make: SymbolicFactory, high: int, name: str) -> Any:  # noqa: ANN401 - an int to whoever computes with it
-    """Any number from 0 to ``high``."""
+def number(make: SymbolicFactory, high: int, name: str) -> Any:  # noqa: ANN401 - behaves as an int
+    """Return a symbolic number from 0 to ``high``."""
     value = SymbolicInt(make.get_suffixed_varname(name))
     make.space.add(value.var >= 0)
     make.space.add(value.var <= high)
@@ -101,7 +100,7 @@ def number(make: SymbolicFactory, high: int, name: str) -> Any:  # noqa: ANN401 
 
 
 def make_member(make: SymbolicFactory, name: str) -> Chain:
-    """Any chain without a parent."""
+    """Return a symbolic chain without a parent."""
     bref = Blockref(
         type=number(make, 255, f"{name}.type"),
         methods=flag_word(make, 8, f"{name}.methods"),
@@ -118,7 +117,7 @@ def make_member(make: SymbolicFactory, name: str) -> Chain:
 
 
 def make_chain(make: SymbolicFactory) -> Chain:
-    """Any chain with up to ANCESTORS chains above it."""
+    """Return a symbolic chain with up to ANCESTORS ancestors."""
     top = chain = make_member(make, "chain")
     for n in range(ANCESTORS):
         if not make.space.smt_fork(desc=f"has_parent{n}"):
@@ -129,7 +128,7 @@ def make_chain(make: SymbolicFactory) -> Chain:
 
 
 def make_cluster(make: SymbolicFactory) -> Cluster:
-    """Any cluster of 0 to MEMBERS slots, empty or not, focused on a member or on none."""
+    """Return a symbolic cluster of 0 to MEMBERS slots, which may be empty, with or without a focus."""
     cluster = Cluster(0, refs=1)
     cluster.flags = flag_word(make, CLUSTER_FLAG_BITS, "cluster.flags")
     cluster.error = number(make, 3, "cluster.error")
@@ -147,7 +146,7 @@ def make_cluster(make: SymbolicFactory) -> Cluster:
 
 
 class _NoNodes:
-    """A layer below that knows memory and sleep only; a path on which a node is needed is not looked at."""
+    """A chain layer with only allocation and sleep. Paths that need a node are not explored."""
 
     def kmalloc(self) -> Cluster:
         return Cluster(0)
@@ -155,14 +154,14 @@ class _NoNodes:
     def tsleep(self, ident: Chain | None, ticks: int) -> None:
         pass
 
-    def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - all the rest
-        if name.startswith("__"):  # what copying asks for
+    def __getattr__(self, name: str) -> Any:  # noqa: ANN401 - any other method
+        if name.startswith("__"):  # probed by copy
             raise AttributeError(name)
         raise CrosshairUnsupported(name)  # type: ignore[no-untyped-call] # CrossHair's
 
 
 def make_runner(make: SymbolicFactory) -> Straight:
-    """A straight runner without nodes, with all repairs or none."""
+    """Return a sequential runner without nodes, with all repairs or none."""
     layer: Any = _NoNodes()
     return Straight(layer, make_semantics(make))
 
@@ -173,7 +172,7 @@ def make_semantics(make: SymbolicFactory) -> Semantics:
 
 
 def with_words(signature: Signature) -> Signature:
-    """The signature of a function, those arguments marked as words."""
+    """Return the signature with the arguments in WORDS annotated as FlagWord."""
     return signature.replace(
         parameters=[
             parameter.replace(annotation=FlagWord) if name in WORDS and parameter.annotation is int else parameter

@@ -1,11 +1,11 @@
-"""Shows, by looking at its text, that a decision only ever compares the numbers in one field of its slots.
+"""A dataflow check that a decision only compares the numbers in one field of its slots.
 
-If it compares the tids with each other and with 0, and does nothing else with them, then tids that stand in the same
-order, and are 0 in the same places, decide the same: the ranks with which kernel and bulk replace them, for one. The
-same holds for errors, except that one of them also comes out as the verdict's.
+If tids are compared only with each other and with 0, then any renumbering that preserves their order and their zeros
+gives the same decision. This justifies replacing them by ranks. The same holds for errors, except that one of them is
+also returned in the verdict.
 
-The analysis follows values, not paths: a variable that may hold a tid somewhere holds one everywhere. What it cannot
-follow is a leak.
+The analysis is flow-insensitive: a variable that may hold a tid anywhere is assumed to hold one everywhere. Any use
+that it cannot follow is reported as a leak.
 """
 
 import ast
@@ -23,7 +23,7 @@ NUMBER, RECORD, RECORDS, OTHER = "a number of the field", "a record", "a sequenc
 
 
 class Leak(NamedTuple):
-    """A place where a number of the field may do something else than be compared."""
+    """A use of the field that may be more than a comparison."""
 
     place: str
     """File and line."""
@@ -35,21 +35,21 @@ class Leak(NamedTuple):
 
 
 def leaks(decide: Callable[..., object], field: str, constants: Collection[int]) -> list[Leak]:
-    """Where a decision does anything but compare the numbers in a field of its records.
+    """Return the places where a decision does more than compare the numbers in a field of its records.
 
     Args:
-        decide: a function; those that it calls by a global name are looked at too.
-        field: the field's name, in whichever NamedTuple has it.
-        constants: what the numbers may be compared with, besides each other, and mixed with.
+        decide: the function. Those that it calls by a global name are analysed too.
+        field: the field's name, in any NamedTuple that has it.
+        constants: the values that the numbers may also be compared or mixed with.
 
     Raises:
-        TypeError: a function has no annotations, or cannot be read.
+        TypeError: a function lacks annotations or has no readable source.
     """
     return list(_Analysis(cast(FunctionType, decide), field, constants).leaks())
 
 
 class _Function:
-    """One function of the decision, taken apart."""
+    """One parsed function of the decision."""
 
     def __init__(self, function: FunctionType) -> None:
         lines, first = inspect.getsourcelines(function)
@@ -66,11 +66,11 @@ class _Function:
         self.nodes = list(_without_annotations(tree))
         self.parents = {id(child): node for node in self.nodes for child in ast.iter_child_nodes(node)}
         self.kinds: dict[str, str] = {}
-        """What each variable may hold."""
+        """The kind of value that each variable may hold."""
         self.returns = OTHER
 
     def leak(self, node: ast.AST, reason: str) -> Leak:
-        """A leak at a node."""
+        """Return a leak at a node."""
         return Leak(f"{self.file}:{getattr(node, 'lineno', '?')}", ast.unparse(node), reason)
 
 
@@ -84,7 +84,7 @@ def _without_annotations(node: ast.AST) -> Iterator[ast.AST]:
 
 
 class _Analysis:
-    """What the variables of all functions hold, found by repeating until nothing new is found."""
+    """The kinds of all variables, computed as a fixpoint."""
 
     def __init__(self, decide: FunctionType, field: str, constants: Collection[int]) -> None:
         self.field, self.constants = field, constants
@@ -110,7 +110,7 @@ class _Analysis:
         return function.globals.get(call.func.id) if isinstance(call.func, ast.Name) else None
 
     def _parameters(self, function: _Function, call: ast.Call) -> list[tuple[ast.expr, _Function | None, str]]:
-        """A call's arguments, each with the function and the parameter, or the field of a record, that it fills."""
+        """Pair a call's arguments with the function and parameter, or the record field, that each one fills."""
         callee = self._callee(function, call)
         inner = self.functions.get(callee) if isinstance(callee, FunctionType) else None
         names = inner.parameters if inner else list(getattr(callee, "_fields", ()))
@@ -118,7 +118,7 @@ class _Analysis:
         return [(value, inner, name) for value, name in zip(call.args, names, strict=False)] + named
 
     def _kind(self, function: _Function, node: ast.AST | None) -> str:
-        """What an expression may yield."""
+        """Return the kind of value that an expression may yield."""
         match node:
             case ast.Name(id=name):
                 return function.kinds.get(name, OTHER)
@@ -137,7 +137,7 @@ class _Analysis:
         return OTHER
 
     def _bindings(self, function: _Function) -> Iterator[tuple[str, ast.AST, str]]:
-        """Every variable that is bound, the expression that it comes from, and what kind of thing it gets."""
+        """Yield each binding's variable, source expression and kind."""
         for node in function.nodes:
             match node:
                 case ast.Assign(targets=[ast.Name(id=name)], value=value):
@@ -152,7 +152,7 @@ class _Analysis:
                     yield from ((name.id, iterated, kind) for name in names if isinstance(name, ast.Name))
 
     def _learn(self) -> bool:
-        """Look at every binding, argument and result once; True if a variable turned out to hold more."""
+        """Propagate kinds through all bindings, arguments and results once. Return whether anything changed."""
         before = [(dict(one.kinds), one.returns) for one in self.functions.values()]
         for function in self.functions.values():
             for name, _, kind in self._bindings(function):
@@ -167,7 +167,7 @@ class _Analysis:
         return before != [(one.kinds, one.returns) for one in self.functions.values()]
 
     def leaks(self) -> Iterator[Leak]:
-        """All of them, function by function."""
+        """Yield all leaks, function by function."""
         for function in self.functions.values():
             for name, value, kind in self._bindings(function):
                 if not self._fits(function, value, kind, function.kinds[name]):
@@ -184,7 +184,7 @@ class _Analysis:
         return kind == wanted or (wanted == NUMBER and self._is_constant(function, value))
 
     def _is_constant(self, function: _Function, node: ast.AST | None) -> bool:
-        """Whether an expression is one of the constants with which numbers may be compared and mixed."""
+        """Return whether an expression is one of the allowed constants."""
         match node:
             case ast.Constant(value=int() as value) if not isinstance(value, bool):
                 return value in self.constants
@@ -195,7 +195,7 @@ class _Analysis:
         return False
 
     def _misuse(self, function: _Function, node: ast.AST, kind: str) -> str:
-        """What is wrong with the place in which a number or a record stands, nothing if it may stand there."""
+        """Explain why a number or record may not be used at this node, or return "" if it may."""
         parent = function.parents[id(node)]
         match parent:
             case ast.Assign(targets=[ast.Name()]) | ast.AnnAssign(target=ast.Name()) | ast.Return() | ast.IfExp():
@@ -228,7 +228,7 @@ class _Analysis:
         return f"is part of {type(parent).__name__}"
 
     def _mixed(self, function: _Function, node: ast.AST) -> Iterator[Leak]:
-        """Where something else gets into a variable or a field that holds numbers, or the other way round."""
+        """Yield the places where the field's numbers are mixed with other values."""
         if isinstance(node, ast.Attribute) and node.attr == self.field and self._kind(function, node.value) != RECORD:
             yield function.leak(node, "is of something unknown")
         if isinstance(node, ast.AugAssign) and self._kind(function, node.target):

@@ -1,9 +1,7 @@
-"""The third reader of the decision: numba compiles the functions that CPython runs and the lifter lifts.
+"""Compiling the decision with numba, from the same source that CPython runs and the lifter lifts.
 
-Compiled code is kept on disk. numba's own cache looks only at the file in which a function stands, so that a change
-in another file, whose functions it calls or whose constants it uses, would go unnoticed. Here the cache lies in a
-directory named after a digest of all that is compiled, called functions and constants included: other contents,
-another directory.
+numba's own cache watches only a function's own file, so it would miss a change to a callee or constant elsewhere. The
+cache directory is therefore named after a digest of everything that is compiled.
 """
 
 import builtins
@@ -34,32 +32,31 @@ T = TypeVar("T")
 NUMBA_SETTINGS: Final[Any] = numba.core.config
 
 OUTER: Final[dict[str, Any]] = {"error_model": "numpy"}
-"""For what Python calls. No divisor here is ever 0."""
+"""Options for functions that Python calls. No divisor is ever 0, so the check is not needed."""
 INNER: Final[dict[str, Any]] = {"error_model": "numpy", "forceinline": True, "no_cpython_wrapper": True}
-"""For what only compiled code calls: three times as fast as without inlining."""
+"""Options for functions that only compiled code calls. Inlining makes them three times faster."""
 
 KEPT_DAYS: Final = 30
-"""Compiled code that has not been used for so long is removed when other code is compiled."""
+"""Cached code that has been unused for this long is removed when other code is compiled."""
 
 
 class NotCompilable(TypeError):
-    """A global name that stands for something whose content cannot be told, so that it could change unnoticed."""
+    """A global's value cannot be digested, so a change to it could go unnoticed."""
 
 
 def compiled(
     function: Callable[P, T], *, arguments: Sequence[type] = (), cache: bool = True, **substitutes: object
 ) -> Callable[P, T]:
-    """Compile a function, and the functions of this project that it calls, from their source text as it stands.
+    """Compile a function and the project functions that it calls.
 
     Args:
-        function: a plain function; what it calls by a global name is compiled with it.
-        arguments: the NamedTuples among the types of its arguments: compiled code knows their fields by number.
-        cache: use the compiled code that is kept on disk, and keep it there.
-        substitutes: what global names in ``function`` stand for instead, say another decision.
+        function: a plain function. The functions that it calls by a global name are compiled with it.
+        arguments: the NamedTuple types of its arguments, whose field order is compiled in.
+        cache: whether to read and write compiled code on disk.
+        substitutes: replacement values for global names in ``function``, such as another decision.
 
     Raises:
-        NotCompilable: for a global name that stands for something other than a number, a NamedTuple, an IntEnum, a
-            dtype, a function or a module.
+        NotCompilable: a global is not a number, NamedTuple, IntEnum, dtype, function or module.
     """
     bare = _Reader(substitutes).copy(cast(FunctionType, function), substitutes)
     plain = numba.njit(bare, **OUTER)
@@ -68,14 +65,14 @@ def compiled(
     directory = cache_root() / digest(function, *arguments, **substitutes)
     try:
         kept = _kept_in(directory, bare)
-    except (OSError, RuntimeError):  # no place to keep it: numba says RuntimeError
+    except (OSError, RuntimeError):  # no writable cache, for which numba raises RuntimeError
         return cast(Callable[P, T], plain)
 
     @functools.wraps(function)
     def call(*args: P.args, **kwargs: P.kwargs) -> T:
         try:
             return cast(T, kept(*args, **kwargs))
-        except (OSError, EOFError, pickle.UnpicklingError):  # a full disk, a damaged file: work without
+        except (OSError, EOFError, pickle.UnpicklingError):  # a full disk or a damaged file: run without the cache
             shutil.rmtree(directory, ignore_errors=True)
             return cast(T, plain(*args, **kwargs))
 
@@ -83,12 +80,12 @@ def compiled(
 
 
 def cache_root() -> Path:
-    """Where compiled code is kept: $HAMMER2_CACHE, or hammer2-cluster in the user's cache directory."""
+    """Return the directory of compiled decisions, under $HAMMER2_CACHE or the user's cache directory."""
     return cache_home() / "decisions"
 
 
 def _kept_in(directory: Path, function: FunctionType) -> Callable[..., Any]:
-    """A dispatcher that keeps its compiled code in a directory; others there that are out of use are removed."""
+    """Return a dispatcher that caches in a directory, and remove unused sibling directories."""
     if not directory.exists():
         for other in directory.parent.glob("*"):
             with suppress(OSError):
@@ -111,7 +108,7 @@ def _numba_cache_directory(directory: Path) -> Iterator[None]:
 
 
 def globals_of(function: FunctionType) -> dict[str, object]:
-    """The values of the global names in a function's code, builtins left out."""
+    """Return the values of the global names that a function uses, excluding builtins."""
     names = {name for code in _codes(function.__code__) for name in code.co_names}
     return {name: function.__globals__[name] for name in sorted(names) if name in function.__globals__}
 
@@ -124,14 +121,14 @@ def _codes(code: CodeType) -> Iterator[CodeType]:
 
 
 class _Reader:
-    """Copies functions so that numba understands their global names, each function once."""
+    """Copies each function once, with globals that numba understands."""
 
     def __init__(self, substitutes: Mapping[str, object]) -> None:
         self.dispatchers: dict[FunctionType, object] = {}
         self.substitutes = substitutes
 
     def copy(self, function: FunctionType, substitutes: Mapping[str, object]) -> FunctionType:
-        """A copy of a function with global names of its own."""
+        """Return a copy of a function with its own globals."""
         values = globals_of(function) | dict(substitutes)
         namespace = {name: self.understood(value) for name, value in values.items()}
         namespace |= {"__name__": function.__module__, "__builtins__": builtins}
@@ -140,13 +137,13 @@ class _Reader:
         return copy
 
     def understood(self, value: object) -> object:
-        """What numba takes in place of a global value."""
+        """Convert a global value to one that numba accepts."""
         if isinstance(value, FunctionType):
             if value not in self.dispatchers:
                 self.dispatchers[value] = numba.njit(self.copy(value, {}), **INNER)
             return self.dispatchers[value]
         if isinstance(value, type) and issubclass(value, IntEnum):
-            # Members of an IntEnum have a type of their own, which numba does not unite with that of integers.
+            # numba gives IntEnum members a separate type that it does not unify with int.
             numbers = ModuleType(value.__name__)
             vars(numbers).update({name: int(member) for name, member in value.__members__.items()})
             return numbers
@@ -154,7 +151,7 @@ class _Reader:
 
 
 def digest(function: Callable[..., object], *arguments: type, **substitutes: object) -> str:
-    """A digest of all that is compiled with a function: its code, its constants, those of what it calls, its types."""
+    """Hash everything that is compiled with a function: its code, constants, callees and argument types."""
     versions = (sys.version, np.__version__, numba.__version__, version("llvmlite"))
     content = hashlib.sha256(repr((versions, [_content("argument", one) for one in arguments])).encode())
     seen: set[object] = set()
@@ -171,7 +168,7 @@ def digest(function: Callable[..., object], *arguments: type, **substitutes: obj
 
 
 def _content(name: str, value: object) -> str:
-    """All that matters to the compiler about a global value, apart from what it in turn refers to."""
+    """Describe a global value for the digest, without following its references."""
     if isinstance(value, FunctionType):
         return repr([_code_content(code) for code in _codes(value.__code__)] + [value.__defaults__])
     if isinstance(value, ModuleType):

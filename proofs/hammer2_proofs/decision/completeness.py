@@ -1,7 +1,7 @@
-"""The properties leave no choice: whatever decides so that all of them hold decides as the repaired decision does.
+"""Proof that the properties determine the repaired decision.
 
-Two verdicts on one configuration of which every property of a single configuration is true are the same, but for which
-of several equal members is the focus. A property that is missing, or says too little, shows up as two verdicts.
+Any two verdicts that satisfy all single-configuration properties are equal, up to the choice among equal members as the
+focus. A missing or weak property would show up as two different verdicts.
 """
 
 from collections.abc import Iterator, Sequence
@@ -22,7 +22,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 def obligations(
     wanted: Wanted = anything, properties: Sequence[AnyProperty] = tuple(PROPERTIES)
 ) -> Iterator[Obligation]:
-    """For every size that is wanted by its name: two verdicts that these properties allow are the same."""
+    """Yield, for each wanted size, the obligation that these properties allow only one verdict."""
     for count in range(MAXCLUSTER + 1):
         name = f"{count} slots"
         if not wanted(name):
@@ -49,7 +49,7 @@ def _said(lifter: Lifter, prop: Property, configuration: Configuration, verdict:
 
 
 def same(configuration: Configuration, one: Verdict, other: Verdict) -> Truth:
-    """The same outcome, error and flags, and the same focus, or one that is equal in type, tid and error."""
+    """State that two verdicts are equal, allowing different focuses of equal type, tid and error."""
     mine, its = cast("Optional", one.focus), cast("Optional", other.focus)
     no_pfs = cast("Optional", configuration.pfs_nmasters).none
     equals = [

@@ -1,8 +1,8 @@
-"""Counting, cut out of the proofs about the decision.
+"""An abstraction of vote counting for the proofs about the decision.
 
-Sums over many conditions are what makes these proofs slow. ``Counts`` stands in for ``votes_at``: how many voters are
-at a tid becomes an unknown function of the tid, of which nothing is known but three laws of finite sets, for the tids
-that slots show. The laws are proved here for arbitrary sets; what follows from them follows for real counts.
+Sums of many conditions make the proofs slow. ``Counts`` replaces ``votes_at`` with an uninterpreted function of the tid
+that obeys three laws of finite sets. The laws are proved here for arbitrary sets, so their consequences hold of real
+counts.
 """
 
 from collections.abc import Iterator, Sequence
@@ -17,16 +17,16 @@ from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 
 def implies(condition: Truth, then: Truth) -> Truth:
-    """If the condition holds, so does the other one."""
+    """Return the implication."""
     return disjunction(negation(condition), then)
 
 
 def formula(condition: Truth) -> z3.BoolRef:
-    """A condition as a z3 term."""
+    """Convert a condition to a z3 term."""
     return z3.BoolVal(condition) if isinstance(condition, bool) else condition
 
 
-# The laws. A set of slots is given by one condition for each; ``size`` is what is known of the number of its elements.
+# The laws. A set of slots is one condition per slot, and ``size`` is its abstract cardinality.
 
 
 def a_set_is_empty_or_has_an_element(elements: Sequence[Truth], size: Number) -> Truth:
@@ -50,7 +50,7 @@ def large_parts_overlap(
 
 
 def laws(slots: int = MAXCLUSTER) -> Iterator[Obligation]:
-    """That the laws hold of all sets of that many slots, where a size is the number of elements."""
+    """Yield the obligations that the laws hold of real cardinalities."""
     a, b, c = ([z3.Bool(f"{name}{i}") for i in range(slots)] for name in "abc")
     m, n = count(list(a)), count(list(b))
     yield Obligation("a set is empty or has an element", (), a_set_is_empty_or_has_an_element(a, m))
@@ -59,18 +59,18 @@ def laws(slots: int = MAXCLUSTER) -> Iterator[Obligation]:
 
 
 class Tally(NamedTuple):
-    """One set of voters; how many are at a tid is an unknown function of it."""
+    """A set of voters, whose count at each tid is an uninterpreted function."""
 
     slots: Sequence[Slot]
     voters: Members
     size: z3.FuncDeclRef
 
     def at(self, tid: Number) -> list[Truth]:
-        """Which slots hold a voter at this tid."""
+        """Return, for each slot, the condition that it votes for this tid."""
         return [conjunction(self.voters.has(i), equal(slot.tid, tid)) for i, slot in enumerate(self.slots)]
 
     def is_of(self, slots: Sequence[Slot], voters: Members) -> bool:
-        """Whether it counts just these voters."""
+        """Return whether this tally counts exactly these voters."""
         return len(slots) == len(self.slots) and all(
             _same(mine.tid, its.tid) and _same(self.voters.has(i), voters.has(i))
             for i, (mine, its) in enumerate(zip(self.slots, slots, strict=True))
@@ -78,20 +78,20 @@ class Tally(NamedTuple):
 
 
 def _same(x: Truth | Number, y: Truth | Number) -> bool:
-    """Whether two values are the same constant or the same term."""
+    """Return whether two values are the same constant or the same term."""
     if isinstance(x, int) or isinstance(y, int):
         return isinstance(x, int) and isinstance(y, int) and x == y
     return bool(x.eq(y))
 
 
 class Counts:
-    """Stands in for ``votes_at`` while something is lifted; afterwards, what is known of its answers."""
+    """A stub for ``votes_at`` during lifting, and the facts known about its results."""
 
     def __init__(self) -> None:
         self._tallies: list[Tally] = []
 
     def votes_at(self, slots: Sequence[Slot], voters: Members, tid: Number) -> Number:
-        """An unknown number."""
+        """Return the abstract count of the voters at a tid."""
         known = [tally for tally in self._tallies if tally.is_of(slots, voters)]
         if not known:
             size = z3.Function(f"votes{len(self._tallies)}", z3.IntSort(), z3.IntSort())
@@ -101,7 +101,7 @@ class Counts:
         return votes
 
     def facts(self) -> Iterator[Truth]:
-        """The laws, of the voters at each tid that a slot shows."""
+        """Instantiate the laws for the voters at each slot's tid."""
         for tally in self._tallies:
             for slot in tally.slots:
                 yield a_set_is_empty_or_has_an_element(tally.at(slot.tid), tally.size(slot.tid))
@@ -116,7 +116,7 @@ def _facts_of_two(one: Tally, other: Tally) -> Iterator[Truth]:
             here, m = one.at(mine.tid), one.size(mine.tid)
             yield a_part_is_no_larger(here, m, other.at(mine.tid), other.size(mine.tid))
     if all(_same(mine.type, its.type) for mine, its in zip(one.slots, other.slots, strict=True)):
-        masters = [equal(slot.type, PfsType.MASTER) for slot in one.slots]  # of the same nodes
+        masters = [equal(slot.type, PfsType.MASTER) for slot in one.slots]  # both views are of the same nodes
         for i, mine in enumerate(one.slots):
             here, m = one.at(mine.tid), one.size(mine.tid)
             for its in other.slots[i + 1 :] if one is other else other.slots:

@@ -1,9 +1,8 @@
-"""Compare the decision with the naive reference implementation on every small configuration.
+"""Compare the decision with the naive reference on every small configuration. Both are compiled.
 
-Both are compiled. A configuration is complete up to what decides nothing: tids stand for their order (``comparisons``
-shows that they are only compared, with each other and with 0), so only dense ranks are visited, 0 among them or not;
-errors stand for their order likewise; types that the decision does not know are one class. An absent slot is given the
-fields of a perfect master, which must not matter. The cluster's flags before are all set and all clear in turn.
+The enumeration is complete up to equivalence. Tids and errors matter only by their order (see ``comparisons``), so it
+visits only dense ranks, with and without 0. All unknown PFS types are one class. An absent slot gets the fields of a
+perfect master, which must have no effect. The previous flags alternate between all set and all clear.
 """
 
 import functools
@@ -34,7 +33,7 @@ from hammer2_spec.vocabulary import Error, PfsType
 TYPES: Final = (
     PfsType.MASTER, PfsType.SLAVE, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT, PfsType.CACHE
 )  # fmt: skip
-"""Those that the decision knows, and one that it does not."""
+"""The types that the decision knows, and one that it does not."""
 
 
 def compare_all(
@@ -45,8 +44,8 @@ def compare_all(
     semantics: Semantics,
     differing: NDArray[np.int64],
 ) -> int:
-    """``compare_with`` the decision that ``resolve`` stands for. To be compiled."""
-    if len(slots) == 4:  # the same, in half the time: the compiler knows then how often each loop runs
+    """Call ``compare_with`` on the global ``resolve``, which ``searcher`` substitutes when compiling."""
+    if len(slots) == 4:  # twice as fast: the compiler can unroll the loops in this branch
         return compare_with(resolve, slots, first, types, errors, semantics, differing)
     return compare_with(resolve, slots, first, types, errors, semantics, differing)
 
@@ -60,19 +59,19 @@ def compare_with(
     semantics: Semantics,
     differing: NDArray[np.int64],
 ) -> int:
-    """Compare a decision and the twin on every configuration whose first slot is of a kind.
+    """Compare a decision with the naive reference on every configuration with a given first slot.
 
     Args:
         decide: the decision.
-        slots: room for as many slots as the configurations have; holds the one that differs, if one does.
-        first: the kind of the first slot, below ``kinds(...)``.
-        types: the PFS types that are tried.
-        errors: the errors that are tried.
+        slots: a buffer of the configurations' size. It holds the differing one afterwards, if any.
+        first: the number of the first slot's kind.
+        types: the PFS types to try.
+        errors: the errors to try.
         semantics: the repairs.
-        differing: receives pfs_nmasters, prior and flags of the first configuration that the two decide differently.
+        differing: receives pfs_nmasters, prior and flags of the first differing configuration.
 
     Returns:
-        How many configurations were compared; the negative of that if the last of them was decided differently.
+        The number of configurations compared, negated if the last one differed.
     """
     nslots = len(slots)
     nkinds = 1 + len(types) * len(errors) * (nslots + 1)
@@ -96,7 +95,7 @@ def compare_with(
                 slot.type = types[0]
             elif slot.tid > 0:
                 ranks |= 1 << (slot.tid - 1)
-        if ranks & (ranks + 1) == 0:  # dense: 1, 2, ... with none left out
+        if ranks & (ranks + 1) == 0:  # the ranks are dense: 1, 2, ... without gaps
             for nmasters in range(-1, 7):
                 pfs_nmasters = None if nmasters < 0 else nmasters
                 for before in range(-2, nslots):
@@ -130,11 +129,11 @@ class Campaign(NamedTuple):
     errors: tuple[int, ...]
     semantics: Sequence[Semantics]
     configurations: int
-    """How many there are, each semantics counted; if another number is compared, something was left out."""
+    """The expected number of comparisons over all semantics, which guards against omissions."""
 
 
 def every_subset(switches: Sequence[str]) -> list[Semantics]:
-    """The seed with every set of repairs."""
+    """Return the semantics for every subset of these repairs."""
     return [
         SEED._replace(**dict(zip(switches, values, strict=True)))
         for values in product([False, True], repeat=len(switches))
@@ -154,7 +153,7 @@ DEEP_CAMPAIGNS: Final = (
 
 
 class Difference(NamedTuple):
-    """A configuration that the compiled decision and its compiled twin decide differently."""
+    """A configuration on which the compiled decision and the naive reference differ."""
 
     configuration: Configuration
     semantics: Semantics
@@ -162,17 +161,17 @@ class Difference(NamedTuple):
 
 @functools.cache
 def searcher(decide: Decide, *, cache: bool) -> Callable[..., int]:
-    """``compare_all`` compiled around one decision."""
+    """Compile ``compare_all`` for one decision."""
     return compiled(compare_all, arguments=[Semantics], cache=cache, resolve=decide)
 
 
 def compare(
     nslots: int, errors: Sequence[int], semantics: Semantics, decide: Decide = resolve, *, cache: bool = True
 ) -> Iterator[int | Difference]:
-    """Compare a decision with the twin on every configuration of a size.
+    """Compare a decision with the naive reference on every configuration of a size.
 
     Yields:
-        How many configurations were compared since the last time; or the first difference, and then no more.
+        Counts of configurations compared, and finally the first difference, if any.
     """
     search = searcher(decide, cache=cache)
     kinds = 1 + len(TYPES) * len(errors) * (nslots + 1) if nslots else 1
@@ -197,15 +196,15 @@ def compare(
 
 @dataclass
 class Tally:
-    """What came of a campaign, so far."""
+    """The progress of a campaign."""
 
     configurations: int = 0
     difference: Difference | None = None
-    """The first one; nothing is compared after it."""
+    """The first difference, which ends the campaign."""
 
 
 def run(campaign: Campaign, tally: Tally, decide: Decide = resolve, *, cache: bool = True) -> None:
-    """Compare everything in a campaign, up to the first difference. Shows its progress on a terminal."""
+    """Run a campaign up to its first difference, showing progress on a terminal."""
     jobs = [(nslots, semantics) for semantics in campaign.semantics for nslots in range(campaign.most_slots + 1)]
     with progress_display(campaign.name, len(jobs)) as update:
         for nslots, semantics in jobs:
@@ -218,7 +217,7 @@ def run(campaign: Campaign, tally: Tally, decide: Decide = resolve, *, cache: bo
 
 
 def show(difference: Difference) -> None:
-    """Print a difference: slots in a row, what each of the two decides, how to see it again."""
+    """Print a difference, both verdicts, and a command that reproduces it."""
     configuration, semantics = difference
     verdicts: dict[str, Verdict] = {
         "decision": resolve(*configuration, semantics),
@@ -238,7 +237,7 @@ def show(difference: Difference) -> None:
 @click.command()
 @click.option("--deep", is_flag=True, help="Larger campaigns too: some minutes.")
 def main(deep: bool) -> None:
-    """Compare the decision with its dumb twin on every small configuration."""
+    """Compare the decision with a naive reference on every small configuration."""
     found = [*leaks(resolve, "tid", {0}), *leaks(resolve, "error", {0, Error.INCOMPLETE})]
     for leak in found:
         print(f"bulk: more than the order of tids and of errors decides: {leak}")

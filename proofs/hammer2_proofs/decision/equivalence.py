@@ -1,12 +1,11 @@
-"""resolve as it runs is resolve as specified: for every valid configuration, under every semantics of the decision.
+"""Proof that the implementation of resolve equals its specification under all semantics.
 
-For each number of slots up to MAXCLUSTER, with 64-bit tids, 8-bit types and nmasters (or no PFS), 32-bit errors, any
-prior focus, any flags, and all switches of Semantics open. Both sides are lifted from their texts.
+It covers 0 to MAXCLUSTER slots with 64-bit tids, 8-bit types and nmasters (or no PFS), 32-bit errors, any previous
+focus and flags, and symbolic repair switches. Both sides are lifted from source.
 
-The decision is cut where its functions call each other: each function is proved equal to its half of the
-specification, and then its callers are lifted with that half in its place. The fields of a result are compared one
-after another, where the ones before it agree. That nothing is lost by cutting is shown by not cutting, where this is
-cheap.
+The proof is modular. Each function is proved equal to its counterpart in the specification, and its callers are then
+lifted with that counterpart in its place. Result fields are compared one at a time, assuming that the earlier ones
+agree. For small sizes a monolithic proof cross-checks this.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -29,41 +28,41 @@ from hammer2_spec.semantics import Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag, PfsType
 
 UNCUT: Final = 3
-"""Up to so many slots, resolve is also proved equal in one piece."""
+"""The largest size that also gets a monolithic proof."""
 
 CVC5: Final = 2
-"""Up to so many slots, cvc5 must prove it as well: beyond, it takes its time."""
+"""The largest size that cvc5 must prove too. It is slow on larger ones."""
 
 
 def votes_for(tid: int, slots: Sequence[Slot], pfs_nmasters: int | None, semantics: Semantics) -> int:
-    """How many masters vote for a tid, as the specification counts them."""
+    """Count the masters that vote for a tid, as the specification does."""
     masters = members(slots, pfs_nmasters, PfsType.MASTER)
     voters = {i for i in masters if slots[i].error == 0} if semantics.sound_votes else masters
     return votes_at(slots, voters, tid)
 
 
 Cut: TypeAlias = Mapping[Callable[..., Any], Callable[..., Any]]
-"""Functions, and for each the one that is lifted where it is called."""
+"""Maps callees to the functions that are lifted in their place."""
 
 
 @dataclass(frozen=True)
 class Pair:
-    """A function that runs, and the one that says what it must return, for the same arguments."""
+    """An implementation function and its specification, with common arguments."""
 
     name: str
     running: Callable[..., Any]
     specified: Callable[..., Any]
     arguments: Mapping[str, Value]
     fields: Sequence[str]
-    """Of the result, in the order in which they are compared; none: it is one number."""
+    """The result's fields in the order of comparison. Empty if the result is a number."""
     cut: Cut
-    """The functions that it calls, and what is proved equal to each, and never to raise, by a pair of its own."""
+    """Replacements for its callees. Another pair proves each one equal and free of exceptions."""
 
 
 def obligations(
     program: ModuleType = hammer2_cluster.decision.resolve, counts: Sequence[int] = range(MAXCLUSTER + 1)
 ) -> Iterator[Obligation]:
-    """All of them for these numbers of slots. ``program`` is a module like hammer2_cluster.decision.resolve."""
+    """Yield the obligations for these numbers of slots. ``program`` is the resolve module or a mutant of it."""
     for count in counts:
         configuration, domain = any_configuration(count)
         solvers: tuple[Solver, ...] = ("z3", "cvc5") if count <= CVC5 else ("z3",)
@@ -88,7 +87,7 @@ def _pairs(program: ModuleType, configuration: Mapping[str, Value], *, whole: bo
 
 
 class Question(NamedTuple):
-    """What an obligation asks of a pair."""
+    """One goal about a pair."""
 
     what: str
     hypotheses: tuple[Truth, ...]
@@ -97,7 +96,7 @@ class Question(NamedTuple):
 
 
 def _questions(pair: Pair, domain: tuple[Truth, ...]) -> Iterator[Question]:
-    """Neither function raises; then each field of the results is the same where those before it are."""
+    """Yield the goals that neither function raises, and that each field agrees if the earlier ones do."""
     running = Lifter(_in_place(pair.cut))
     specified = Lifter(_in_place({function: function for function in pair.cut.values()}))
     result = running.lift(pair.running, **pair.arguments)
@@ -114,12 +113,12 @@ def _questions(pair: Pair, domain: tuple[Truth, ...]) -> Iterator[Question]:
 
 
 def _in_place(cut: Cut) -> dict[Callable[..., Any], Stand]:
-    """What a lifter is given, to lift one function where another is called."""
+    """Return lifter stubs that lift each replacement in place of its callee."""
     return {function: partial(Lifter().lift, specified) for function, specified in cut.items()}
 
 
 def _by_place(demanded: Sequence[Demanded]) -> dict[str, Truth]:
-    """What must not happen, once for each place in the text."""
+    """Group the exception conditions by source location."""
     found: dict[str, Truth] = {}
     for place, what, when in demanded:
         name = f"{what} ({Path(place.file).parent.name}/{Path(place.file).name}:{place.line}:{place.column})"
@@ -128,7 +127,7 @@ def _by_place(demanded: Sequence[Demanded]) -> dict[str, Truth]:
 
 
 def _parts(fields: Sequence[str], result: Value, expected: Value) -> Iterator[tuple[str, Value, Value]]:
-    """The parts of two results, by name; of flags, the six that resolve decides one by one, and the rest."""
+    """Pair up the named parts of two results. Flags are split into the six decided bits and the rest."""
     if not fields:
         yield "result", result, expected
     for field in fields:
@@ -150,11 +149,11 @@ def _never(condition: Truth, otherwise: str) -> None:
     raise TypeError(f"the flags are a number, but {otherwise} unless {condition}")
 
 
-# ---------------------------------------------------------------- counterexamples, run by CPython
+# ---------------------------------------------------------------- reproducing counterexamples in CPython
 
 
 def _differs(pair: Pair, what: str, read: Read) -> str:
-    """What both functions return where a part of their results was found to differ."""
+    """Run both functions on a counterexample, and describe the difference."""
     arguments = {name: read(x) for name, x in pair.arguments.items()}
     result, expected = _returned(pair.running, arguments), _returned(pair.specified, arguments)
     told = f"{_call(pair.running, arguments)}\nreturns    {result}\nspecified  {expected}"
@@ -165,7 +164,7 @@ def _differs(pair: Pair, what: str, read: Read) -> str:
 
 
 def _raises(function: Callable[..., Any], arguments: Mapping[str, Value], read: Read) -> str:
-    """What a function raises where it was found to."""
+    """Run a function on a counterexample, and describe its exception."""
     called: dict[str, Any] = {name: read(x) for name, x in arguments.items()}
     result = _returned(function, {**called, "slots": NotWrapping(called["slots"])})
     told = f"{_call(function, called)}\nreturns    {result}"
@@ -175,19 +174,19 @@ def _raises(function: Callable[..., Any], arguments: Mapping[str, Value], read: 
 
 
 class NotWrapping(tuple[Slot, ...]):
-    """Slots that take a negative index for what it is to C, and to the dialect: outside."""
+    """Slots for which a negative index is out of range, as in C and in the dialect."""
 
     __slots__ = ()
 
-    def __getitem__(self, index: Any) -> Any:  # noqa: ANN401 - as tuple has it
-        """The slot at an index, which must not be negative."""
+    def __getitem__(self, index: Any) -> Any:  # noqa: ANN401 - as in tuple
+        """Return the slot at a non-negative index."""
         if index < 0:
             raise IndexError(f"index {index}")
         return super().__getitem__(index)
 
 
 def _returned(function: Callable[..., Any], arguments: Mapping[str, Any]) -> Any:  # noqa: ANN401 - any result
-    """What a function returns, or the exception that it raises."""
+    """Return a function's result, or the exception that it raises."""
     try:
         return function(**arguments)
     except (TypeError, ValueError, IndexError, UnboundLocalError, AttributeError) as error:
@@ -195,7 +194,7 @@ def _returned(function: Callable[..., Any], arguments: Mapping[str, Any]) -> Any
 
 
 def _call(function: Callable[..., Any], arguments: Mapping[str, Any]) -> str:
-    """A call, with its slots drawn in a row."""
+    """Format a call, with its slots in a row."""
     told = {**arguments, "semantics": describe(arguments["semantics"])}
     slots = told.pop("slots")
     lines = [f"{function.__module__}.{function.__name__}({', '.join(f'{name}={x}' for name, x in told.items())})"]

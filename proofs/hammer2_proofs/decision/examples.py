@@ -1,4 +1,4 @@
-"""Concrete cases of the decision's properties: run in CPython, and drawn as a row of slots."""
+"""Concrete examples for the decision's properties: running them in CPython, and drawing them."""
 
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -12,16 +12,16 @@ from hammer2_spec.semantics import Semantics, describe
 
 
 class Example(NamedTuple):
-    """A concrete case in which a property is put to the test."""
+    """A concrete input for a property."""
 
     first: Configuration
     other: Configuration | None = None
-    """For a property of two configurations: what the second one is made of, beside the first."""
+    """For a pair property: the arbitrary configuration from which the second one is built."""
     case: int = 0
 
 
 class Judged(NamedTuple):
-    """What a decision makes of an example."""
+    """The verdicts on an example, and the truth of the hypothesis and the property."""
 
     verdict: Verdict
     second: Configuration | None
@@ -31,7 +31,7 @@ class Judged(NamedTuple):
 
 
 def decided(configuration: Configuration, semantics: Semantics) -> Verdict:
-    """The decision, run by CPython."""
+    """Run the decision in CPython."""
     return resolve.resolve(*configuration, semantics)
 
 
@@ -50,12 +50,12 @@ def judge(prop: AnyProperty, example: Example, semantics: Semantics) -> Judged:
 
 
 def known(prop: AnyProperty, semantics: Semantics, examples: Sequence[Example]) -> Example | None:
-    """The first of some examples that refutes the property under these semantics too."""
+    """Return the first of the examples that refutes the property under these semantics."""
     return next((e for e in examples if not judge(prop, e, semantics).holds), None)
 
 
 def drawn(prop: AnyProperty, example: Example, semantics: Semantics) -> Iterator[str]:
-    """An example in lines of text: slots in a row, what was decided, and the command that decides it again."""
+    """Yield lines that show an example's slots, its verdicts and the commands that reproduce them."""
     judged = judge(prop, example, semantics)
     yield from _drawn(example.first, judged.verdict, semantics)
     if judged.second is not None and judged.then is not None:
@@ -64,7 +64,7 @@ def drawn(prop: AnyProperty, example: Example, semantics: Semantics) -> Iterator
 
 
 def told(configuration: Configuration, verdicts: Sequence[Verdict]) -> Iterator[str]:
-    """A configuration in a row, and a line for each verdict on it."""
+    """Yield lines that show a configuration and each verdict on it."""
     foci = {f"focus {n}": verdict.focus for n, verdict in enumerate(verdicts, 1)}
     after = {"focus after": verdicts[0].focus} if len(verdicts) == 1 else foci
     yield from draw(configuration.slots, {"focus before": configuration.prior, **after})

@@ -1,4 +1,4 @@
-"""Every valid configuration at once: the arguments of resolve as z3 variables, and the ranges that hold of them."""
+"""Symbolic inputs and outputs of resolve."""
 
 from collections.abc import Collection
 from typing import NamedTuple
@@ -14,19 +14,19 @@ FLAG_BITS = 32
 
 
 class Inputs(NamedTuple):
-    """A configuration whose fields are z3 variables, and what makes it valid (``configuration.validate``)."""
+    """A symbolic configuration, and the constraints that make it valid (``configuration.validate``)."""
 
     configuration: Configuration
     domain: tuple[Truth, ...]
 
 
 def within(x: Number, low: int, high: int) -> Truth:
-    """low <= x <= high."""
+    """Return the condition ``low <= x <= high``."""
     return conjunction(low <= x, x <= high)
 
 
 def any_configuration(count: int, name: str = "") -> Inputs:
-    """Any configuration of so many slots; ``name`` goes before the names of its variables."""
+    """Return a symbolic configuration of ``count`` slots, with ``name`` as the prefix of its variables."""
     slots = []
     domain: list[Truth] = []
     for i in range(count):
@@ -43,19 +43,19 @@ def any_configuration(count: int, name: str = "") -> Inputs:
 
 
 def any_quorum() -> Quorum:
-    """Any result of pass 1, with numbers as large or small as one likes."""
+    """Return an unconstrained symbolic result of pass 1."""
     return Quorum._make([*z3.Ints("agreed_tid nmasters_at_it ttlmasters"), z3.Bool("reached")])
 
 
 def any_verdict(name: str) -> Verdict:
-    """Any verdict, whoever may have come to it; ``name`` goes before the names of its variables."""
+    """Return an unconstrained symbolic verdict, with ``name`` as the prefix of its variables."""
     focus = Optional(z3.Bool(f"{name}no_focus"), z3.Int(f"{name}focus"))
     flags = Bits({k: z3.Bool(f"{name}flag{k}") for k in range(FLAG_BITS)})
     return Verdict._make([z3.Int(f"{name}outcome"), focus, z3.Int(f"{name}error"), flags])
 
 
 def any_semantics(least: Collection[str] = ()) -> Semantics:
-    """Any switches of the decision, but with at least these repairs; those of the operations are off."""
+    """Return symbolic repairs of the decision that include ``least``. Repairs of the operations are off."""
     return SEED._replace(**{name: name in least or z3.Bool(name) for name in RESOLVE_REPAIRS})
 
 

@@ -1,7 +1,7 @@
-"""Decides many configurations at once, in machine code compiled from the decision's own source text.
+"""Deciding many configurations at once, in machine code compiled from the decision's source.
 
-Tids enter as ranks: numba mixes signed and unsigned 64-bit numbers badly, and a rank is a small signed number. That is
-enough because the decision only compares tids, with each other and with 0; ``comparisons`` checks that mechanically.
+Tids are replaced by their ranks, because numba mixes signed and unsigned 64-bit numbers badly. That is sound because
+the decision compares tids only with each other and with 0, which ``comparisons`` checks.
 """
 
 from collections.abc import Callable, Sequence
@@ -17,16 +17,16 @@ from hammer2_spec.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import Semantics
 
 NOTHING: Final = -2
-"""None, where a focus stands in an array; FOREIGN is -1."""
+"""The array encoding of no focus. FOREIGN is -1."""
 NO_PFS: Final = -1
-"""None, where pfs_nmasters stands in an array."""
+"""The array encoding of no PFS."""
 
 SLOT: Final = np.dtype([("present", np.bool_), ("type", np.int64), ("tid", np.int64), ("error", np.int64)])
 """A Slot, with a rank for its tid."""
 QUESTION: Final = np.dtype(
     [("first_slot", np.int64), ("nslots", np.int64), *((name, np.int64) for name in Configuration._fields[1:])]
 )
-"""A Configuration; its slots are nslots entries of another array, from first_slot on."""
+"""A Configuration whose slots are the nslots entries from first_slot in another array."""
 ANSWER: Final = np.dtype([(name, np.int64) for name in Verdict._fields])
 """A Verdict."""
 
@@ -34,7 +34,7 @@ Decide = Callable[[Sequence[Slot], int | None, int | None, int, Semantics], Verd
 
 
 def rank_tids(tids: NDArray[np.uint64], ranks: NDArray[np.int64]) -> None:
-    """Write numbers that compare with each other as the tids of one cluster do: 0 for the tid 0, more for others."""
+    """Write ranks that have the same order as one cluster's tids. Only tid 0 gets rank 0."""
     for i in range(len(tids)):
         rank = 0
         if tids[i] > 0:
@@ -48,7 +48,7 @@ def rank_tids(tids: NDArray[np.uint64], ranks: NDArray[np.int64]) -> None:
 def answer_all(
     questions: NDArray[Any], slots: NDArray[Any], tids: NDArray[np.uint64], semantics: Semantics, answers: NDArray[Any]
 ) -> None:
-    """Answer every question. To be compiled, then given arrays of the types above; the ranks are filled in here."""
+    """Decide every question, filling in the ranks. This is compiled, and takes arrays of the dtypes above."""
     for k in range(len(questions)):
         question = questions[k]
         first = question.first_slot
@@ -68,18 +68,18 @@ def answer_all(
 
 
 def focus_number(focus: int | None) -> int:
-    """A focus as it stands in an array."""
+    """Encode a focus for an array."""
     return NOTHING if focus is None else focus
 
 
 def focus_of(number: int) -> int | None:
-    """The focus that a number in an array stands for."""
+    """Decode a focus from an array."""
     return None if number == NOTHING else number
 
 
 @cache
 def kernel(decide: Decide) -> Callable[..., None]:
-    """``answer_all`` compiled around one decision."""
+    """Compile ``answer_all`` for one decision."""
     return compiled(answer_all, arguments=[Semantics], resolve=decide)
 
 
@@ -102,7 +102,7 @@ def decide_all(configurations: Sequence[Configuration], semantics: Semantics, de
 
 
 def verdict_of(answer: np.void) -> Verdict:
-    """One answer as a Verdict."""
+    """Convert an answer to a Verdict."""
     return Verdict(
         Outcome(int(answer["outcome"])), focus_of(int(answer["focus"])), int(answer["error"]), int(answer["flags"])
     )

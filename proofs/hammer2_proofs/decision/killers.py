@@ -1,4 +1,4 @@
-"""Concrete calls of resolve that tell a wrong version from the right one: all of the smallest, many larger ones."""
+"""Concrete calls of resolve for killing mutants: all of the smallest, and a sample of larger ones."""
 
 import random
 from collections.abc import Callable, Iterator, Sequence
@@ -27,7 +27,7 @@ TYPES = (
 
 
 class Call(NamedTuple):
-    """What one call of resolve is given, and what the specification says that it answers."""
+    """The arguments of resolve, and the specified verdict."""
 
     configuration: Configuration
     semantics: Semantics
@@ -35,46 +35,46 @@ class Call(NamedTuple):
 
 
 class Kill(NamedTuple):
-    """A call that a wrong version answers wrongly."""
+    """A call that a mutant answers wrongly."""
 
     call: Call
     got: object
-    """Its answer; None is one too."""
+    """The mutant's answer, which may be None."""
     raised: str
-    """What CPython raised instead of an answer, or nothing."""
+    """The exception that it raised instead, if any."""
 
 
 Decide = Callable[[Sequence[Slot], int | None, int | None, int, Semantics], object]
 
 
 def asked(configuration: Configuration, semantics: Semantics) -> Call:
-    """A call, with the answer of the specification."""
+    """Return a call with its specified verdict."""
     return Call(configuration, semantics, specification.resolve(*configuration, semantics))
 
 
 def disagreement(decide: Decide, call: Call) -> Kill | None:
-    """What CPython shows to be wrong with one call, if anything is: another answer, or an exception."""
+    """Run one call, and return a Kill if it gives a wrong answer or raises."""
     try:
         got = decide(*call.configuration, call.semantics)
-    except Exception as raised:  # noqa: BLE001 - whatever a wrong version raises
+    except Exception as raised:  # noqa: BLE001 - a mutant may raise anything
         return Kill(call, None, f"{type(raised).__name__}: {raised}")
     return None if got == call.expected else Kill(call, got, "")
 
 
 @dataclass
 class Bank:
-    """Calls to try, the smallest first; first all under SEED and REPAIRED, then under semantics between the two."""
+    """The calls to try, smallest first: under SEED and REPAIRED, then under mixed semantics."""
 
     calls: list[Call] = field(default_factory=list)
 
     def kill(self, decide: Decide) -> Kill | None:
-        """The first call that shows a version to be wrong."""
+        """Return the first call that kills a mutant."""
         found = (disagreement(decide, call) for call in self.calls)
         return next((kill for kill in found if kill), None)
 
 
 def bank(seed: int, larger: int = 3000) -> Bank:
-    """Every configuration of at most one slot over a few tids and errors, and so many larger ones drawn from a seed."""
+    """Build a bank of all small configurations of up to one slot, and ``larger`` random ones."""
     draw = random.Random(seed)  # noqa: S311 - reproducible, not secret
     configurations = [*_smallest(), *sorted((_larger(draw) for _ in range(larger)), key=_size)]
     ends = [asked(c, semantics) for c in configurations for semantics in (REPAIRED, SEED)]
@@ -94,7 +94,7 @@ def _smallest() -> Iterator[Configuration]:
 
 
 def _larger(draw: random.Random) -> Configuration:
-    """2 to 8 slots of few types, tids and errors, so that like members meet and quorums come about."""
+    """Draw 2 to 8 slots from few types, tids and errors, so that ties and quorums are likely."""
     types = draw.sample(TYPES, draw.choice((1, 2, 2, 3)))
     if draw.random() < 0.1:
         types.append(draw.choice(tuple(PfsType)))
@@ -116,7 +116,7 @@ def _size(configuration: Configuration) -> tuple[int, int]:
 
 
 def _between(draw: random.Random) -> Semantics:
-    """Half of the time one repair alone or all but one, half of the time any set of them."""
+    """Draw semantics: half the time one repair or all but one, otherwise any subset."""
     if draw.random() < 0.5:
         base = draw.choice((SEED, REPAIRED))
         name = draw.choice(RESOLVE_REPAIRS)

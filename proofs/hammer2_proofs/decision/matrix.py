@@ -1,9 +1,9 @@
-"""The matrix: each property of the decision against each choice of repairs, and the smallest choices that are enough.
+"""The matrix of properties against sets of repairs, and the minimal sets under which each property holds.
 
-    python -m hammer2_proofs.decision.matrix            proves or refutes everything in it anew
-    python -m hammer2_proofs.decision.matrix --write    computes it, and stores it
+    python -m hammer2_proofs.decision.matrix            checks every stored result again
+    python -m hammer2_proofs.decision.matrix --write    computes and stores the matrix
 
-What is stored speaks of the sources whose hash it carries, and of no others.
+The stored matrix is valid only for the sources whose hash it contains.
 """
 
 import json
@@ -31,17 +31,17 @@ from hammer2_spec.properties import PROPERTIES, AnyProperty
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
 
 FEW: Final = 3
-"""Slots up to which an example is looked for that shows a repair to be needed."""
+"""The largest size searched for an example that shows a repair to be needed."""
 
 Progress: TypeAlias = Callable[[str], None]
 
 
 def with_repairs(names: Collection[str]) -> Semantics:
-    """The seed with these repairs of the decision."""
+    """Return the original's semantics with these repairs."""
     return SEED._replace(**dict.fromkeys(names, True))
 
 
-# ---------------------------------------------------------------- which repairs are enough
+# ---------------------------------------------------------------- sufficient sets of repairs
 
 CHOICES: Final = tuple(
     frozenset(names) for size in range(len(RESOLVE_REPAIRS) + 1) for names in combinations(RESOLVE_REPAIRS, size)
@@ -50,17 +50,17 @@ CHOICES: Final = tuple(
 
 
 def named(choice: Collection[str]) -> list[str]:
-    """A set of repairs in their usual order."""
+    """List a set of repairs in declaration order."""
     return [name for name in RESOLVE_REPAIRS if name in choice]
 
 
 def refuted_choices(prop: AnyProperty, examples: Sequence[Example]) -> set[frozenset[str]]:
-    """The sets of repairs with which one of some examples refutes the property."""
+    """Return the sets of repairs under which one of the examples refutes the property."""
     return {choice for choice in CHOICES if known(prop, with_repairs(choice), examples)}
 
 
 def smallest_enough(refuted: Collection[frozenset[str]]) -> list[list[str]]:
-    """The smallest sets that no refuted set contains: with them a property holds, whatever else is mended."""
+    """Return the minimal sets that are not contained in any refuted set."""
     enough: list[frozenset[str]] = []
     for choice in CHOICES:
         if not any(smaller <= choice for smaller in enough) and not any(choice <= other for other in refuted):
@@ -69,9 +69,9 @@ def smallest_enough(refuted: Collection[frozenset[str]]) -> list[list[str]]:
 
 
 def holds_with(prop: AnyProperty, repairs: Collection[str]) -> Semantics | bool:
-    """Whether a property is proved with these repairs, whichever others there are.
+    """Try to prove a property for every superset of these repairs.
 
-    Else semantics under which a solver thinks that it does not hold, False where it gives up.
+    Returns True if proved, the semantics of the solver's counterexample if refuted, and False if undecided.
     """
     suspects: list[Semantics] = []
     for obligation in with_at_least(prop, repairs, suspects.append):
@@ -81,9 +81,9 @@ def holds_with(prop: AnyProperty, repairs: Collection[str]) -> Semantics | bool:
 
 
 def enough_repairs(prop: AnyProperty, examples: list[Example]) -> tuple[list[list[str]], list[list[str]]]:
-    """The smallest sets of repairs that are enough, and those of which nothing is known. Adds examples to those given.
+    """Return the minimal sufficient sets of repairs, and the undecided ones. Appends to ``examples``.
 
-    Every set that is not enough has a superset that an example refutes; every one that is has been proved.
+    Every sufficient set is proved, and every other set has a superset that an example refutes.
     """
     proved_sets: list[list[str]] = []
     while True:
@@ -106,14 +106,14 @@ def enough_repairs(prop: AnyProperty, examples: list[Example]) -> tuple[list[lis
 
 
 def of_the_seed(prop: AnyProperty) -> Row:
-    """A property under the seed's semantics, with the smallest example that refutes it."""
+    """Check a property under the original's semantics, with the smallest counterexample."""
     found = judgement(prop, SEED)
     example = example_as_json(found.example) if found.example else None
     return {"standing": found.standing.value, "example": example} | ({"detail": found.detail} if found.detail else {})
 
 
 def full_row(prop: AnyProperty) -> Row:
-    """Everything about one property."""
+    """Compute one property's row."""
     seed = of_the_seed(prop)
     examples = [example_from_json(seed["example"])] if seed["example"] else []
     without = {}
@@ -141,11 +141,11 @@ def _repaired(enough: Sequence[object], undecided: Sequence[object]) -> Standing
     return Standing.UNDECIDED if undecided else Standing.REFUTED
 
 
-# ---------------------------------------------------------------- what is stored
+# ---------------------------------------------------------------- the stored matrix
 
 
 def compute(progress: Progress) -> Row:
-    """The whole matrix."""
+    """Compute the whole matrix."""
     rows = []
     for prop in PROPERTIES:
         rows.append(full_row(prop))
@@ -154,13 +154,13 @@ def compute(progress: Progress) -> Row:
 
 
 def store(matrix: Row) -> None:
-    """Keep a matrix."""
+    """Write a matrix to its file."""
     STORED.parent.mkdir(exist_ok=True)
     STORED.write_text(json.dumps(matrix, indent=1) + "\n")
 
 
 def sentence(row: Row) -> str:
-    """One row in one line."""
+    """Summarize a row in one line."""
     sets = [" + ".join(names) or "nothing" for names in row["enough"]]
     return (
         f"seed {row['seed']['standing']:<9}  repaired {row['repaired']['standing']:<9}  {row['property']}"
@@ -169,7 +169,7 @@ def sentence(row: Row) -> str:
 
 
 class Difference(NamedTuple):
-    """Something that is not as it is stored, or not as it must be."""
+    """A result that is wrong or differs from the stored one."""
 
     text: str
     undecided: bool = False
@@ -177,7 +177,7 @@ class Difference(NamedTuple):
 
 
 def differences(stored: Row, progress: Progress) -> Iterator[Difference]:
-    """Judge every property anew, and say what is not as it is stored, or not as it must be."""
+    """Check every property again, and yield the differences."""
     if not is_current(stored):
         progress("the stored matrix is out of date; every row is checked against the current sources")
     rows = {row["property"]: row for row in stored["rows"]}
@@ -233,7 +233,7 @@ def _finish(wrong: Sequence[Difference], started: float) -> NoReturn:
 @click.option("--write", is_flag=True, help="Compute the whole matrix and store it.")
 @click.option("--renew", is_flag=True, help="Mark the stored matrix as current if every row still holds.")
 def main(*, write: bool, renew: bool) -> None:
-    """Judge every property of the decision under the seed's semantics and the repaired, beside what is stored."""
+    """Prove or refute every property of resolve, with and without repairs, and compare with the stored results."""
     started = time.process_time()
     wrong: list[Difference] = []
     try:

@@ -1,9 +1,8 @@
-"""Proof that a wrong version of resolve is none: that no configuration under any semantics tells the two apart.
+"""Proofs that a mutant of resolve is equivalent to the original.
 
-One function has been changed. It is compared with the original, both lifted from the text that runs, on every number
-of slots from 0 to 8 with all switches of Semantics open. What it calls has not been changed, so that a callee may be
-any function at all as long as it is the same one on both sides; where more must be known of it, that is a lemma here,
-proved as well.
+Only the mutated function is compared, for 0 to 8 slots with symbolic repair switches. Its callees are unchanged, so
+they
+are treated as uninterpreted functions. Any fact needed about them is a lemma that is proved here.
 """
 
 import inspect
@@ -25,31 +24,31 @@ from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 RESOURCES: Final = 100_000_000
-"""Where the solver gives up, in its own deterministic unit (about half a minute)."""
+"""z3's deterministic resource limit, about half a minute."""
 CUT: Final[Mapping[str, tuple[str, ...]]] = {
     "quorum": ("votes_for",),
     "choose": ("outranks",),
     "resolve": ("quorum", "choose"),
 }
-"""Which calls may be of any function. The other functions of resolve are small enough to be followed."""
+"""The callees that are left uninterpreted. The others are small enough to be lifted."""
 
 Named: TypeAlias = Mapping[str, Value]
 
 
 class Undecided(Exception):
-    """Nothing was proved, and nothing refuted; the text says why."""
+    """The solver neither proved nor refuted the goal."""
 
 
-# ---------------------------------------------------------------- what must be known of functions that are called
+# ---------------------------------------------------------------- lemmas about callees
 
 
 def votes_are_cast_by_masters(slots: Sequence[Slot], pfs_nmasters: int | None, result: int) -> bool:
-    """What votes_for answers is between 0 and the number of masters."""
+    """The result of votes_for is between 0 and the number of masters."""
     return result >= 0 and result <= len(members(slots, pfs_nmasters, PfsType.MASTER))
 
 
 def voters_are_among_the_masters(result: Quorum) -> bool:
-    """Of the masters that are there, at least none and at most all agree."""
+    """The number of agreeing masters is between 0 and the number present."""
     return result.nmasters >= 0 and result.nmasters <= result.ttlmasters
 
 
@@ -57,30 +56,30 @@ LEMMAS: Final[Mapping[str, Callable[..., bool]]] = {
     "votes_for": votes_are_cast_by_masters,
     "quorum": voters_are_among_the_masters,
 }
-"""About the results of calls: a function of the result and of arguments by their names."""
+"""Lemmas about results. Each takes ``result`` and any of the callee's arguments by name."""
 
 
 def pass_2_cannot_tell(one: Quorum, other: Quorum, pfs_nmasters: int | None) -> bool:
-    """Two results of quorum that choose must treat alike: the tid counts only where a quorum is reached in a PFS."""
+    """Two results of quorum are equivalent for choose, which uses the tid only if a PFS has a quorum."""
     return ((one.nmasters == one.ttlmasters) == (other.nmasters == other.ttlmasters)) and (
         pfs_nmasters is None or (one.reached == other.reached and (not one.reached or one.tid == other.tid))
     )
 
 
-# ---------------------------------------------------------------- lifting with some calls cut off
+# ---------------------------------------------------------------- lifting with uninterpreted callees
 
 
 @dataclass
 class Calls:
-    """Calls that may be of any function: the same arguments give the same result, of which a lemma may be known."""
+    """Uninterpreted calls, and the lemmas that are known about them."""
 
     known: list[Truth] = field(default_factory=list)
-    """What the lemmas say about the calls that were lifted."""
+    """The lemmas, instantiated for the calls lifted so far."""
 
     def standing_in(
         self, module: ModuleType, names: Sequence[str]
     ) -> Mapping[Callable[..., object], Callable[..., Value]]:
-        """For Lifter: functions of a module, and what builds the values of their calls."""
+        """Return lifter stubs for these functions of a module."""
         return {getattr(module, name): self._stand(name) for name in names}
 
     def _stand(self, name: str) -> Callable[..., Value]:
@@ -96,7 +95,7 @@ class Calls:
 
 
 def _terms(x: Value) -> list[z3.ExprRef]:
-    """A value as z3 terms, so that two values of one kind with equal terms are equal."""
+    """Flatten a value to z3 terms, such that equal terms imply equal values."""
     match x:
         case None:
             return [z3.BoolVal(True), z3.IntVal(0)]
@@ -116,7 +115,7 @@ def _terms(x: Value) -> list[z3.ExprRef]:
 
 
 def _result(name: str, answer: object, terms: list[z3.ExprRef]) -> Value:
-    """Any function of these terms whose result is what the annotation says."""
+    """Apply an uninterpreted function with the annotated result type to these terms."""
     if isinstance(answer, type) and issubclass(answer, Quorum | Verdict):
         return answer._make(_result(f"{name}.{part}", hint, terms) for part, hint in get_type_hints(answer).items())
     if answer == int | None:
@@ -133,7 +132,7 @@ def _number(name: str, terms: list[z3.ExprRef]) -> z3.ArithRef:
 
 
 def _said(sentence: Callable[..., bool], named: Named) -> Truth:
-    """A sentence of this module about values given by its parameters' names; it is defined for all that they can be."""
+    """Lift a lemma on named values, and check that it is always defined."""
     lifter = Lifter()
     truth = lifter.lift(sentence, *(named[name] for name in inspect.signature(sentence).parameters))
     if lifter.demanded or not (isinstance(truth, bool) or z3.is_bool(truth)):
@@ -144,7 +143,7 @@ def _said(sentence: Callable[..., bool], named: Named) -> Truth:
 def _lifted(
     name: str, module: ModuleType, named: Named, calls: Calls, cut: Mapping[str, tuple[str, ...]] = CUT
 ) -> tuple[Value, Truth]:
-    """The value of a function of a module, its callees cut off, and the condition under which CPython gives one."""
+    """Lift a function with uninterpreted callees. Return its value and the condition that it does not raise."""
     lifter = Lifter(calls.standing_in(module, cut.get(name, ())))
     parameters = inspect.signature(getattr(original, name)).parameters
     value = lifter.lift(getattr(module, name), *(named[parameter] for parameter in parameters))
@@ -152,7 +151,7 @@ def _lifted(
 
 
 def _arguments(inputs: Inputs) -> dict[str, Value]:
-    """What may be passed for each parameter in resolve.py. A single slot, tid or error may be any."""
+    """Return a symbolic value for each parameter name in resolve.py."""
     one = Slot._make([z3.Bool("present"), *z3.Ints("type slot_tid slot_error")])
     tid, error = z3.Ints("tid error")
     return {
@@ -170,9 +169,9 @@ def _arguments(inputs: Inputs) -> dict[str, Value]:
 
 @lru_cache(maxsize=8)
 def absent_slots_at_the_end_change_nothing(name: str, module: ModuleType) -> bool:
-    """Whether a function gives literally the same terms with and without an absent slot at the end.
+    """Return whether appending an absent slot leaves a function's terms identical.
 
-    Then what holds of 8 slots holds of fewer.
+    If so, a proof for 8 slots covers all smaller sizes.
     """
     for count in range(MAXCLUSTER):
         named = _arguments(any_configuration(count))
@@ -185,7 +184,7 @@ def absent_slots_at_the_end_change_nothing(name: str, module: ModuleType) -> boo
 
 
 def _sizes(name: str, *modules: ModuleType) -> Iterator[tuple[Inputs, dict[str, Value]]]:
-    """Inputs of as many sizes as must be looked at."""
+    """Yield inputs for each size that needs a proof."""
     enough = all(absent_slots_at_the_end_change_nothing(name, module) for module in modules)
     for count in [MAXCLUSTER] if enough else range(MAXCLUSTER + 1):
         inputs = any_configuration(count)
@@ -193,10 +192,10 @@ def _sizes(name: str, *modules: ModuleType) -> Iterator[tuple[Inputs, dict[str, 
 
 
 def counterexample(goal: Truth, known: Sequence[Truth]) -> z3.ModelRef | None:
-    """None if the goal follows from what is known, else where it does not. Raises Undecided."""
+    """Return a model that violates the goal, or None if it is proved. Raises Undecided."""
     if goal is True:
         return None
-    solver = z3.SimpleSolver()  # several times faster here than the default, which spends its time on preparing
+    solver = z3.SimpleSolver()  # several times faster here than the default, which preprocesses at length
     solver.set("rlimit", RESOURCES)
     solver.add(conjunction(*known, negation(goal)))
     answer = solver.check()
@@ -206,9 +205,9 @@ def counterexample(goal: Truth, known: Sequence[Truth]) -> z3.ModelRef | None:
 
 
 def same_function(name: str, module: ModuleType) -> bool:
-    """Whether a function of a module is proved to be the original's; in the case of quorum, as far as choose can tell.
+    """Return whether a mutant's function is proved equal to the original's (for quorum, as far as choose can tell).
 
-    Raises Undecided, or Refused for what is outside the dialect.
+    Raises Undecided, or Refused if the mutant is outside the dialect.
     """
     for inputs, named in _sizes(name, original, module):
         calls = Calls()
@@ -226,7 +225,7 @@ def same_function(name: str, module: ModuleType) -> bool:
 
 @lru_cache(maxsize=1)
 def unproved_lemmas() -> tuple[str, ...]:
-    """The sentences above that are not proved for every configuration; none, or same_function means nothing.
+    """Return the lemmas that cannot be proved. ``same_function`` is sound only if there are none.
 
     Raises Undecided.
     """
@@ -247,9 +246,9 @@ def unproved_lemmas() -> tuple[str, ...]:
 
 
 def difference(module: ModuleType, most: int) -> tuple[Configuration, Semantics] | None:
-    """A call with at most so many slots that resolve of a module answers in another way than the original, if any.
+    """Return a call of up to ``most`` slots on which a mutant's resolve differs from the original, if any.
 
-    Raises Undecided, or Refused for what is outside the dialect.
+    Raises Undecided, or Refused if the mutant is outside the dialect.
     """
     for count in range(most + 1):
         inputs = any_configuration(count)

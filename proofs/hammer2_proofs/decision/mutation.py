@@ -1,12 +1,10 @@
-"""Whether the proofs have teeth: every wrong version of resolve is refuted, or proved to be no wrong version at all.
+"""Mutation testing of resolve: every mutant must be refuted or proved equivalent.
 
-    for fate in Teeth().judge(mutate(resolve).mutants):
-        print(fate)
+    for result in MutationTester().judge(mutate(resolve).mutants):
+        print(result)
 
-A version is refuted by one call that CPython answers differently from the specification, under whichever semantics; of
-a sample of those, the lifter and z3 must find such a call by themselves. A version that no call refutes must be proved
-equivalent by the lifter and z3, for every configuration of up to 8 slots and all 256 semantics. There is no third
-outcome that passes.
+A mutant is refuted by a call that CPython answers differently from the specification. For a sample of those, the lifter
+and z3 must find such a call too. Any other mutant must be proved equivalent for up to 8 slots under all semantics.
 """
 
 import time
@@ -27,18 +25,18 @@ from hammer2_spec.properties import PROPERTIES, Property
 from hammer2_spec.semantics import REPAIRED, Semantics, describe
 
 LEAST_MUTANTS: Final = 900
-"""Fewer than that, and the mutator has lost an operator or resolve has moved away from it."""
+"""A lower count means that the mutator has lost an operator or no longer sees resolve."""
 SEED_OF_CALLS: Final = 20150330
 SAMPLE: Final = 45
-"""The prover is asked about every so many-th mutant that a call refutes."""
+"""One in this many refuted mutants is also given to the prover."""
 LEAST_ASKED: Final = 10
-"""The prover must have found so many of them by itself."""
+"""The prover must refute at least this many of the sample."""
 FEW_SLOTS: Final = 3
-"""z3 looks for a refutation with at most so many slots before all of them are tried."""
+"""The largest size at which z3 searches for a refutation."""
 
 
 class Outcome(Enum):
-    """What became of a mutant."""
+    """The classification of a mutant."""
 
     REFUTED = "refuted"
     EQUIVALENT = "equivalent"
@@ -46,54 +44,54 @@ class Outcome(Enum):
 
 
 class Fate(NamedTuple):
-    """What became of a mutant, and why."""
+    """The result for one mutant."""
 
     mutant: Mutant
     outcome: Outcome
     obligation: str
-    """What refutes it, or what was proved, or why neither could be done."""
+    """What refutes it, what was proved, or why it is undecided."""
     kill: Kill | None
     properties: tuple[str, ...]
-    """Properties of one configuration that the refuting answer breaks, where the semantics is REPAIRED."""
+    """The single-configuration properties that the wrong answer violates, if its semantics is REPAIRED."""
     cpu_seconds: float
 
 
 class Prover(Protocol):
-    """Who is asked about a mutant that no known call refutes. Both raise Undecided or Refused where they give up."""
+    """Decides the mutants that no known call kills. Both methods may raise Undecided or Refused."""
 
     def equivalent(self, mutant: Mutant, module: ModuleType) -> bool:
-        """Whether the mutant is proved to be no other function than the original."""
+        """Return whether the mutant is proved equivalent."""
 
     def difference(self, module: ModuleType) -> tuple[Configuration, Semantics] | None:
-        """A call on which it seems to differ from the original."""
+        """Return a call on which the mutant appears to differ from the original."""
 
 
 class Z3:
-    """The lifter and z3."""
+    """A prover that uses the lifter and z3."""
 
     def equivalent(self, mutant: Mutant, module: ModuleType) -> bool:
-        """By comparing the one function that was changed."""
+        """Compare the mutated function with the original."""
         if unproved_lemmas():
             raise Undecided(f"a lemma does not hold: {', '.join(unproved_lemmas())}")
         return same_function(mutant.function, module)
 
     def difference(self, module: ModuleType) -> tuple[Configuration, Semantics] | None:
-        """With few slots."""
+        """Search configurations of up to FEW_SLOTS slots."""
         return difference(module, FEW_SLOTS)
 
 
 @dataclass
 class Teeth:
-    """The judge: calls that are tried in CPython, to which every call that z3 finds is added, and a prover."""
+    """Classifies mutants with a bank of concrete calls and a prover. Calls that z3 finds join the bank."""
 
     calls: Bank = field(default_factory=lambda: bank(SEED_OF_CALLS))
     prover: Prover = field(default_factory=Z3)
     asked_too: Counter[str] = field(default_factory=Counter)
-    """How often the prover was asked about a mutant that a call refutes, and what it said."""
+    """The prover's results on the sample of refuted mutants."""
     refuted: int = 0
 
     def judge(self, mutants: Iterable[Mutant]) -> Iterator[Fate]:
-        """The fate of each, in the given order, as soon as it is known."""
+        """Yield each mutant's result, in order."""
         for mutant in mutants:
             start = time.process_time()
             outcome, obligation, kill = self._judge(mutant)
@@ -128,7 +126,7 @@ class Teeth:
         return Outcome.REFUTED, obligation_of(kill), kill
 
     def _refutes(self, module: ModuleType, kill: Kill) -> bool:
-        """Whether the prover finds a call of its own; it may refuse to lift, and looks at few slots."""
+        """Return whether the prover also refutes a mutant, or cannot lift it, or would need more slots."""
         try:
             found = self.prover.difference(module)
         except Refused:
@@ -144,7 +142,7 @@ class Teeth:
 
 
 def obligation_of(kill: Kill) -> str:
-    """The obligation that a wrong answer breaks: semantics, and the first field that is not the specification's."""
+    """Name the obligation that a wrong answer breaks: its semantics and first wrong field."""
     semantics = describe(kill.call.semantics)
     if kill.raised:
         return f"{semantics}: definedness"
@@ -155,19 +153,19 @@ def obligation_of(kill: Kill) -> str:
 
 
 def broken_by(kill: Kill | None) -> tuple[str, ...]:
-    """The properties of REPAIRED that a wrong answer breaks all by itself."""
+    """Return the properties that a wrong answer violates under REPAIRED."""
     if kill is None or kill.call.semantics != REPAIRED or not isinstance(kill.got, Verdict):
         return ()
     _, _, *numbers = tuple[object, ...](kill.got)
     if not all(isinstance(x, int) for x in numbers):
-        return ()  # two fields have changed places: no sentence speaks of that
+        return ()  # two fields were swapped, so the properties cannot be evaluated
     case = kill.call.configuration, kill.got
     return tuple(p.name for p in PROPERTIES if isinstance(p, Property) and p.given(*case) and not p.holds(*case))
 
 
 @dataclass(frozen=True)
 class Summary:
-    """All fates together."""
+    """The results of a mutation run."""
 
     mutation: Mutation
     fates: tuple[Fate, ...]
@@ -176,12 +174,12 @@ class Summary:
 
     @property
     def counts(self) -> Counter[Outcome]:
-        """How many mutants ended in which way."""
+        """The number of mutants with each outcome."""
         return Counter(fate.outcome for fate in self.fates)
 
     @property
     def by_obligation(self) -> Counter[str]:
-        """How many were refuted by what; semantics between SEED and REPAIRED taken together."""
+        """The number of refuted mutants by obligation, with all mixed semantics in one group."""
         found: Counter[str] = Counter()
         for fate in self.fates:
             if fate.outcome is Outcome.REFUTED:
@@ -191,17 +189,17 @@ class Summary:
 
     @property
     def undecided(self) -> tuple[Fate, ...]:
-        """Those that passed all checks and were not proved equivalent."""
+        """The mutants that survived and were not proved equivalent."""
         return tuple(fate for fate in self.fates if fate.outcome is Outcome.UNDECIDED)
 
     @property
     def complete(self) -> bool:
-        """Whether all mutants have been judged, and there were enough of them."""
+        """Whether all mutants were classified, and there were enough of them."""
         return len(self.fates) == len(self.mutation.mutants) >= self.least
 
     @property
     def passed(self) -> bool:
-        """Whether every mutant was refuted or proved equivalent, and the prover found a sample of them by itself."""
+        """Whether every mutant was refuted or proved equivalent, and the prover refuted enough of its sample."""
         return self.complete and not self.undecided and self.asked_too["refuted"] >= LEAST_ASKED
 
     @property
@@ -215,5 +213,5 @@ class Summary:
 
 
 def mutants_of_resolve() -> Mutation:
-    """What is judged."""
+    """Return the mutants of the resolve module."""
     return mutate(original)

@@ -1,7 +1,7 @@
-"""The decision once more, deliberately dumb: what `bulk` compares the real one with on every small configuration.
+"""A deliberately naive implementation of the decision, which ``enumeration`` compares with the real one.
 
-No pass over the slots that remembers anything: every question is asked of each slot anew, by looking at all others.
-Sets are bits of an integer. Shares nothing with the implementation or the specification but names and numbers.
+It keeps no state across slots: it answers each question about a slot by looking at all the others. Sets are bit masks.
+It shares only names and constants with the implementation and the specification.
 """
 
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
 
 
 def having(slots: Sequence[Slot], pfs_nmasters: int | None, wanted: int) -> int:
-    """The set of present slots of a type."""
+    """Return the set of present slots of a type."""
     found = 0
     for i in range(len(slots)):
         its_type: int = slots[i].type
@@ -24,7 +24,7 @@ def having(slots: Sequence[Slot], pfs_nmasters: int | None, wanted: int) -> int:
 
 
 def size(members: int) -> int:
-    """How many members a set has."""
+    """Count the members of a set."""
     count = 0
     for i in range(8):
         count += members >> i & 1
@@ -32,7 +32,7 @@ def size(members: int) -> int:
 
 
 def sound(slots: Sequence[Slot], members: int) -> int:
-    """Those of a set that have no error."""
+    """Return the members of a set that have no error."""
     found = 0
     for i in range(len(slots)):
         if members >> i & 1 and slots[i].error == 0:
@@ -41,7 +41,7 @@ def sound(slots: Sequence[Slot], members: int) -> int:
 
 
 def like(slots: Sequence[Slot], members: int, i: int) -> int:
-    """Those of a set that have the tid of slot i."""
+    """Return the members of a set that have the tid of slot i."""
     found = 0
     for j in range(len(slots)):
         if members >> j & 1 and slots[j].tid == slots[i].tid:
@@ -50,7 +50,7 @@ def like(slots: Sequence[Slot], members: int, i: int) -> int:
 
 
 def spokesmen(slots: Sequence[Slot], pfs_nmasters: int, semantics: Semantics) -> int:
-    """The masters at the tid that decides: all those than whom no candidate has a higher tid."""
+    """Return the masters at the deciding tid: the candidates with no higher candidate."""
     masters = having(slots, pfs_nmasters, PfsType.MASTER)
     voters = sound(slots, masters) if semantics.sound_votes else masters
     candidates = 0
@@ -69,7 +69,7 @@ def spokesmen(slots: Sequence[Slot], pfs_nmasters: int, semantics: Semantics) ->
 
 
 def champion(slots: Sequence[Slot], members: int, ranked: bool) -> int:
-    """The first of a set, or of its best: sound before broken, then a high tid, then a low error; 8 if it is empty."""
+    """Return the first member of a set, or 8 if it is empty. If ranked: no error, highest tid, lowest error."""
     for i in range(len(slots)):
         beaten = False
         for j in range(len(slots)):
@@ -87,14 +87,14 @@ def champion(slots: Sequence[Slot], members: int, ranked: bool) -> int:
 
 
 def slot_or_none(found: int) -> int | None:
-    """A slot's index, or None for 8."""
+    """Convert 8 to None."""
     return None if found == 8 else found
 
 
 def decide(
     slots: Sequence[Slot], pfs_nmasters: int | None, prior: int | None, flags: int, semantics: Semantics
 ) -> Verdict:
-    """What resolve decides."""
+    """Compute the verdict of resolve."""
     if pfs_nmasters is None and not semantics.no_pfs_root and len(slots) != 0:
         return Verdict(Outcome.KKASSERT_L408, prior, 0, flags)
     masters = having(slots, pfs_nmasters, PfsType.MASTER)
@@ -103,7 +103,7 @@ def decide(
     slaves = having(slots, pfs_nmasters, PfsType.SLAVE)
     roots = having(slots, pfs_nmasters, PfsType.SUPROOT)
 
-    # What the seed's pass 2 stumbles over: the second soft master, or the second soft slave before any soft master.
+    # The original's pass 2 asserts on a second soft master, and on a second soft slave before any soft master.
     if not semantics.ranked_soft:
         for i in range(len(slots)):
             before = (1 << i) - 1

@@ -1,12 +1,11 @@
-"""The properties of the decision: proved for all configurations, or refuted by the smallest one.
+"""Proving the decision's properties, or refuting them with the smallest configuration.
 
-A property is proved under one Semantics for configurations of 8 slots and of none; the sizes between are covered,
-because an absent slot at the end changes nothing (``sizes``). The proofs read the decision as it is specified, which is
-the one that runs (``equivalence``), and counting is cut out where it can be (``counting``).
-That the order of slots plays no part is proved by ``exchange``, too, for any number of them.
+A property is proved for 8 slots and for none. That covers the sizes between, because a trailing absent slot changes
+nothing (``sizes``). The proofs use the specification, which equals the implementation (``equivalence``), and abstract
+the vote counts where possible (``counting``). Independence of slot order is proved for any size by ``symmetry``.
 
-A refutation is a concrete example, smallest first in slots, then in pfs_nmasters, the prior focus, and type, tid and
-error from left to right, then in flags. CPython has run it before anybody sees it.
+A counterexample is minimized by its number of slots, then pfs_nmasters, the previous focus, each slot's type, tid and
+error, and the flags. CPython reproduces it before it is reported.
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -49,19 +48,19 @@ from hammer2_spec.semantics import Semantics, describe
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 RESOURCES: Final = 60_000_000
-"""Where z3 gives up while it looks for an example, in its own deterministic unit (some twenty seconds)."""
+"""z3's deterministic resource limit for finding an example, about twenty seconds."""
 
 
 def cases(prop: AnyProperty, count: int) -> Sequence[int]:
-    """The case numbers that mean something for so many slots."""
+    """Return the case numbers that apply to this number of slots."""
     return (0,) if isinstance(prop, Property) else [case for case in prop.cases if case < max(count, 1)]
 
 
-# ---------------------------------------------------------------- what is asked
+# ---------------------------------------------------------------- queries
 
 
 class Question(NamedTuple):
-    """A property as conditions over arbitrary configurations."""
+    """A property as conditions over symbolic configurations."""
 
     inputs: Inputs
     other: Inputs | None
@@ -70,9 +69,9 @@ class Question(NamedTuple):
 
 
 def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, counts: Counts | None = None) -> Question:
-    """Lift a property and the decision that it speaks of; with ``counts``, as specified, without looking into counting.
+    """Lift a property and the decision. With ``counts``, use the specification with abstract vote counts.
 
-    ``equivalence`` proves for valid configurations that this is the decision that runs, and that it never raises.
+    ``equivalence`` proves that on valid configurations the specification equals the implementation and never raises.
     """
     standing_in: dict[Callable[..., object], Stand] = {specification.votes_at: counts.votes_at} if counts else {}
     saying, deciding = Lifter(standing_in), Lifter(standing_in)
@@ -92,19 +91,19 @@ def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, cou
     if counts:
         known += [*counts.facts(), *_defined(deciding)]
         if other:
-            to_show.append(_truth(saying.lift(a_past_of_these_members, *case_of)))  # the second one is valid, too
+            to_show.append(_truth(saying.lift(a_past_of_these_members, *case_of)))  # the second configuration must be valid too
     else:
         to_show += _defined(deciding)
     return Question(inputs, other, (*known, given), conjunction(*to_show, *_defined(saying)))
 
 
 def _defined(lifter: Lifter) -> list[Truth]:
-    """That CPython raises nowhere in what was lifted."""
+    """Return the conditions that the lifted code never raises."""
     return [negation(demanded.when) for demanded in lifter.demanded]
 
 
 def _lifted(lifter: Lifter, function: Callable[..., object], *arguments: object) -> tuple[Value, ...]:
-    """A lifted record."""
+    """Lift a function that returns a record."""
     record = lifter.lift(function, *arguments)
     if not isinstance(record, tuple):
         raise TypeError(f"{function.__name__} returns no record")
@@ -120,11 +119,11 @@ def _truth(x: Value) -> Truth:
 # ---------------------------------------------------------------- proofs
 
 COUNTED: Final = (msynced_means_that_all_masters_are_at_the_quorum,)
-"""MSYNCED compares two counts: counting cannot be cut out of what is said of it."""
+"""MSYNCED compares two counts, so its property needs exact counting."""
 
 
 def obligations(prop: AnyProperty, semantics: Semantics, wanted: Wanted = anything) -> Iterator[Obligation]:
-    """What must be proved for a property to hold under these semantics: of it, what is wanted by its name."""
+    """Yield the wanted obligations that prove a property under these semantics."""
 
     def reproduce(_: Read) -> str:
         example = Search(prop, semantics).smallest()
@@ -138,9 +137,9 @@ def obligations(prop: AnyProperty, semantics: Semantics, wanted: Wanted = anythi
 def with_at_least(
     prop: AnyProperty, repairs: Collection[str], refuted: Callable[[Semantics], object]
 ) -> Iterator[Obligation]:
-    """What must be proved for a property to hold with these repairs, whichever others there are.
+    """Yield the obligations that prove a property for every superset of these repairs.
 
-    Where it cannot be, ``refuted`` is told of semantics under which the solver thinks that it does not hold.
+    If one fails, ``refuted`` is called with the semantics of the solver's counterexample.
     """
     semantics = any_semantics(repairs)
 
@@ -164,7 +163,7 @@ def _obligations(
         try:
             exchanged = list(symmetry.obligations(semantics))
         except symmetry.NotAFold:
-            pass  # where an answer depends on the first that comes, the property is put to the test slot by slot
+            pass  # an assertion can end a loop early, so check each size and position instead
         else:
             for obligation in exchanged:
                 yield replace(obligation, name=f"{name}: {obligation.name}", reproduce=reproduce)
@@ -173,14 +172,14 @@ def _obligations(
         for case in cases(prop, count):
             which = f"{name}: {count} slots" + (f", case {case}" if len(cases(prop, count)) > 1 else "")
             if count == 0 and _impossible(question(prop, semantics, 0, case).given):
-                continue  # nothing is said of a cluster without slots
+                continue  # the hypothesis excludes empty clusters
             if wanted(which):
                 asked = question(prop, semantics, count, case, None if prop.holds in COUNTED else Counts())
                 yield Obligation(which, asked.given, asked.holds, reproduce)
 
 
 def all_properties(semantics: Semantics, wanted: Wanted) -> Iterator[Obligation]:
-    """That every property holds under these semantics: of it, what is wanted by its name."""
+    """Yield the wanted obligations of all properties under these semantics."""
     for prop in PROPERTIES:
         yield from obligations(prop, semantics, wanted)
 
@@ -196,17 +195,17 @@ def _impossible(conditions: Sequence[Truth]) -> bool:
 
 @dataclass
 class Search:
-    """Looks for the smallest example against a property under some semantics."""
+    """A search for the smallest counterexample to a property."""
 
     prop: AnyProperty
     semantics: Semantics
     undecided: bool = False
-    """Whether z3 has given up somewhere."""
+    """Whether z3 gave up on any query."""
 
     def smallest(self, up_to: int = MAXCLUSTER) -> Example | None:
-        """The smallest example of at most so many slots, reproduced by CPython; None if there is none.
+        """Return the smallest counterexample of up to ``up_to`` slots, or None.
 
-        Raises NotReproduced where CPython does not agree.
+        Raises NotReproduced if CPython does not confirm it.
         """
         for count in range(up_to + 1):
             for case in cases(self.prop, count):
@@ -221,7 +220,7 @@ class Search:
         return None
 
     def _minimal(self, solver: z3.Solver, asked: Question, case: int) -> Example:
-        """The smallest model, number by number."""
+        """Minimize a model, one number at a time."""
         for inputs in (asked.inputs, asked.other):
             if inputs is not None:
                 for x in _ordered(inputs.configuration):
@@ -231,7 +230,7 @@ class Search:
         def evaluate(term: z3.ExprRef) -> z3.ExprRef:
             return model.eval(term, model_completion=True)
 
-        def read(inputs: Inputs | None) -> Any:  # noqa: ANN401 - the lifted configuration, in Python's own values
+        def read(inputs: Inputs | None) -> Any:  # noqa: ANN401 - a concrete configuration
             return concrete(inputs.configuration, evaluate) if inputs else None
 
         return Example(read(asked.inputs), read(asked.other), case)
@@ -244,9 +243,9 @@ class Search:
 
 
 def _ordered(configuration: Configuration) -> Iterator[z3.ArithRef]:
-    """The numbers of a configuration, most important first, such that smaller is simpler."""
+    """Yield a configuration's numbers in order of importance, encoded so that smaller is simpler."""
     slots, pfs_nmasters, prior, flags = cast("Any", configuration)
-    if isinstance(pfs_nmasters, Optional):  # no PFS after all others
+    if isinstance(pfs_nmasters, Optional):  # no PFS sorts last
         yield z3.If(counting.formula(pfs_nmasters.none), 256, pfs_nmasters.value)
     if isinstance(prior, Optional):  # none, a slot, foreign
         place = prior.value
@@ -262,7 +261,7 @@ def _ordered(configuration: Configuration) -> Iterator[z3.ArithRef]:
 
 
 def _least(solver: z3.Solver, x: z3.ArithRef) -> bool:
-    """Hold a number at the least value that it can have. False where the solver gave up: a smaller one may exist."""
+    """Fix a number at its minimum. Return False if the solver gave up, so that a smaller value may exist."""
     best = solver.model().eval(x, model_completion=True).as_long()
     for guess in (-1, 0, 1, 2, 3):
         if guess >= best:
@@ -276,11 +275,11 @@ def _least(solver: z3.Solver, x: z3.ArithRef) -> bool:
     return bool(solver.check() == z3.sat and answer == z3.unsat)
 
 
-# ---------------------------------------------------------------- judgements
+# ---------------------------------------------------------------- results
 
 
 class Standing(Enum):
-    """What is known of a property under some semantics."""
+    """The status of a property under some semantics."""
 
     HOLDS = "holds"
     REFUTED = "refuted"
@@ -288,7 +287,7 @@ class Standing(Enum):
 
 
 class Judgement(NamedTuple):
-    """A property under some semantics."""
+    """A property's status, with its counterexample if it is refuted."""
 
     standing: Standing
     example: Example | None = None
@@ -296,10 +295,7 @@ class Judgement(NamedTuple):
 
 
 def proved(prop: AnyProperty, semantics: Semantics, timeout: float = TIMEOUT_SECONDS) -> Judgement:
-    """Try to prove a property, so many seconds for each question.
-
-    Where that fails nothing is known: REFUTED is never the answer.
-    """
+    """Try to prove a property, with ``timeout`` CPU seconds per query. A failure is UNDECIDED, never REFUTED."""
     for obligation in obligations(prop, semantics):
         result = discharge(replace(obligation, reproduce=None), timeout=timeout)
         if result.status is not Status.PROVED:
@@ -308,7 +304,7 @@ def proved(prop: AnyProperty, semantics: Semantics, timeout: float = TIMEOUT_SEC
 
 
 FEW: Final = 4
-"""Slots up to which an example is looked for before a proof is tried: every known one is smaller."""
+"""The largest size searched for a counterexample before a proof is tried. All known ones are smaller."""
 
 
 def judgement(prop: AnyProperty, semantics: Semantics) -> Judgement:

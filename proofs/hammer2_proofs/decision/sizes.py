@@ -1,7 +1,7 @@
-"""Why it is enough to prove a property of the decision for 8 slots, and for none: those between are 8 with absent ones.
+"""Proof that checking a property for 8 slots and for none covers all sizes.
 
-An absent slot at the end changes nothing of what a property says, whatever the verdicts are. That it changes nothing of
-the decision itself is proved by ``equivalence`` for every size and by ``exchange`` for the loops.
+Appending an absent slot does not change a property's value, for any verdicts. That it does not change the decision
+follows from ``equivalence`` and ``symmetry``.
 """
 
 from collections.abc import Iterator
@@ -23,10 +23,10 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 
 
 def obligations(wanted: Wanted = anything) -> Iterator[Obligation]:
-    """For every property and every size below 8, where it is wanted by its name."""
+    """Yield the wanted obligations for every property and every size below 8."""
     for prop in PROPERTIES:
         if prop.holds is the_order_of_slots_decides_only_between_equals:
-            continue  # proved for any number of slots at once (exchange)
+            continue  # ``symmetry`` proves it for any number of slots
         for count in range(1, MAXCLUSTER):
             name = f"{prop.name}: {count} slots and an absent one"
             if wanted(name):
@@ -56,12 +56,12 @@ def _question(prop: AnyProperty, count: int) -> tuple[tuple[Truth, ...], Truth]:
 
 
 def wide(configuration: Configuration) -> Configuration:
-    """A configuration with one more, absent, slot."""
+    """Append an absent slot to a configuration."""
     return configuration._replace(slots=(*configuration.slots, ABSENT))
 
 
 def _within(verdict: Verdict, count: int) -> Truth:
-    """The focus is none, a chain that is no member, or one of so many slots."""
+    """State that the focus is none, foreign, or one of ``count`` slots."""
     focus = cast("Optional", verdict.focus)
     return disjunction(focus.none, focus.value < count)  # type: ignore[operator]  # a number
 

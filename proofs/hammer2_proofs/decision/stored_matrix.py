@@ -1,4 +1,4 @@
-"""The matrix as it is stored, for those who read it: no solver is needed for that."""
+"""Reading the stored matrix, which needs no solver."""
 
 import json
 from collections.abc import Mapping
@@ -45,29 +45,29 @@ def _configuration_from_json(row: Mapping[str, Any]) -> Configuration:
 
 
 def example_as_json(example: Example) -> Row:
-    """An example as it is stored."""
+    """Convert an example to its stored form."""
     other = _configuration_as_json(example.other) if example.other else None
     return {"first": _configuration_as_json(example.first), "other": other, "case": example.case}
 
 
 def example_from_json(row: Mapping[str, Any]) -> Example:
-    """A stored example."""
+    """Parse a stored example."""
     other = _configuration_from_json(row["other"]) if row["other"] else None
     return Example(_configuration_from_json(row["first"]), other, row["case"])
 
 
 def examples_of(row: Row) -> list[Example]:
-    """All examples that are stored of a property."""
+    """Return all stored examples of a property."""
     first = [row["seed"]["example"]] if row["seed"]["example"] else []
     return [example_from_json(it) for it in (*first, *row["refuted_without"].values(), *row["more_examples"])]
 
 
 def load() -> Row:
-    """What is stored. Raises FileNotFoundError where nothing is."""
+    """Read the stored matrix. Raises FileNotFoundError."""
     found: Row = json.loads(STORED.read_text())
     return found
 
 
 def is_current(stored: Mapping[str, Any]) -> bool:
-    """Whether what is stored speaks of the sources as they are."""
+    """Return whether the recorded hash matches the current sources."""
     return bool(stored["sources"] == digest())

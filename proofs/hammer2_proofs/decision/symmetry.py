@@ -1,12 +1,11 @@
-"""That the order of the slots decides only between equals, for any number of slots.
+"""Proof that slot order matters only between equal members, for any number of slots.
 
-Each loop of the decision is a fold over the slots. A fold does not depend on their order if two neighbours may be
-folded in either order with states that are alike afterwards, if states that are alike stay so when the same slot is
-folded into both, and if what follows the loop treats them alike. Each of these is asked here of the lifted loop
-bodies, for arbitrary slots and states. Every order is reached by exchanges of neighbours.
+Each loop of the decision is a fold over the slots. Adjacent swaps generate every order, so three facts suffice: folding
+two neighbours in either order gives equivalent states, folding a slot preserves equivalence, and the code after the
+loop treats equivalent states alike. Each is proved of the lifted loop bodies, for arbitrary slots and states.
 
-States are alike when all variables are equal, but for the focus: there or not there in both, on members that have the
-same type, tid and error. What the focus is on is remembered beside the state.
+States are equivalent ("alike") if all variables but the focus are equal, and the focuses are both absent or on members
+of equal type, tid and error. Ghost state tracks the focused member.
 """
 
 import ast
@@ -43,7 +42,7 @@ ACCESS_BITS: Final = [k for k in range(16) if (CLUSTER_RDOK | CLUSTER_WROK) >> k
 
 
 class Focused(NamedTuple):
-    """What the member in focus is."""
+    """The fields of the focused member."""
 
     type: Value
     tid: Value
@@ -51,14 +50,14 @@ class Focused(NamedTuple):
 
 
 class State(NamedTuple):
-    """A fold's variables, and what the focus is on."""
+    """A fold's variables, and the focused member."""
 
     names: Mapping[str, Value]
     focused: Focused | None
 
 
 class NotAFold(Exception):
-    """A loop returns from its middle, so that the order of slots may decide; nothing is proved of it."""
+    """A loop can return early, so this proof method does not apply."""
 
 
 class Fold(NamedTuple):
@@ -66,14 +65,14 @@ class Fold(NamedTuple):
 
     function: Callable[..., object]
     number: int
-    """Which one of the function, from 0."""
+    """The loop's index in the function."""
     fixed: Names
-    """What the loop does not change."""
+    """The variables that the loop does not change."""
     variables: Sequence[str]
     standing_in: Mapping[Callable[..., object], Callable[..., Value]]
 
     def after(self, state: State, i: int, slot: Slot) -> State:
-        """The state when one more slot has been folded. Raises NotAFold."""
+        """Return the state after folding one slot. Raises NotAFold."""
         node = loops(self.function)[self.number]
         lifter = Lifter(self.standing_in)
         item: Value = slot if isinstance(node.iter, ast.Name) else (i, slot)
@@ -92,18 +91,18 @@ class Fold(NamedTuple):
         return State(after, choose(taken, self.member(slot), state.focused))  # type: ignore[arg-type]  # records of values are values
 
     def member(self, slot: Slot) -> Focused:
-        """What a focus on this slot is on."""
+        """Return the ghost state for a focus on this slot."""
         part = Lifter().lift(resolve.pfs_type, slot, self.fixed["pfs_nmasters"])
         return Focused(part, slot.tid, slot.error)
 
     def any_state(self, name: str) -> State:
-        """Variables of which nothing is known."""
+        """Return an unconstrained symbolic state."""
         names = {variable: _any(f"{name}.{variable}") for variable in self.variables}
         focused = Focused(*z3.Ints(f"{name}.type {name}.tid {name}.error")) if "focus" in names else None
         return State(names, focused)
 
     def seen_by(self, state: State, *slots: Slot) -> Truth:
-        """A focus that is on one of these slots already (from before) is on what the slot holds."""
+        """State that if the focus is already on one of these slots, the ghost state matches that slot."""
         if state.focused is None:
             return True
         return conjunction(
@@ -129,7 +128,7 @@ def _is_on(focus: Value, i: int) -> Truth:
 
 
 def alike(one: State, other: State) -> Truth:
-    """No later step can tell the states apart."""
+    """State that two states are equivalent."""
     same = [equal(x, other.names[name]) for name, x in one.names.items() if name != "focus"]
     if one.focused is not None and other.focused is not None:
         mine, its = optional(one.names["focus"]), optional(other.names["focus"])
@@ -138,14 +137,14 @@ def alike(one: State, other: State) -> Truth:
 
 
 def typed(state: State) -> Truth:
-    """Where there is no focus, it has no type: an invariant of both loops of choose."""
+    """State the invariant of choose's loops that focus_type is NONE without a focus."""
     if state.focused is None:
         return True
     return implies(optional(state.names["focus"]).none, equal(state.names["focus_type"], PfsType.NONE))
 
 
 def obligations(semantics: Semantics) -> Iterator[Obligation]:
-    """All that must be shown for these semantics. Raises NotAFold where an assertion may end a loop."""
+    """Yield the obligations for these semantics. Raises NotAFold if an assertion can end a loop."""
     slots = [
         Slot._make([z3.Bool(f"{name}.present"), *z3.Ints(f"{name}.type {name}.tid {name}.error")]) for name in "xy"
     ]
@@ -198,12 +197,12 @@ def obligations(semantics: Semantics) -> Iterator[Obligation]:
 
 
 def _prelude(function: Callable[..., object]) -> list[ast.stmt]:
-    """The statements before the first loop."""
+    """Return the statements before the first loop."""
     return list(takewhile(lambda node: not isinstance(node, ast.For), source_of(function).tree.body))
 
 
 def _behind(fold: Fold, domain: Sequence[Truth]) -> Iterator[Obligation]:
-    """What follows the last loop answers alike."""
+    """Yield the obligations that the code after the last loop treats equivalent states alike."""
     body = source_of(fold.function).tree.body
     rest = body[body.index(loops(fold.function)[-1]) + 1 :]
     one, other = fold.any_state("one"), fold.any_state("other")

@@ -1,11 +1,11 @@
-"""Wrong versions of a program, made mechanically: what checks must notice if they check anything.
+"""Generating and loading mutants of a module.
 
     for mutant in mutate(resolve).mutants:
-        wrong = load(mutant)  # a module like the original, which stays as it is
+        wrong = load(mutant)  # a separate module; the original is unchanged
         wrong.resolve(...)
 
-The text of a mutant differs from the original's in one place. It is registered with linecache, so that tracebacks,
-inspect and the lifter read the text that really runs.
+A mutant differs from the original in one place. Its text is registered with linecache, so that tracebacks, inspect and
+the lifter see the code that runs.
 """
 
 import ast
@@ -22,10 +22,10 @@ from hammer2_proofs.mutation.operators import Change, changes, scope_of
 
 @dataclass(frozen=True)
 class Mutant:
-    """One wrong version of a module."""
+    """A module with one mutation."""
 
     name: str
-    """``function:line:operator:n``: the same as long as the text of the function and its place are."""
+    """``function:line:operator:n``. It is stable while the function's text and position are."""
     function: str
     """Qualified name of the function that was changed."""
     line: int
@@ -39,20 +39,20 @@ class Mutant:
 
 
 class Mutation(NamedTuple):
-    """All that was done to one module."""
+    """The mutants of one module, and the counts of discarded changes."""
 
     mutants: tuple[Mutant, ...]
-    """In the order of the text."""
+    """In source order."""
     same_text: int
-    """Changes that gave a text that was there already."""
+    """Changes that duplicated an earlier text."""
     same_code: int
     """Changes that gave the byte code of the original or of an earlier mutant."""
     not_compiled: int
-    """Changes that Python refuses as a syntax error."""
+    """Changes that caused a syntax error."""
 
 
 def mutate(module: ModuleType) -> Mutation:
-    """Every mutant of the functions and methods of a module, in the order of its text, none twice."""
+    """Generate all distinct mutants of a module's functions and methods, in source order."""
     file = Path(str(module.__file__))
     text = file.read_text(encoding="utf-8")
     tree = ast.parse(text)
@@ -90,7 +90,7 @@ def mutate(module: ModuleType) -> Mutation:
 
 
 def load(mutant: Mutant) -> ModuleType:
-    """The mutant as a module of its own. The original, and whoever has imported it, are not touched."""
+    """Load a mutant as a separate module, leaving the original and its importers unchanged."""
     file = f"<{mutant.module}, mutant {mutant.name}>"
     linecache.cache[file] = (len(mutant.text), None, mutant.text.splitlines(keepends=True), file)
     module = ModuleType(mutant.module, mutant.description)
@@ -100,13 +100,13 @@ def load(mutant: Mutant) -> ModuleType:
 
 
 def bare(code: CodeType) -> CodeType:
-    """Byte code without names of files and numbers of lines: equal for programs that run alike, step by step."""
+    """Strip file names and line numbers from byte code, so that equal programs compare equal."""
     constants = tuple(bare(c) if isinstance(c, CodeType) else c for c in code.co_consts)
     return code.replace(co_filename="", co_firstlineno=1, co_linetable=b"", co_consts=constants)
 
 
 def edited(text: str, change: Change) -> str:
-    """The text after a change. Positions of nodes count bytes of UTF-8."""
+    """Apply a change to the text. Node positions count UTF-8 bytes."""
     data = text.encode()
     starts = [0]
     for line in data.splitlines(keepends=True):
@@ -125,19 +125,19 @@ def edited(text: str, change: Change) -> str:
 
 
 def _around(text: str, statement: ast.stmt) -> tuple[int, int]:
-    """How many characters of a module stand before one of its statements, decorators included, and after it."""
+    """Count the characters before and after a top-level statement, including its decorators."""
     lines = text.splitlines(keepends=True)
     first = min(node.lineno for node in (statement, *getattr(statement, "decorator_list", ())))
     return sum(map(len, lines[: first - 1])), sum(map(len, lines[statement.end_lineno :]))
 
 
 def _code(text: str, before: int, after: int) -> CodeType:
-    """Of one statement of a module: what stands around it stays the same, and need not be compiled again and again."""
+    """Compile one top-level statement. The rest of the module is unchanged and need not be recompiled."""
     return bare(compile(text[before : len(text) - after], "", "exec", dont_inherit=True))
 
 
 def _functions(statement: ast.stmt) -> Iterator[tuple[str, ast.FunctionDef | ast.AsyncFunctionDef]]:
-    """The functions of a statement with their qualified names, in the order of the text."""
+    """Yield a statement's functions with their qualified names, in source order."""
 
     def below(node: ast.AST, prefix: str) -> Iterator[tuple[str, ast.FunctionDef | ast.AsyncFunctionDef]]:
         for child in ast.iter_child_nodes(node):

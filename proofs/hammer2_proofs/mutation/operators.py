@@ -1,7 +1,6 @@
-"""What can be done to one piece of a program to make it a wrong one: the mutation operators.
+"""The mutation operators.
 
-Each operator looks at one node of the syntax tree and yields changes: small edits of the text, with a sentence that
-says what was done. Nothing here knows what the program is for.
+Each takes one node of the syntax tree and yields small text edits with their descriptions.
 """
 
 import ast
@@ -43,7 +42,7 @@ class Edit(NamedTuple):
 
 
 class Change(NamedTuple):
-    """One thing done to a program."""
+    """One mutation."""
 
     operator: str
     line: int
@@ -53,21 +52,21 @@ class Change(NamedTuple):
 
 @dataclass(frozen=True)
 class Scope:
-    """A function, and what its file says outside of it."""
+    """A function and the facts about its module that the operators need."""
 
     definition: ast.FunctionDef | ast.AsyncFunctionDef
     namespace: Mapping[str, object]
     """The globals that the function runs with."""
     attributes: Mapping[str, frozenset[str]]
-    """Which attributes the file reads from a variable of each name."""
+    """The attributes that the module reads from each variable name."""
     mentioned: Mapping[str, frozenset[str]]
-    """Which members of each enumeration, and under "" which global integers, the file mentions."""
+    """The enumeration members that the module mentions, and its global integers under ""."""
 
 
 def scope_of(
     definition: ast.FunctionDef | ast.AsyncFunctionDef, tree: ast.Module, namespace: Mapping[str, object]
 ) -> Scope:
-    """What the operators need to know about a function's surroundings."""
+    """Collect the facts about a function's module."""
     attributes: dict[str, set[str]] = {}
     mentioned: dict[str, set[str]] = {"": set()}
     for node in ast.walk(tree):
@@ -87,13 +86,13 @@ def scope_of(
 
 
 def changes(scope: Scope) -> Iterator[Change]:
-    """Everything that the operators do to one function, in the order of its text; inner functions are left out."""
+    """Yield all mutations of one function in source order, excluding nested functions."""
     found = [change for node in _nodes(scope.definition) for operator in OPERATORS for change in operator(node, scope)]
     yield from sorted(found, key=lambda change: change.line)
 
 
 def _nodes(definition: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[ast.AST]:
-    """The nodes of a function that run when it is called, parents before children."""
+    """Yield the nodes that run when a function is called, parents first."""
     yield definition
     yield from (x for x in (*definition.args.defaults, *definition.args.kw_defaults) if x)
 
@@ -125,13 +124,13 @@ def _is_enumeration(thing: object) -> bool:
 
 
 def _shown(node: ast.AST) -> str:
-    """A node on one short line."""
+    """Format a node on one short line."""
     text = " ".join(ast.unparse(node).split())
     return f"`{text}`" if len(text) <= 70 else f"`{text[:67]}...`"
 
 
 def _text(new: ast.expr, old: ast.AST) -> str:
-    """The new expression in the old one's place, in parentheses where a neighbour could otherwise bind tighter."""
+    """Unparse a replacement expression, with parentheses where precedence requires them."""
     text = ast.unparse(new)
     bare = isinstance(new, ast.Name | ast.Constant | ast.Attribute | ast.Call) or (
         isinstance(new, ast.Compare) and isinstance(old, ast.Compare)
@@ -144,7 +143,7 @@ def _became(operator: str, old: ast.expr, new: ast.expr) -> Change:
 
 
 def _logical(node: ast.AST) -> Iterator[ast.expr]:
-    """The conditions that a node asks for."""
+    """Yield the conditions that a node tests."""
     match node:
         case ast.If(test=test) | ast.IfExp(test=test) | ast.While(test=test) | ast.Assert(test=test):
             yield test
@@ -155,7 +154,7 @@ def _logical(node: ast.AST) -> Iterator[ast.expr]:
 
 
 def _alternatives(name: str, names: Sequence[str], mentioned: frozenset[str]) -> list[str]:
-    """Names to confuse one with: those that the file mentions too, and the two neighbours (in a ring)."""
+    """Return replacements for a name: those that the module also mentions, and its two cyclic neighbours."""
     i = names.index(name)
     near = {names[i - 1], names[(i + 1) % len(names)]}
     return [other for other in names if other != name and (other in mentioned or other in near)]
@@ -165,7 +164,7 @@ def _alternatives(name: str, names: Sequence[str], mentioned: frozenset[str]) ->
 
 
 def comparison(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """A comparison operator becomes every other one of its kind."""
+    """Replace a comparison operator with each other one of its kind."""
     if isinstance(node, ast.Compare):
         for k, op in enumerate(node.ops):
             for other in next((kind for kind in COMPARISONS if type(op) in kind), ()):
@@ -175,7 +174,7 @@ def comparison(node: ast.AST, _: Scope) -> Iterator[Change]:
 
 
 def connective(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """``and`` becomes ``or`` and the other way round; one operand is left out."""
+    """Swap ``and`` with ``or``, or drop one operand."""
     if isinstance(node, ast.BoolOp):
         other = ast.Or() if isinstance(node.op, ast.And) else ast.And()
         yield _became("connective", node, ast.BoolOp(other, node.values))
@@ -185,7 +184,7 @@ def connective(node: ast.AST, _: Scope) -> Iterator[Change]:
 
 
 def negation(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """A ``not`` goes, or one comes before a condition or an operand (for a comparison that is another operator)."""
+    """Remove a ``not``, or add one to a condition or operand that is not a comparison."""
     if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Not):
         yield _became("not removed", node, node.operand)
     for condition in (*_logical(node), *(node.values if isinstance(node, ast.BoolOp) else ())):
@@ -194,14 +193,14 @@ def negation(node: ast.AST, _: Scope) -> Iterator[Change]:
 
 
 def forced_condition(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """A condition is always true, or never; a while is never entered."""
+    """Replace a condition with True or False. A while condition only becomes False."""
     for condition in _logical(node):
         for value in (False,) if isinstance(node, ast.While) else (True, False):
             yield _became("forced condition", condition, ast.Constant(value))
 
 
 def forced_answer(node: ast.AST, scope: Scope) -> Iterator[Change]:
-    """A function that answers yes or no always gives the same answer there."""
+    """Replace a Boolean function's return value with True or False."""
     returns = scope.definition.returns
     if isinstance(node, ast.Return) and node.value and isinstance(returns, ast.Name) and returns.id == "bool":
         for value in (True, False):
@@ -212,7 +211,7 @@ def forced_answer(node: ast.AST, scope: Scope) -> Iterator[Change]:
 
 
 def constant(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """An integer is one more or one less, a truth value the other one, a string empty."""
+    """Change an integer by one, invert a bool, or empty a string."""
     if isinstance(node, ast.Constant):
         others: tuple[bool | int | str, ...] = ()
         if isinstance(node.value, bool):
@@ -226,7 +225,7 @@ def constant(node: ast.AST, _: Scope) -> Iterator[Change]:
 
 
 def named_constant(node: ast.AST, scope: Scope) -> Iterator[Change]:
-    """A member of an enumeration becomes another one; a named integer becomes another one of the file."""
+    """Replace an enumeration member or a named integer with another."""
     match node:
         case ast.Attribute(value=ast.Name(id=name), attr=member) if _is_enumeration(scope.namespace.get(name)):
             members = list(getattr(scope.namespace[name], "__members__", {}))
@@ -238,7 +237,7 @@ def named_constant(node: ast.AST, scope: Scope) -> Iterator[Change]:
 
 
 def field(node: ast.AST, scope: Scope) -> Iterator[Change]:
-    """A field of a record becomes another one of the same type: the record that has all that the file reads from it."""
+    """Replace a record's field with another of the same type. The record type is inferred from the fields read."""
     match node:
         case ast.Attribute(value=ast.Name(id=variable), attr=name, ctx=ast.Load()) if variable not in scope.namespace:
             records = [
@@ -254,7 +253,7 @@ def field(node: ast.AST, scope: Scope) -> Iterator[Change]:
 
 
 def argument_order(node: ast.AST, scope: Scope) -> Iterator[Change]:
-    """Two arguments of a known function, or two fields of a new record, that could be of one type change places."""
+    """Swap two arguments of compatible types in a call of a known function or record class."""
     if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
         types = _parameter_types(scope.namespace.get(node.func.id))
         given = [(k, types[k]) for k, x in enumerate(node.args[: len(types)]) if not isinstance(x, ast.Starred)]
@@ -266,7 +265,7 @@ def argument_order(node: ast.AST, scope: Scope) -> Iterator[Change]:
 
 
 def _parameter_types(function: object) -> list[frozenset[object]]:
-    """What each positional parameter may be: its annotation's alternatives, an enumeration of integers being int."""
+    """Return the possible types of each positional parameter, treating integer enumerations as int."""
     if isinstance(function, type) and hasattr(function, "_fields"):
         hints = get_type_hints(function)
         names = list(function._fields)
@@ -285,7 +284,7 @@ def _parameter_types(function: object) -> list[frozenset[object]]:
 
 
 def arithmetic(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """An operator of numbers or bits becomes another one, or one of its operands is all that is left."""
+    """Replace an arithmetic or bitwise operator, or keep only one operand."""
     match node:
         case ast.BinOp(left=left, op=op, right=right):
             for other in ARITHMETIC.get(type(op), ()):
@@ -305,7 +304,7 @@ def _instead(operator: str, node: ast.stmt, new: ast.stmt) -> Change:
 
 
 def augmented_assignment(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """An augmented assignment gets another operator, or none."""
+    """Replace the operator of an augmented assignment, or make it a plain assignment."""
     if isinstance(node, ast.AugAssign):
         for other in ARITHMETIC.get(type(node.op), ()):
             yield _instead("augmented assignment", node, ast.AugAssign(node.target, other(), node.value))
@@ -313,7 +312,7 @@ def augmented_assignment(node: ast.AST, _: Scope) -> Iterator[Change]:
 
 
 def deletion(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """A statement, or a branch of several, is left out; an elif goes when its condition is never true."""
+    """Delete a statement or a whole branch. An elif is covered by ``forced_condition``."""
     for name in BLOCKS:
         block = getattr(node, name, None)
         if not isinstance(block, list):
@@ -330,7 +329,7 @@ def deletion(node: ast.AST, _: Scope) -> Iterator[Change]:
 
 
 def loop_end(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """A ``continue`` becomes ``break`` and the other way round."""
+    """Swap ``continue`` and ``break``."""
     if isinstance(node, ast.Continue):
         yield _instead("loop end", node, ast.Break())
     elif isinstance(node, ast.Break):
@@ -338,7 +337,7 @@ def loop_end(node: ast.AST, _: Scope) -> Iterator[Change]:
 
 
 def case_order(node: ast.AST, _: Scope) -> Iterator[Change]:
-    """Two neighbouring branches of a match change places: each is taken where the other was."""
+    """Swap the patterns of two adjacent cases of a match."""
     if isinstance(node, ast.Match):
         for one, other in pairwise(node.cases):
             edits = (

@@ -1,4 +1,4 @@
-"""Mutants that the tests did not notice once, kept in data/survivors.json so that they can be made again."""
+"""Mutants that survived the tests, stored in data/survivors.json so that they can be recreated."""
 
 import importlib
 import json
@@ -15,22 +15,22 @@ KEPT: Final = DATA / "survivors.json"
 
 
 class Place(NamedTuple):
-    """Lines of a function, and what they became: the same wherever they stand, and whatever is edited elsewhere."""
+    """A mutation identified by its text, so that edits elsewhere do not affect it."""
 
     module: str
     function: str
     before: str
-    """With a line above and one below, for the same may stand in a function twice."""
+    """The changed lines with one line of context, because they may occur twice in the function."""
     after: str
 
     @property
     def difference(self) -> list[str]:
-        """For people, line by line."""
+        """The change as a line diff."""
         return [line for line in ndiff(self.before.splitlines(), self.after.splitlines()) if not line.startswith("?")]
 
 
 def place_of(mutant: Mutant) -> Place:
-    """By which it is found again."""
+    """Return the text that identifies a mutant."""
     original = Path(str(importlib.import_module(mutant.module).__file__)).read_text(encoding="utf-8")
     old, new = ([line.strip() for line in text.splitlines()] for text in (original, mutant.text))
     above = _alike(old, new)
@@ -40,25 +40,25 @@ def place_of(mutant: Mutant) -> Place:
 
 
 def _alike(one: Sequence[str], other: Sequence[str]) -> int:
-    """With how many equal lines both begin."""
+    """Count the equal leading lines."""
     return sum(1 for _ in takewhile(lambda lines: lines[0] == lines[1], zip(one, other, strict=False)))
 
 
 def kept(file: Path) -> dict[Place, str]:
-    """All survivors, each with the reason why it cannot show, or nothing."""
+    """Return the stored survivors, each with the reason why it is unobservable, if known."""
     entries = json.loads(file.read_text(encoding="utf-8")) if file.exists() else []
     return {Place(*(entry[name] for name in Place._fields)): entry["reason"] for entry in entries}
 
 
 def keep(mutants: Iterable[Mutant], file: Path) -> None:
-    """Add some to those that are known."""
+    """Add mutants to the stored survivors."""
     every = dict.fromkeys(map(place_of, mutants), "") | kept(file)
     entries = [{**place._asdict(), "reason": reason} for place, reason in sorted(every.items())]
     file.write_text(json.dumps(entries, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
 
 
 def made_again(places: Collection[Place]) -> Mapping[Place, Mutant]:
-    """The mutants at these places; those are left out whose text has changed."""
+    """Recreate the mutants at these places, except those whose source has changed."""
     modules = [importlib.import_module(name) for name in sorted({place.module for place in places})]
     mutants = {place_of(mutant): mutant for module in modules for mutant in mutate(module).mutants}
     return {place: mutants[place] for place in places if place in mutants}

@@ -1,9 +1,10 @@
-"""Runs every program against every answer of the layer below, up to bounds, and says what held.
+"""Run every test program against every answer of the chain layer, up to bounds.
 
     python -m hammer2_proofs.operations [MOST_BAD [SHARE]]
 
-MOST_BAD: answers in one run that are not the good day's, at most. One in SHARE of the cases with this bound gets the
-last of them; by night, with 1, all do.
+A "bad" answer is a fault, or any other answer but the usual one. MOST_BAD limits the bad answers in one run. Only one
+in
+SHARE of the cases gets the full limit; the others get one less.
 """
 
 import sys
@@ -20,7 +21,7 @@ MOST_BAD = 2
 SHARE = 4
 
 MOST_QUESTIONS = frozenset({"climb", "use the parent"})
-"""Programs that ask so much that not every run can be made even on one node."""
+"""Programs with too many choices to explore completely, even on one node."""
 MANY_QUESTIONS = MOST_QUESTIONS | {
     "create during a scan",
     "snapshot",
@@ -31,7 +32,7 @@ MANY_QUESTIONS = MOST_QUESTIONS | {
     "delete two",
     *(f"{write} under a parent that is behind" for write in UNDER_A_PARENT),
 }
-"""Programs that ask so much that not every run can be made on two nodes, or show something only on three."""
+"""Programs with too many choices to explore completely on two nodes, or that need three."""
 VARIANTS = frozenset(
     {
         "use the parent",
@@ -55,18 +56,18 @@ VARIANTS = frozenset(
         *(f"{write} under a parent that is behind" for write in UNDER_A_PARENT),
     }
 )
-"""Programs that vary others: where not every run is made, those with one bad answer are."""
+"""Variations of other programs. Unless explored completely, they get one bad answer."""
 AGAIN = "no PFS"
-"""One node again, without a PFS: programs that ask much are not run in all ways there, too."""
+"""The one-node world without a PFS, on which programs with many choices are not explored completely."""
 PAIRS = frozenset({"two masters", "a master and a slave", "two masters, an indirect block on one"})
-"""Worlds of two nodes on which every run of the other programs is made."""
+"""The two-node worlds on which the other programs are explored completely."""
 UP_AGAIN_AND_AGAIN = frozenset(
     {
         ("scan", "two masters, an indirect block on one"),
         ("scan without locks", "two masters, an indirect block on one"),
     }
 )
-"""Programs with a small world where they ask too much all the same: each step goes up, and asks at every lock."""
+"""Small cases that still have too many choices, because every step of the scan ascends and relocks."""
 MUCH_LIKE_OTHERS = frozenset(
     {
         "a slave and a master",
@@ -77,13 +78,13 @@ MUCH_LIKE_OTHERS = frozenset(
         "three masters with a count of 0, the last is ahead",
     }
 )
-"""Worlds that are others with their nodes in another order, or one more: one bad answer shows what that changes."""
+"""Worlds that reorder or extend others. They get one bad answer."""
 LATE_AND_BAD = frozenset({"three masters", "a master and a slave", "two soft masters"})
-"""Worlds on which a member may be late and an answer bad in the same run; on more of them by night."""
+"""The worlds on which a run may have both a late member and a bad answer."""
 
 
 def is_small(case: Case) -> bool:
-    """Whether all runs of a case are made: on one node, once, and on some pairs if the program does not ask much."""
+    """Return whether a case is explored completely."""
     if (case.program_name, case.world_name) in UP_AGAIN_AND_AGAIN:
         return False
     if len(case.world.specs) == 1:
@@ -92,15 +93,15 @@ def is_small(case: Case) -> bool:
 
 
 def varies_another(case: Case) -> bool:
-    """Whether its program, or its world, is much like another one."""
+    """Return whether a case's program or world is a variation of another."""
     return case.program_name in VARIANTS or case.world_name in MUCH_LIKE_OTHERS
 
 
 def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
-    """Run them. Returns the exit status: 0 if all held and every answer was given, else 1."""
+    """Run all cases. Return 0 if every rule held and every possible answer was given, else 1."""
 
     def up_to(bad: int, some: Sequence[Case], coverage: Coverage) -> list[Counterexample]:
-        """With one bad answer less where it is not the turn of a case."""
+        """Search one in ``share`` of the cases with ``bad`` bad answers, and the rest with one less."""
         rest = [case for n, case in enumerate(some) if n % share]
         return [*search(some[::share], REPAIRED_2, bad, coverage), *search(rest, REPAIRED_2, max(bad - 1, 0), coverage)]
 
@@ -135,7 +136,7 @@ def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
 @click.argument("most_bad", type=click.IntRange(min=0), default=MOST_BAD)
 @click.argument("share", type=click.IntRange(min=1), default=SHARE)
 def command(most_bad: int, share: int) -> None:
-    """Run them, and end with that status."""
+    """Run all cases and exit with the result."""
     sys.exit(main(most_bad, share))
 
 

@@ -1,4 +1,4 @@
-"""A client that uses the operations as their callers may, on the model, and judges what it gets by the claims."""
+"""A client that calls the modifying operations on the model, and checks their results against the claims."""
 
 from dataclasses import replace
 
@@ -29,20 +29,20 @@ from hammer2_spec.vocabulary import (
 __all__ = ["Client", "Violation"]
 
 KEYBITS = 1
-"""Of what a client creates or renames."""
+"""The keybits of created and renamed elements."""
 
 
 def _state(chain: Chain) -> tuple[tuple[object, ...], bytes | None]:
-    """What a write may change of a chain; its data, too, if it is there."""
+    """Return the parts of a chain that a write may change, including its data if loaded."""
     fields = replace(chain.bref), chain.bytes, chain.flags, chain.error, chain.parent
     return fields, None if chain.data is None else bytes(chain.data)
 
 
 class Client(Reader):
-    """Each operation that modifies something, with what it promises, beside those that do not."""
+    """Adds checked versions of the modifying operations to Reader."""
 
     def _about_to_write(self, cluster: Cluster, under: Cluster | None = None) -> Write:
-        """A write to a cluster, under a parent if it needs one."""
+        """Record the state before a write to a cluster, under a parent if it needs one."""
         decides = self.who_decides(cluster)
         granted = CLUSTER_WROK & cluster.flags & (CLUSTER_WROK if under is None else under.flags)
         above = None if under is None else {node.number for node, _ in self.deciding(under, decides)}
@@ -56,14 +56,14 @@ class Client(Reader):
     def _judge_left_alone(self, write: Write) -> None:
         for chain, (fields, content) in write.others.items():
             now, content_now = _state(chain)
-            same = now == fields and content_now in (None, content)  # it may have left, and been unlocked
+            same = now == fields and content_now in (None, content)  # it may have left and been unlocked
             self.demand(same, "What may not be written is left alone", f"chain {chain.id} of node {chain.hmp}")
 
     def _judge_enough(self, write: Write, done: int, rule: str) -> None:
         self.demand(done >= self.needed(write.decides), rule, f"{done} nodes")
 
     def modify(self, cluster: Cluster, flags: int = 0) -> bool:
-        """Make writable; False if that fails."""
+        """Check modify, and return whether it succeeded."""
         follows, write = cluster.slot_of(cluster.focus), self._about_to_write(cluster)
         error = self.perform(modifying.modify, cluster, flags)
         self.passes_on("modify", flags)
@@ -79,7 +79,7 @@ class Client(Reader):
         return True
 
     def modify_ip(self, cluster: Cluster, number: int = 0) -> bool:
-        """Make an inode's cluster writable; False if that fails."""
+        """Check modify_ip, and return whether it succeeded."""
         inode = self.model.inodes[number]
         inode.flags = InodeFlag.MTIME
         follows, write = cluster.slot_of(cluster.focus), self._about_to_write(cluster)
@@ -101,7 +101,7 @@ class Client(Reader):
         return True
 
     def edit(self, cluster: Cluster, offset: int, byte: int, *, clear_embedded: bool = False) -> bool:
-        """What callers do: edit the focus's data, then modsync."""
+        """Edit the focus's data and check modsync. Return whether it succeeded."""
         self.demand(self.perform(data.wdata, cluster) is cluster.focus, "wdata is the focus's")
         focus = cluster.focus
         assert focus is not None  # noqa: S101 - modify succeeded
@@ -151,7 +151,7 @@ class Client(Reader):
         self.demand(chain.data[: chain.bytes] == expected[: chain.bytes], rule)
 
     def set_check(self, cluster: Cluster, check: int) -> None:
-        """setmethod_check, on what was modified."""
+        """Check setmethod_check on a modified cluster."""
         before, may = {chain: chain.bref.methods for _, chain in cluster.members()}, self.may_be_written(cluster)
         self.perform(accessors.setmethod_check, cluster, check)
         for _, chain in cluster.members():
@@ -160,7 +160,7 @@ class Client(Reader):
             self.demand(chain.bref.methods == expected, "setmethod_check is for every chain that is written")
 
     def resize(self, parent: Cluster, cluster: Cluster, nradix: int) -> bool:
-        """Resize; False if that fails."""
+        """Check resize, and return whether it succeeded."""
         inode = self.model.inodes[0]
         follows, write = cluster.slot_of(cluster.focus), self._about_to_write(cluster, parent)
         elsewhere = sum(parent.array[n.number].chain not in (None, c.parent) for n, c in self.deciding(cluster))
@@ -188,7 +188,7 @@ class Client(Reader):
         pfs: Pfs | None = None,
         flags: int = Insert.PFSROOT,
     ) -> Cluster | None:
-        """A new element, or the supplied one attached; None if that fails. pfs: the transaction's."""
+        """Check create, and return its cluster or None. ``pfs`` is the transaction's PFS."""
         follows = parent.slot_of(parent.focus)
         attached = [] if supplied is None else [chain for _, chain in supplied.members()]
         old, write = len(self.model.chains), self._about_to_write(parent if supplied is None else supplied, parent)
@@ -235,7 +235,7 @@ class Client(Reader):
         return cluster
 
     def delete(self, parent: Cluster | None, cluster: Cluster, flags: int = Delete.NOSTATS) -> bool:
-        """Delete; False if that fails."""
+        """Check delete, and return whether it succeeded."""
         follows = cluster.slot_of(cluster.focus)
         follows_above = None if parent is None else parent.slot_of(parent.focus)
         write, may = self._about_to_write(cluster, parent), self.may_be_written(cluster)
@@ -274,7 +274,7 @@ class Client(Reader):
         return True
 
     def rename(self, parent: Cluster, cluster: Cluster, key: int | None) -> bool:
-        """Attach a deleted element under a key, its own if None; False if that fails."""
+        """Check rename of a deleted element, which keeps its key if ``key`` is None. Return whether it succeeded."""
         before, write = {chain: chain.bref for _, chain in cluster.members()}, self._about_to_write(cluster, parent)
         follows, follows_above = cluster.slot_of(cluster.focus), parent.slot_of(parent.focus)
         error = self.perform(topology.rename, parent, cluster, 2, None if key is None else (key, KEYBITS))
@@ -295,7 +295,7 @@ class Client(Reader):
         return True
 
     def overtake(self, top: Cluster, write: str, cluster: Cluster) -> None:
-        """A write under a parent that a node has not locked yet, and perhaps cannot; nobody waits for that node."""
+        """Check a write under a parent that a late node has not locked yet, without waiting for that node."""
         error: int = Error.INCOMPLETE
         decides, needed = self.who_decides(cluster), self.needed(self.who_decides(cluster))
         with self.behind():
@@ -337,7 +337,7 @@ class Client(Reader):
         return error
 
     def snapshot(self, cluster: Cluster) -> bool:
-        """Freeze; False if that fails."""
+        """Check snapshot, and return whether it succeeded."""
         old = [set(node.elements(node.super_root)) for node in self.model.nodes]
         write = self._about_to_write(cluster)
         able = self.needed(write.decides) if write.decides in ALONE else len(self.deciding(cluster))
@@ -368,7 +368,7 @@ class Client(Reader):
         holders = set()
         for node, chains in made:
             for chain in chains:
-                if node.super_root.error or chain in stuck:  # it failed there, and could not be taken back
+                if node.super_root.error or chain in stuck:  # it failed on this node and could not be undone
                     continue
                 if self.model.types[node.number] == write.decides:
                     holders.add(node)

@@ -1,4 +1,4 @@
-"""Runs one operation on the model and judges what must hold after any, and what the world's facts are."""
+"""Runs operations on the model, checks the rules common to all of them, and computes the expected results."""
 
 from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -27,7 +27,7 @@ from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error
 
 
 class Violation(AssertionError):
-    """Something that the claims do not allow: the sentence that is broken, and where it was seen."""
+    """A rule was violated. It names the rule and the operation."""
 
     def __init__(self, rule: str, operation: str, detail: str = "") -> None:
         super().__init__(f"{rule} - but not after {operation}{': ' if detail else ''}{detail}")
@@ -36,44 +36,44 @@ class Violation(AssertionError):
 
 
 class Observer(Protocol):
-    """Whoever wants to know what a client does."""
+    """Receives a client's operations as they run."""
 
     def begins(self, operation: str, args: dict[str, object]) -> None:
-        """An operation begins."""
+        """Note the start of an operation."""
 
     def ends(self, result: object) -> None:
-        """It has returned this."""
+        """Note its result."""
 
     def fails(self, end: Exception) -> None:
-        """It has come to no good end."""
+        """Note its exception."""
 
 
 class Nobody:
-    """An observer that does not look."""
+    """An observer that ignores everything."""
 
     def begins(self, operation: str, args: dict[str, object]) -> None:
-        """Nothing."""
+        """Do nothing."""
 
     def ends(self, result: object) -> None:
-        """Nothing."""
+        """Do nothing."""
 
     def fails(self, end: Exception) -> None:
-        """Nothing."""
+        """Do nothing."""
 
 
 def is_cluster(result: object) -> TypeGuard[Cluster]:
-    """Whether something is a cluster."""
+    """Return whether a value is a cluster."""
     return isinstance(result, Cluster)
 
 
 @cache
 def parameters(operation: Callable[..., Any]) -> list[str]:
-    """The names of an operation's parameters."""
+    """Return the names of an operation's parameters."""
     return list(signature(operation).parameters)
 
 
 ALONE: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
-"""Whose word holds alone (C37-C39), the first one before the others."""
+"""The types that decide without a quorum (C37-C39), in order of precedence."""
 
 
 ALWAYS: Final = (
@@ -82,47 +82,47 @@ ALWAYS: Final = (
     rules.slots_beyond_nchains_are_empty,
     rules.no_slot_holds_a_released_chain,
 )
-"""What every cluster obeys at any time."""
+"""The invariants of every cluster."""
 
 
 class Write(NamedTuple):
-    """A write that is about to be made."""
+    """The state before a write."""
 
     decides: int
-    """The PfsType of those whose word holds."""
+    """The PfsType of the deciding members."""
     granted: int
-    """The bits of WROK that all clusters have which it needs."""
+    """The WROK bits that all clusters involved have."""
     able: int
-    """How many members that decide are fit for it."""
+    """The number of deciding members that can take the write."""
     others: Mapping[Chain, tuple[tuple[object, ...], bytes | None]]
-    """The members that may not be written, as they are."""
+    """The state of the members that must not be written."""
 
 
 @lru_cache(maxsize=4096)
 def specified(slots: tuple[Slot, ...], nmasters: int | None) -> Verdict:
-    """What the specification of resolve says."""
+    """Return the specified verdict."""
     return specification.resolve(slots, nmasters, None, 0, REPAIRED)
 
 
 class Heard(Straight):
-    """The straight runner, and a note of who leaves a cluster."""
+    """A sequential runner that logs the members that leave a cluster."""
 
     def __init__(self, chains: ChainLayer, semantics: Semantics, notes: list[tuple[object, ...]]) -> None:
         super().__init__(chains, semantics)
         self._notes = notes
 
     def left(self, chain: Chain) -> None:
-        """As Runner.left."""
+        """Log that a member has left."""
         self._notes.append(("left", chain))
 
 
 class Judge:
-    """One who performs operations and is told what they broke."""
+    """Performs operations and checks the rules after each."""
 
     slot_by_slot = True
-    """Whether a node begins with what it is asked when the one in the slot before has ended."""
+    """Whether each node starts its step only after the previous slot's has ended."""
     unread_leave = False
-    """Whether members that cannot be read leave their cluster at the next decision."""
+    """Whether unreadable members leave their cluster at the next decision."""
 
     def __init__(self, specs: Sequence[NodeSpec], nmasters: int | None, semantics: Semantics, chooser: Chooser) -> None:
         self.model = Model(specs, nmasters, chooser)
@@ -136,23 +136,23 @@ class Judge:
         self.doing = "nothing"
         self._broken = False
         self.bad = 0
-        """How many answers of the layer below in the last operation were not the good day's."""
+        """The number of bad answers from the chain layer during the last operation."""
 
     # ---- performing
 
     def demand(self, holds: object, rule: str, detail: str = "") -> None:
-        """Raises Violation, with the rule as a sentence, unless it holds."""
+        """Raise Violation for the rule unless it holds."""
         if not holds:
             self._broken = True
             raise Violation(rule, self.doing, detail)
 
     def obeys(self, rule: Callable[[Any], bool], cluster: Cluster) -> None:
-        """The rule, a sentence of the specification, holds for the cluster."""
+        """Raise Violation unless the cluster obeys a rule of the specification."""
         if not rule(cluster):
             self.demand(False, " ".join((rule.__doc__ or "").split()), f"cluster {cluster.id}")
 
     def perform(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
-        """Run one operation, and judge what must hold after any."""
+        """Run one operation, and check the common rules."""
         before, clusters = self.bad_answers(), {*self.model.clusters}
         given = [arg for arg in args if is_cluster(arg)]
         members = [(cluster, [item.chain for item in cluster.array]) for cluster in given]
@@ -162,7 +162,7 @@ class Judge:
         result = self.do(operation, *args)
         for rule in frame.violations(result) if frame else ():
             self.demand(False, rule)
-        for cluster, chains in members[:1] if operation is lookups.next else members:  # which is given another element
+        for cluster, chains in members[:1] if operation is lookups.next else members:  # next refills its second cluster
             self._judge_who_is_reported(cluster, chains)
         self.bad = self.bad_answers() - before
         made = {cluster.id for cluster in (result if isinstance(result, tuple) else (result,)) if is_cluster(cluster)}
@@ -172,7 +172,7 @@ class Judge:
         return result
 
     def _judge_who_is_reported(self, cluster: Cluster, before: Sequence[Chain | None]) -> None:
-        """Whoever fails is removed from the cluster, and queued for resynchronization (C81)."""
+        """Check that every member that left the cluster was queued for resynchronization (C81)."""
         if cluster.refs == 0:
             return
         for i, was in enumerate(before):
@@ -181,7 +181,7 @@ class Judge:
                 self.demand(was.hmp in reported, "Who leaves a cluster is reported, to be resynchronized", f"{i}")
 
     def do(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
-        """Run one operation, and judge only how it ends."""
+        """Run one operation, and check only that it ends normally."""
         self.doing = operation.__name__
         names = parameters(operation)
         if names[0] == "on":
@@ -211,32 +211,32 @@ class Judge:
         return Violation(rule, self.doing, str(end).splitlines()[0])
 
     def behind(self) -> AbstractContextManager[None]:
-        """While this lasts, who is late stays late from operation to operation; afterwards all are judged."""
+        """Keep late members late across the operations in the block, and check the rules afterwards."""
         return nullcontext()
 
     def run(self, operation: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401 - whatever it returns
-        """What an operation returns."""
-        assert isinstance(self.on, Straight)  # noqa: S101 - others run otherwise
+        """Run an operation's coroutine and return its result."""
+        assert isinstance(self.on, Straight)  # noqa: S101 - subclasses with other runners override this
         return self.on.run(operation)
 
-    def had_answered(self, cluster: Cluster, i: int) -> bool:  # noqa: ARG002 - here all do
-        """Whether member i had answered when the cluster was decided in the last operation."""
+    def had_answered(self, cluster: Cluster, i: int) -> bool:  # noqa: ARG002 - all members answer here
+        """Return whether member i had answered when the last operation resolved the cluster."""
         return True
 
-    def was_late(self, i: int) -> bool:  # noqa: ARG002 - here nobody is
-        """Whether member i of any cluster had not answered at some decision of the last operation."""
+    def was_late(self, i: int) -> bool:  # noqa: ARG002 - no member is late here
+        """Return whether member i of any cluster was late for some decision of the last operation."""
         return False
 
     def bad_answers(self) -> int:
-        """How many answers of the layer below were not the good day's so far."""
+        """Count the chain layer's bad answers so far."""
         return sum(n for (question, answer), n in self.model.given.items() if answer != QUESTIONS[question][0])
 
     def noted(self, what: str) -> list[tuple[object, ...]]:
-        """What the layer below has noted of that kind in the last operation: the arguments."""
+        """Return the arguments of the model's log entries of one kind from the last operation."""
         return [tuple(arguments) for kind, *arguments in self.model.notes if kind == what]
 
     def passes_on(self, what: str, *arguments: object) -> None:
-        """The calls of that kind in the last operation were made with these arguments, which the caller gave."""
+        """Check that the last operation passed the caller's arguments on to all calls of one kind."""
         noted = self.noted(what)
         self.demand(
             all(each == arguments for each in noted), "What the caller asks for is passed on", f"{what}: {noted}"
@@ -244,11 +244,11 @@ class Judge:
 
     @property
     def sound(self) -> bool:
-        """Nothing was wrong so far."""
+        """Whether no rule has been violated."""
         return not self._broken
 
     def judge(self) -> None:
-        """Every reference and lock belongs to exactly one cluster; every cluster is sound."""
+        """Check that every reference and lock belongs to exactly one cluster, and that the invariants hold."""
         refs: dict[Chain, int] = {}
         locks: dict[Chain, int] = {}
         for cluster in self.model.clusters.values():
@@ -267,36 +267,36 @@ class Judge:
                 self.demand(False, "Every lock taken is released exactly once", where)
 
     def is_gone(self, cluster: Cluster, last: bool) -> None:
-        """Judge a cluster of which a reference was given back; last: there was no other."""
+        """Check a cluster after a reference was dropped. ``last``: it was the only one."""
         freed = cluster.id in self.model.freed
         self.demand(last == freed, "The last reference, and no other, destroys the cluster")
         left = cluster.focus is not None or any(item.chain is not None for item in cluster.array)
         self.demand(not freed or not left, "A destroyed cluster refers to nothing")
 
-    # ---- the world's facts
+    # ---- expected results
 
     def type_in(self, cluster: Cluster, i: int) -> int:
-        """The PfsType of a member: without a PFS, a super-root."""
+        """Return a member's PfsType, which is SUPROOT without a PFS."""
         return PfsType.SUPROOT if cluster.pmp is None else self.model.types[i]
 
     def verdict_on(self, cluster: Cluster) -> Verdict:
-        """What the specification of resolve says of the members that have answered, by the tids of their inodes."""
+        """Return the specified verdict on the members that have answered, using their inodes' tids."""
         slots = [ABSENT] * cluster.nchains
         for i, chain in cluster.members():
             slots[i] = Slot(True, self.type_in(cluster, i), self.tid(chain), chain.error)
         return specified(tuple(slots), None if cluster.pmp is None else self.nmasters)
 
     def who_decides(self, cluster: Cluster) -> int:
-        """The PfsType of those whose word holds: soft masters, else soft slaves, super-roots, masters."""
+        """Return the deciding PfsType: soft master, soft slave, super-root or master, in that order."""
         there = {self.model.types[i] for i, _ in cluster.members()}
         return next((pfs_type for pfs_type in ALONE if pfs_type in there), PfsType.MASTER)
 
     def needed(self, pfs_type: int = PfsType.MASTER) -> int:
-        """How many members of the type that decides are enough: a quorum of masters, one of any other type."""
+        """Return how many deciding members are needed: a quorum of masters, or one of any other type."""
         return majority(self.nmasters) if pfs_type == PfsType.MASTER and self.nmasters is not None else 1
 
     def deciding(self, cluster: Cluster, pfs_type: int | None = None) -> list[tuple[Node, Chain]]:
-        """The members whose word holds: of the type that decides, without error, masters at the tid of a quorum."""
+        """Return the error-free members of the deciding type. Masters must be at the quorum's tid."""
         wanted = self.who_decides(cluster) if pfs_type is None else pfs_type
         nodes, types = self.model.nodes, self.model.types
         sound = [(nodes[i], c) for i, c in cluster.members() if types[i] == wanted and not c.error]
@@ -307,43 +307,43 @@ class Judge:
         return [(node, chain) for node, chain in sound if self.tid(chain) == agreed]
 
     def tid(self, chain: Chain) -> int:
-        """The tid of the inode that a chain is, or is a block table of."""
+        """Return the tid of a chain or, for a block table, of its inode."""
         return self.inode_of(chain).bref.mirror_tid
 
     def is_out_of_the_pfs(self, chain: Chain | None) -> bool:
-        """Whether a chain belongs to the super-root topology, and the world's PFS is below it."""
+        """Return whether a chain belongs to the super-root topology above the world's PFS."""
         return chain is not None and chain.pmp is self.model.spmp
 
     def inode_of(self, chain: Chain) -> Chain:
-        """The inode that a chain is, or is a block table of."""
+        """Return the inode above a block table, or else the chain itself."""
         while chain.bref.type == BrefType.INDIRECT and chain.parent is not None:
             chain = chain.parent
         return chain
 
     def enough(self, cluster: Cluster) -> bool:
-        """Whether enough members are there whose word holds."""
+        """Return whether the cluster has enough deciding members."""
         return len(self.deciding(cluster)) >= self.needed(self.who_decides(cluster))
 
     def speaks(self, cluster: Cluster, chain: Chain) -> bool:
-        """Whether a member's word counts: of those that decide alone, the focus's does."""
+        """Return whether a member's answer counts. Among members that decide alone, only the focus's does."""
         return self.who_decides(cluster) == PfsType.MASTER or chain is cluster.focus
 
     def may_be_read(self, cluster: Cluster) -> list[int]:
-        """The members that a decision on the cluster lets be read."""
+        """Return the members that the specified verdict allows to be read."""
         flags, types = self.verdict_on(cluster).flags, self.model.types
         hard = (PfsType.MASTER, PfsType.SLAVE, PfsType.SUPROOT) if flags & ClusterFlag.RDHARD else ()
         soft = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE) if flags & ClusterFlag.RDSOFT else ()
         return [i for i, c in cluster.members() if types[i] in (*hard, *soft) and self.standing(cluster, c)]
 
     def may_be_written(self, cluster: Cluster) -> list[Chain]:
-        """The members that a decision on the cluster lets be written."""
+        """Return the members that the specified verdict allows to be written."""
         flags = self.verdict_on(cluster).flags
         types: set[int] = {PfsType.MASTER, PfsType.SUPROOT} if flags & ClusterFlag.WRHARD else set()
         types |= {PfsType.SOFT_MASTER} if flags & ClusterFlag.WRSOFT else set()
         return [chain for pfs_type in sorted(types) for _, chain in self.deciding(cluster, pfs_type)]
 
     def standing(self, cluster: Cluster, chain: Chain) -> bool:
-        """Whether a member counts by the world's facts: no error, and soft, or at the tid of an error-free majority."""
+        """Return whether a member is trustworthy: error-free, and soft or at the tid of an error-free majority."""
         pfs_type = self.type_in(cluster, self.model.node_of(chain).number)
         if chain.error or pfs_type in SOFT_AND_SUPROOT:
             return not chain.error
@@ -352,7 +352,7 @@ class Judge:
         return pfs_type in (PfsType.MASTER, PfsType.SLAVE) and len(masters) >= self.needed() and self.tid(chain) in tids
 
     def first_of_quorum(self, cluster: Cluster, beg: int, end: int) -> tuple[bool, Chain | None]:
-        """Whether it is agreed what the first element of the range is, and which: a quorum's, or the focus's own."""
+        """Return whether the deciding members agree on the first element of a range, and that element."""
         answers: Counter[object] = Counter()
         found: dict[object, Chain | None] = {}
         decides = self.who_decides(cluster)
@@ -367,7 +367,7 @@ class Judge:
         return bool(agreed), found[agreed[0]] if agreed else None
 
     def first_of(self, node: Node, parent: Chain, beg: int, end: int) -> Chain | None:
-        """The first element of a range under a chain of a node; a file with embedded data is its own element."""
+        """Return a node's first element in a range. A file with embedded data is its own element."""
         inode = self.inode_of(parent)
         if inode.data is not None and inode.data[0x051] & 1:
             return inode
@@ -375,22 +375,22 @@ class Judge:
         return next((c for c in held if beg < c.bref.key + 2**c.bref.keybits and c.bref.key <= end), None)
 
     def anywhere(self, key: int) -> bool:
-        """Whether any node has an element with this key."""
+        """Return whether any node has an element with this key."""
         return any(chain.bref.key == key for node in self.model.nodes for chain in node.elements())
 
     def holders(self, key: int, pfs_type: int) -> int:
-        """Nodes of that type, masters at the true tid, that hold an element with this key."""
+        """Count the nodes of a type that hold this key. Masters must be at the majority's tid."""
         true_tid, types = self.model.true_tid(), self.model.types
         nodes = [n for n in self.model.nodes if types[n.number] == pfs_type]
         nodes = [n for n in nodes if pfs_type != PfsType.MASTER or n.spec.tid == true_tid]
         return sum(any(c.bref.key == key for c in node.elements()) for node in nodes)
 
-    # ---- what holds of a cluster after certain operations
+    # ---- checks after particular operations
 
     def judge_resolved(self, cluster: Cluster, follows: int | None = None) -> None:
-        """A cluster that was resolved is what the specification says of its members.
+        """Check a resolved cluster against the specification.
 
-        follows: the slot whose member shall be the focus, if it is as good as the one that resolve chooses.
+        follows: the slot that must be the focus if it is as good as the one that resolve chooses.
         """
         self.obeys(rules.what_is_locked_holds_its_chains_locked, cluster)
         verdict = self.verdict_on(cluster)
@@ -423,19 +423,19 @@ class Judge:
             )
 
     def judge_unservable(self, cluster: Cluster) -> None:
-        """A cluster that was refused could not be served."""
+        """Check that a refused cluster really could not be served."""
         self.demand(self.verdict_on(cluster).error, "A cluster whose quorum, or soft member, responds can be locked")
 
     def judge_usable(self, cluster: Cluster) -> None:
-        """Its chains are locked, and if it has no error it has a focus."""
+        """Check that a cluster's chains are locked, and that it has a focus or an error."""
         self.obeys(rules.what_is_locked_holds_its_chains_locked, cluster)
         self.obeys(rules.without_an_error_there_is_a_focus_without_error, cluster)
         self.obeys(rules.an_error_grants_no_access, cluster)
 
     def judge_new(self, cluster: Cluster, like: Cluster, refs: int = 1, *, is_above: bool = False) -> None:
-        """A cluster made from another one is for the same PFS and has a slot for each of its members.
+        """Check that a derived cluster has the PFS and the slots of its source.
 
-        is_above: it may be that of a super-root instead, which is above the PFS.
+        is_above: it may instead be a cluster of super-roots above the PFS.
         """
         above = is_above and any(self.is_out_of_the_pfs(chain) for _, chain in cluster.members())
         rule = "A cluster belongs to the PFS of the one that it is made from, or to none above it"
@@ -446,14 +446,14 @@ class Judge:
         )
 
     def judge_refused(self, cluster: Cluster, error: int, write: "Write") -> None:
-        """A write fails only when it may not be made, and says why."""
+        """Check that a failed write really was impossible, and that it reported the cause."""
         fit = write.able - self.bad >= self.needed(write.decides)
         self.demand(not fit, "A write succeeds where a quorum of nodes is fit for it", f"{write.able} are")
         self.demand(not cluster.flags & write.granted, "A write fails only where a quorum cannot be written")
         self.demand(error == (cluster.error or Error.INCOMPLETE), "A write that fails says why", f"error {error}")
 
     def flags_are_kept(self, before: int, cluster: Cluster, *, locked: bool) -> None:
-        """Of the flags that are no verdict, none but LOCKED has changed, and that one as it must."""
+        """Check that LOCKED is as expected, and that no other flag outside the verdict has changed."""
         others = ~(CLUSTER_ZFLAGS | ClusterFlag.LOCKED)
         self.demand(rules.is_locked(cluster) == locked, "LOCKED says whether a cluster is locked")
         self.demand(cluster.flags & others == before & others, "Flags that are no verdict stay", f"{cluster.flags:#x}")

@@ -1,8 +1,7 @@
-"""A client whose nodes answer by themselves, one of them later than all others: what it is told, and the judgement.
+"""A client whose nodes answer asynchronously, with one node later than the others.
 
-The bodies of the operations are those that the straight runner performs. Here they go on when enough nodes have
-answered, and the node that is late does what it was asked when the operation has ended. Then everything has to be as
-it would be otherwise, but that the late member had no part in what was decided.
+The operations continue once enough nodes have answered, and the late node catches up after each one. The same rules
+must hold as under the sequential runner, except that the late member takes no part in decisions.
 """
 
 from collections import Counter
@@ -23,26 +22,26 @@ from hammer2_spec.vocabulary import PfsType
 
 ME = "client"
 ONE_BY_ONE = "snapshot"
-"""The operation that goes from node to node, and waits for each: it waits until a node that hangs is disconnected."""
+"""The operation that waits for each node in turn, so a hung node blocks it until it is disconnected."""
 CLIMBING = "parent"
-"""The one that may come to super-roots, which decide alone."""
+"""The operation that may reach super-roots, which decide alone."""
 
 
 def last(events: Sequence[Event]) -> Event:
-    """The nodes in the reverse of the slots' order."""
+    """Choose the last event, so that nodes run in reverse slot order."""
     return events[-1]
 
 
 class LateClient(Client):
     """A client of a cluster in which one node is late in every operation."""
 
-    slot_by_slot = False  # but in the order in which everybody's questions came (hammer2_cluster.runners.node)
+    slot_by_slot = False  # nodes follow the common order of requests instead (hammer2_cluster.runners.node)
     unread_leave = True
 
     def __init__(
         self, specs: Sequence[NodeSpec], nmasters: int | None, semantics: Semantics, chooser: Chooser, late: int
     ) -> None:
-        """late: which node; where there is none of that number, another one in each operation."""
+        """Make node ``late`` the late one. If there is no such node, the late one rotates with each operation."""
         super().__init__(specs, nmasters, semantics, chooser)
         self._sim = Simulation(len(specs), instant_answers=True)
         self.on = on = self._sim.client(ME, self.model, semantics)
@@ -51,13 +50,13 @@ class LateClient(Client):
         self._begun = 0
         self._is_behind = False
         self._given: list[Cluster] = []
-        """The clusters that the operation is about."""
+        """The operation's cluster arguments."""
         self._verdicts: dict[int, Verdict] = {}
-        """Of the clusters that the last operation has decided, by id: what the specification said of them then."""
+        """The specified verdict for each cluster at the time that the last operation resolved it, by id."""
         self._were_late: dict[int, list[int]] = {}
-        """Who had not answered then."""
+        """The members that were late at that time."""
         self._were_ever_late: set[int] = set()
-        """Who had not when any cluster was decided; a search that goes up decides on the parent twice."""
+        """The members that were late for any decision. An ascending search resolves its parent twice."""
         tell_the_late = on.decided
 
         def decided(cluster: Cluster) -> None:
@@ -66,22 +65,22 @@ class LateClient(Client):
             self._were_ever_late.update(cluster.late())
             tell_the_late(cluster)
 
-        on.decided = decided  # type: ignore[method-assign]  # what a decision does is watched
+        on.decided = decided  # type: ignore[method-assign]  # to observe each decision
 
     def perform(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
-        """As Judge.perform."""
+        """Run and check one operation, recording its decisions."""
         self._verdicts.clear()
         self._were_late.clear()
         self._were_ever_late.clear()
         return super().perform(operation, *args)
 
     def do(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
-        """As Judge.do."""
+        """Run one operation, recording its cluster arguments."""
         self._given = [arg for arg in args if is_cluster(arg)]
         return super().do(operation, *args)
 
     def run(self, operation: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401 - whatever it returns
-        """The operation, while one node does nothing unless it is waited for; then that node catches up."""
+        """Run an operation while one node is stalled unless it is awaited, then let that node catch up."""
         sim = self._sim
         count = len(self.model.nodes)
         sim.stalled = {self._late if self._late < count else (self._late + self._begun) % count}
@@ -97,7 +96,7 @@ class LateClient(Client):
         return sim.result(ME)
 
     def _can_be_spared(self) -> bool:
-        """Whether all is well, and of each cluster of this operation a quorum of like masters is not late."""
+        """Return whether there is no fault, and each cluster has an agreeing quorum without the late node."""
         nodes, stalled = self.model.nodes, self._sim.stalled
         if self.doing == ONE_BY_ONE or self.bad_answers() or not SOFT_AND_SUPROOT.isdisjoint(self.model.types):
             return False
@@ -118,7 +117,7 @@ class LateClient(Client):
 
     @contextmanager
     def behind(self) -> Iterator[None]:
-        """As Judge.behind."""
+        """Keep the late node late across the operations in the block, and check the rules afterwards."""
         self._is_behind = True
         yield
         self._is_behind = False
@@ -126,13 +125,13 @@ class LateClient(Client):
         self.judge()
 
     def verdict_on(self, cluster: Cluster) -> Verdict:
-        """What the specification said of a cluster when it was decided, or says now if it was not."""
+        """Return the specified verdict as of the cluster's last decision, or else as of now."""
         return self._verdicts.get(cluster.id) or super().verdict_on(cluster)
 
     def had_answered(self, cluster: Cluster, i: int) -> bool:
-        """As Judge.had_answered."""
+        """Return whether member i had answered when the cluster was resolved."""
         return i not in self._were_late.get(cluster.id, ())
 
     def was_late(self, i: int) -> bool:
-        """As Judge.was_late."""
+        """Return whether member i was late for any decision of the last operation."""
         return i in self._were_ever_late

@@ -44,7 +44,7 @@ class OperationsMachine(RuleBasedStateMachine):
         self.child: Cluster | None = None
         self.after = 0
         self.held = 0
-        """References to the parent beside the first one."""
+        """The number of extra references to the parent."""
         self.copies: list[Cluster] = []
 
     def _usable_parent(self, *, exclusive: bool = False) -> bool:
@@ -75,7 +75,7 @@ class OperationsMachine(RuleBasedStateMachine):
             self._let_child_go()
         self.shared = False
         self.parent = self.client.open(self.older)
-        if self.parent is not None and self.child is not None:  # go where the child is
+        if self.parent is not None and self.child is not None:  # move the parent to the child's block
             key = rules.chains_of(self.child)[0].bref.key
             same, self.after = self.client.lookup(self.parent, key, key)
             if same is not None:

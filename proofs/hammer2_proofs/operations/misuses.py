@@ -1,6 +1,6 @@
-"""Calls that break a contract: what the KKASSERTs are for, which stand where the original has them, repaired or not.
+"""Calls that violate a precondition, to test that the original's KKASSERTs are still in place.
 
-Whoever runs the operations with their contracts sees a violated contract instead; these calls are made without.
+They bypass the contracts, which would otherwise report the violation first.
 """
 
 from collections.abc import Callable, Coroutine
@@ -18,7 +18,7 @@ from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, Resolve
 
 TOP = object()
-"""The locked cluster of two masters."""
+"""A placeholder for the locked cluster of two masters."""
 Act = Callable[[Client, Cluster], None]
 
 
@@ -35,10 +35,10 @@ class Misused(NamedTuple):
     sentence: str
     act: Act
     outcome: str
-    """How it ends, or what is printed; empty if nothing comes of it."""
+    """The expected crash or log message. Empty if the call has no effect."""
 
     def wrong_in(self) -> str | None:
-        """None if it ends, or is reported, as the original does it."""
+        """Return None if the call ends or logs as in the original, and "" otherwise."""
         client = Client((NodeSpec(), NodeSpec()), 2, REPAIRED, Script())
         top = client.top()
         client.lock(top)
@@ -140,7 +140,7 @@ def _half_modified(client: Client, top: Cluster) -> None:
 
 
 def _with_a_null(operation: Callable[..., Any], *args: object) -> Act:
-    """One of two clusters is missing: the other one takes the place of TOP."""
+    """Return a call with these arguments, in which TOP stands for the locked cluster."""
 
     def act(client: Client, top: Cluster) -> None:
         call(client, operation, client.on, *(top if arg is TOP else arg for arg in args))
@@ -217,4 +217,4 @@ MISUSES = [
         for operation in (accessors.type, accessors.modified, accessors.bref, data.rdata, data.wdata)
     ),
 ]  # fmt: skip
-"""One call for each condition that the original asserts, and for each pointer that it follows unseen."""
+"""One call for each condition that the original asserts, and for each pointer that it does not check."""

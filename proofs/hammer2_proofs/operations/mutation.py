@@ -1,8 +1,9 @@
-"""Mechanical mutants of the operations: does a judge notice each wrong version of the code that it runs?
+"""Mutation testing of the operations.
 
-A judge has cases, each of which is well as things are. A mutant counts against a judge if it changes what is left of
-the operations under that judge's semantics (hammer2_proofs.operations.specialised). It is given those cases that come
-by the changed line, the simplest first, and the first that is not well any more kills it.
+A Judge is a set of test cases that all pass on the real code. A mutant counts against it only if it changes code that
+is live under the judge's semantics (see ``specialised``). The mutant runs the cases that cover its line, simplest
+first,
+until one fails.
 """
 
 import ast
@@ -32,35 +33,35 @@ from hammer2_proofs.support.isolation import Died, apart
 from hammer2_spec.semantics import Semantics
 
 PATIENCE_SECONDS: Final = 60
-"""CPU time after which a mutant is stopped: it is dead then if it ran one case for this long, else it lives."""
+"""CPU time after which the remaining cases are skipped, and the mutant is reported as stopped."""
 CASE_SECONDS: Final = 5
-"""CPU time for one case; those that end take milliseconds."""
+"""CPU time after which one case kills the mutant. Normal cases take milliseconds."""
 MEMORY_BYTES: Final = 4 * 2**30
 
 
 class Judge(Protocol):
-    """Whoever may notice a mutant."""
+    """A set of test cases that may kill mutants."""
 
     name: str
     semantics: Semantics
     straight: bool
-    """Whether it runs the operations on the straight runner alone."""
+    """Whether it uses only the sequential runner."""
 
     def parts(self) -> Mapping[str, int]:
-        """What its cases are, one kind after the other, and where each kind ends."""
+        """Return the kinds of its cases in order, each with the index at which it ends."""
 
     def count(self) -> int:
-        """How many cases it has."""
+        """Return the number of cases."""
 
     def wrong_in(self, case: int) -> str | None:
-        """Run one case: the operation that is wrong, empty if that is not known, or None if all is well.
+        """Run one case. Return None if it passes, or else the wrong operation's name ("" if unknown).
 
-        It may raise anything where an operation is wrong.
+        A wrong operation may also raise any exception.
         """
 
 
 class Outcome(Enum):
-    """What became of a mutant."""
+    """The classification of a mutant."""
 
     KILLED = "killed"
     ALIVE = "survived"
@@ -68,61 +69,61 @@ class Outcome(Enum):
 
 
 class Fate(NamedTuple):
-    """What became of a mutant, and by which case."""
+    """The result for one mutant, and the case that killed it."""
 
     mutant: Mutant
     outcome: Outcome
     case: int | None
     tried: int
     operation: str = ""
-    """In which it was noticed, if that is known."""
+    """The operation in which it was detected, if known."""
 
 
 class StoppedError(BaseException):
-    """A case takes too long. No Exception: nothing between here and the case shall catch it."""
+    """A case timed out. This is not an Exception, so that the code under test cannot catch it."""
 
 
 def code_of(semantics: Semantics, roots: Sequence[str], *, straight: bool = True) -> Code:
-    """The operations as they are left under one semantics, for judges of one runner. roots: their names."""
+    """Return the live code of the operations named in ``roots``, for one semantics and kind of runner."""
     return Code({name: text_of(module) for name, module in modules().items()}, semantics, roots, straight=straight)
 
 
 def ways_through(code: Code) -> set[Way]:
-    """Every way that its branches can go."""
+    """Return every branch direction in the live code."""
     return {way for module, functions in code.functions.items() for way in ways_of(module, functions.values())}
 
 
 def belongs_to(mutant: Mutant, code: Code) -> bool:
-    """Whether the mutant changes it."""
+    """Return whether a mutant changes the live code."""
     return code.is_changed_by(mutant.module.rpartition(".")[2], outermost(mutant.function), mutant.text)
 
 
 def outermost(function: str) -> str:
-    """The function or method of a module in which this one is defined."""
+    """Return the top-level function or method that contains this one."""
     owner, _, inner = function.partition(".")
     return f"{owner}.{inner.partition('.')[0]}" if owner[:1].isupper() else owner
 
 
 def mutants() -> list[Mutant]:
-    """Every mutant of the operations, in the order of their text."""
+    """Return every mutant of the operations, in source order."""
     return [mutant for module in modules().values() for mutant in mutate(module).mutants]
 
 
-# ---------------------------------------------------------------- which cases come by which line
+# ---------------------------------------------------------------- coverage
 
 
 @dataclass(frozen=True)
 class Coverage:
-    """Where the cases of a judge come by."""
+    """The coverage of a judge's cases."""
 
     ways: frozenset[Way]
-    """Every way that was gone."""
+    """The branch directions taken."""
     cases: Mapping[Place, Sequence[int]]
-    """By statement, the cases that come by, in order."""
+    """The cases that reach each statement, in order."""
 
 
 def coverage_of(judge: Judge) -> Coverage:
-    """Run all cases, once, with the operations noting where they go. Raises ValueError if one is broken as it is."""
+    """Run all cases once with coverage probes. Raises ValueError if one fails without any mutation."""
 
     def work() -> tuple[Coverage, int | None]:
         seen: set[Way] = set()
@@ -147,7 +148,7 @@ def coverage_of(judge: Judge) -> Coverage:
 
 @cache
 def _heads(module: str) -> list[tuple[int, int, Place]]:
-    """The statements of a module with their lines; of those that hold others, the lines before these."""
+    """Return a module's statements with their line ranges. For a compound statement, that is its header."""
     found = []
     for function in functions_of(ast.parse(text_of(modules()[module]))).values():
         for node in ast.walk(function):
@@ -160,7 +161,7 @@ def _heads(module: str) -> list[tuple[int, int, Place]]:
 
 
 def cases_for(mutant: Mutant, coverage: Coverage) -> Sequence[int]:
-    """The cases that come by the changed line, in order; where none does, those that enter the function."""
+    """Return the cases that reach the mutated line or, if there are none, its function."""
     module = mutant.module.rpartition(".")[2]
     on_line = [where for first, last, where in _heads(module) if first <= mutant.line <= last]
     if not on_line or not any(where in coverage.cases for where in on_line):
@@ -172,11 +173,11 @@ def cases_for(mutant: Mutant, coverage: Coverage) -> Sequence[int]:
     return sorted({case for where in on_line for case in coverage.cases.get(where, ())})
 
 
-# ---------------------------------------------------------------- judging
+# ---------------------------------------------------------------- running mutants
 
 
 def fate_of(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Fate:
-    """Run the cases in a process in which the mutant stands in the original's place."""
+    """Run the cases in a subprocess in which the mutant replaces the original."""
 
     def work() -> Fate:
         resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
@@ -187,7 +188,7 @@ def fate_of(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Fate:
             try:
                 with cpu_limit(CASE_SECONDS, StoppedError):
                     operation = judge.wrong_in(case)
-            except (Exception, StoppedError):  # noqa: BLE001 - whatever a wrong operation raises, or it does not end
+            except (Exception, StoppedError):  # noqa: BLE001 - a mutant may raise anything, or hang
                 operation = ""
             if operation is not None:
                 return Fate(mutant, Outcome.KILLED, case, tried, operation)

@@ -1,7 +1,7 @@
-"""The operations' functions, replaced where they stand: by mutants, or by copies that note which way they go.
+"""Replacing the operations' code in place, with mutants or with copies that record coverage.
 
-A function keeps its identity and gets other code, so whoever has imported it runs the other code too. The modules that
-are not changed need not be loaded again, and a process that was forked for one mutant is ready at once.
+A function keeps its identity and gets a new code object, so its importers run the new code too. No module needs to be
+reloaded, and a process forked for one mutant is ready at once.
 """
 
 import ast
@@ -17,13 +17,13 @@ from hammer2_proofs.operations.specialised import branch_points, functions_of
 MODULES: Final = (
     "accessors", "life_cycle", "locking", "membership", "modifying", "data", "lookups", "topology", "snapshot",
 )  # fmt: skip
-"""Where the operations are. The decision, which they call, has teeth of its own (`prove --teeth`)."""
+"""The modules of the operations. The decision has its own mutation testing (`prove --mutation`)."""
 STATEMENT_KIND: Final = "statement"
 STATEMENT, BRANCH = "_statement_", "_branch_"
 
 
 class Place(NamedTuple):
-    """A node of the text of a module."""
+    """The location of a syntax node."""
 
     module: str
     line: int
@@ -32,42 +32,42 @@ class Place(NamedTuple):
 
 
 Way = tuple[Place, bool]
-"""A branch and which way it was gone. A statement goes but one way; so does a case of a match."""
+"""A branch and the direction taken. A statement or a match case has only one direction."""
 
 
 def modules() -> dict[str, ModuleType]:
-    """The modules with the operations, by their short names."""
+    """Return the modules of the operations, by short name."""
     return {name: importlib.import_module(f"hammer2_cluster.operations.{name}") for name in MODULES}
 
 
 def text_of(module: ModuleType) -> str:
-    """The text that a module was loaded from."""
+    """Return a module's source."""
     return Path(str(module.__file__)).read_text(encoding="utf-8")
 
 
 def place(module: str, node: ast.AST, kind: str) -> Place:
-    """Where a node is."""
+    """Return a node's location."""
     return Place(module, getattr(node, "lineno", 0), getattr(node, "col_offset", 0), kind)
 
 
 def function_in(namespace: Mapping[str, object], name: str) -> FunctionType:
-    """The function of that qualified name, without its contracts."""
+    """Return the function with this qualified name, without its contracts."""
     owner, _, method = name.rpartition(".")
     found: Any = getattr(namespace[owner], method) if owner else namespace[name]
-    function = unwrap(getattr(found, "fget", found))  # of a property, what it calls
+    function = unwrap(getattr(found, "fget", found))  # a property's getter
     assert isinstance(function, FunctionType)  # noqa: S101 - the name is that of a function in the text
     return function
 
 
 def replace(module: ModuleType, namespace: Mapping[str, object], name: str) -> None:
-    """Let a function of a module run what the function of that name in the other namespace would."""
+    """Give a module's function the code of the function of the same name in ``namespace``."""
     old, new = function_in(vars(module), name), function_in(namespace, name)
     old.__code__ = new.__code__
     old.__defaults__, old.__kwdefaults__ = new.__defaults__, new.__kwdefaults__
 
 
 def run_instead(module: ModuleType, tree: ast.Module, given: Mapping[str, object] | None = None) -> None:
-    """Let all functions of a module run what the tree says. given: more globals for them."""
+    """Give all functions of a module the code in ``tree``, and add ``given`` to its globals."""
     vars(module).update(given or {})
     namespace = dict(vars(module))
     exec(compile(ast.fix_missing_locations(tree), str(module.__file__), "exec"), namespace)  # noqa: S102 - our own text
@@ -76,7 +76,7 @@ def run_instead(module: ModuleType, tree: ast.Module, given: Mapping[str, object
 
 
 class _Noting(ast.NodeTransformer):
-    """Puts a call before each statement and around each condition."""
+    """Inserts a probe before each statement and around each condition."""
 
     def __init__(self, module: str) -> None:
         self._module = module
@@ -86,7 +86,7 @@ class _Noting(ast.NodeTransformer):
         return ast.Call(ast.Name(name, ast.Load()), [ast.Tuple(where, ast.Load()), *more], [])
 
     def note(self, function: ast.AST) -> None:
-        """Change one function."""
+        """Instrument one function."""
         conditions = {(id(node), kind) for node, kind in branch_points(function)}
         self._wanted = {i: [kind for j, kind in conditions if i == j] for i, _ in conditions}
         self.generic_visit(function)
@@ -109,7 +109,7 @@ class _Noting(ast.NodeTransformer):
 
 
 def note_ways(into: set[Way]) -> None:
-    """From now on, let the operations of this process note every statement and branch that they come by."""
+    """Make the operations in this process record every statement and branch that they execute."""
 
     def statement(where: tuple[str, int, int, str]) -> None:
         into.add((Place(*where), True))
@@ -127,7 +127,7 @@ def note_ways(into: set[Way]) -> None:
 
 
 def ways_of(module: str, functions: Iterable[ast.AST]) -> set[Way]:
-    """Every way that the branches of some functions can go."""
+    """Return every branch direction in these functions."""
     ways: set[Way] = set()
     for function in functions:
         for node, kind in branch_points(function):

@@ -1,4 +1,4 @@
-"""Small worlds, and short programs that use every operation as its callers do."""
+"""Small initial clusters ("worlds"), and short programs that use every operation as its callers do."""
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
@@ -55,7 +55,7 @@ WORLDS: dict[str, World] = {
 
 
 def lock(client: Client) -> None:
-    """Lock, look, unlock; lock again by the reference that is left."""
+    """Lock, inspect and unlock a cluster, then lock it again through the remaining reference."""
     top = client.top()
     if client.lock(top):
         client.look(top)
@@ -113,7 +113,7 @@ def never_written(client: Client) -> None:
 
 
 def look_into(client: Client) -> None:
-    """Look into an element as into a directory; one with embedded data holds itself."""
+    """Scan an element as a directory. One with embedded data contains itself."""
     top = client.top()
     if parent := client.open(top):
         found, _ = client.lookup(parent, 2, 2)
@@ -136,7 +136,7 @@ def scan(client: Client) -> None:
 
 
 def scan_by_key(client: Client) -> None:
-    """Scan by lookups that go on at the next key, without locks."""
+    """Scan by lookups that continue at key_next, without locks."""
     top = client.top()
     if parent := client.open(top, Lookup.ALWAYS):
         client.scan(parent, 1, by_key=True, flags=Lookup.NOLOCK)
@@ -195,7 +195,7 @@ def find_and_load(client: Client) -> None:
 
 
 def edit_root(client: Client) -> None:
-    """Change the root inode, and how it is checked."""
+    """Change the root inode and its check algorithm."""
     top = client.top()
     if client.lock(top):
         if client.modify_ip(top, 0) and client.modify_ip(top, 1) and client.edit(top, 0x40, 0x99):
@@ -237,7 +237,7 @@ def _write(client: Client, parent: Cluster, key: int, write: str) -> None:
 
 
 def writes(write: str) -> Program:
-    """A write to an element under a locked parent."""
+    """Return a program that writes to an element under a locked parent."""
 
     def program(client: Client) -> None:
         top = client.top()
@@ -265,7 +265,7 @@ def create(client: Client) -> None:
 
 
 ATTACHING = ("move", "rename")
-"""Writes that attach what was deleted."""
+"""Writes that attach a deleted element."""
 
 
 UNDER_A_PARENT = (*ATTACHING, "delete")
@@ -273,9 +273,9 @@ UNDER_A_PARENT = (*ATTACHING, "delete")
 
 
 def with_an_older_parent(write: str, *, behind: bool = False) -> Program:
-    """Go on under a parent that was made when the PFS had a node less.
+    """Return a program that continues under a parent created when the PFS had one node less.
 
-    behind: instead, the last node has missed what others have written to the parent meanwhile.
+    behind: instead, the last node has missed another client's write to the parent.
     """
 
     def program(client: Client) -> None:
@@ -331,7 +331,7 @@ def with_an_older_parent(write: str, *, behind: bool = False) -> Program:
 
 
 def overtaken(write: str) -> Program:
-    """A write while a node is late."""
+    """Return a program that writes while a node is late."""
 
     def program(client: Client) -> None:
         top = client.top()
@@ -377,7 +377,7 @@ def with_more_references(client: Client) -> None:
 
 
 def scan_on_while_a_node_is_late(client: Client) -> None:
-    """Scan on, under a parent that is locked anew, while a node is late."""
+    """Continue a scan under a relocked parent while a node is late."""
     top = client.top()
     found, after = None, 0
     if parent := client.open(top):
@@ -402,7 +402,7 @@ def delete_without_a_parent(client: Client) -> None:
 
 
 def delete_two(client: Client) -> None:
-    """Delete two elements under one parent, which may fail the first one."""
+    """Delete two elements under one parent, which may fail on the first."""
     top = client.top()
     if parent := client.open(top):
         found = [client.lookup(parent, key, key)[0] for key in (1, 2)]
@@ -415,7 +415,7 @@ def delete_two(client: Client) -> None:
 
 
 def climb(client: Client) -> None:
-    """From a child to its parent, and the child is used again."""
+    """Find a child's parent, then use the child again."""
     top = client.top()
     parent = client.open(top)
     if parent:
@@ -433,7 +433,7 @@ def climb(client: Client) -> None:
 
 
 def climb_out(client: Client) -> None:
-    """From the root of a PFS to what is above it."""
+    """Find the parent of a PFS root."""
     top = client.top()
     if client.lock(top):
         above = client.parent(top)
@@ -445,7 +445,7 @@ def climb_out(client: Client) -> None:
 
 
 def use_the_parent(client: Client) -> None:
-    """From a child to its parent, which is used as it is found."""
+    """Find a child's parent, then use the parent."""
     top = client.top()
     found = None
     if parent := client.open(top):
@@ -459,7 +459,7 @@ def use_the_parent(client: Client) -> None:
                 client.unlock(same)
             if above.error:
                 other = client.copy(above)
-                if client.lock(other):  # what could not be read can be now
+                if client.lock(other):  # an unreadable block may be readable now
                     client.unlock(other)
                 client.drop(other)
                 client.lookup(above, 1, 1)
@@ -472,7 +472,7 @@ def use_the_parent(client: Client) -> None:
 
 
 def freeze(how: int) -> Program:
-    """A snapshot of the root."""
+    """Return a program that snapshots the root."""
 
     def program(client: Client) -> None:
         top = client.top()
@@ -486,7 +486,7 @@ def freeze(how: int) -> Program:
 
 
 def create_and_go_on(client: Client) -> None:
-    """A scan during which an element is created."""
+    """Create an element during a scan."""
     top = client.top()
     if parent := client.open(top):
         found, after = client.lookup(parent, 0, KEY_MAX)
@@ -502,7 +502,7 @@ def create_and_go_on(client: Client) -> None:
 
 
 def overwrite(client: Client) -> None:
-    """Modify what is going to be written as a whole, and was locked without its data."""
+    """Modify a cluster that was locked without its data, in order to overwrite it."""
     top = client.top()
     if client.lock(top, Resolve.NEVER):
         if client.modify(top, Modify.OPTDATA):
@@ -517,7 +517,7 @@ def overwrite(client: Client) -> None:
 
 
 def edit_while_another_locks(client: Client) -> None:
-    """A member that could not be read when the editor locked it can be when another one does."""
+    """Edit while another client's lock loads a member that was unreadable for the editor."""
     top = client.top()
     if client.lock(top):
         client.look(top)
@@ -534,7 +534,7 @@ def edit_while_another_locks(client: Client) -> None:
 
 
 def attach_while_another_looks(client: Client) -> None:
-    """A member that could not be read when the writer locked the directory can be when another one does."""
+    """Attach while another client's lock loads a directory that was unreadable for the writer."""
     top = client.top()
     if parent := client.open(top):
         other = client.open(top)
@@ -554,7 +554,7 @@ def attach_while_another_looks(client: Client) -> None:
 
 
 def look_across(client: Client) -> None:
-    """Look up a key below an indirect block, then the first one behind it, as who writes a file block by block does."""
+    """Look up a key below an indirect block and then the first key after it, as a sequential write does."""
     top = client.top()
     if parent := client.open(top):
         for key in (2, 1 << 62):
@@ -566,7 +566,7 @@ def look_across(client: Client) -> None:
 
 
 def one_chain(client: Client) -> None:
-    """A cluster of one chain."""
+    """Make and release a cluster of one chain."""
     cluster = client.from_chain(client.model.nodes[0].super_root)
     client.unlock(cluster)
 

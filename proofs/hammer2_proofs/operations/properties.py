@@ -1,7 +1,7 @@
-"""The rules as one judge of the operations: runs of the programs on the model, and calls that break a contract.
+"""The operations' rules as a judge for mutation testing: runs of the programs, and precondition violations.
 
-Of the runs that go the same ways through the code, on the same world, only the first few are kept: they are what tells
-right code from wrong, and few enough to be run for each wrong version.
+Of the runs with the same world and the same branch coverage, only the first few are kept. That keeps the set small
+enough to run for every mutant.
 """
 
 from collections import Counter
@@ -16,9 +16,9 @@ from hammer2_proofs.support.isolation import apart
 from hammer2_spec.semantics import REPAIRED_2
 
 MOST_BAD: Final = 1
-"""Answers that are not the good day's, in one run."""
+"""The most bad answers in one run."""
 WORLDS_WITH_MORE_BAD: Final = ("two masters", "three masters")
-"""Where there may be one more."""
+"""The worlds that get one more."""
 LATE_WORLDS: Final = (
     "three masters",
     "three masters, the first lacks a key",
@@ -31,25 +31,25 @@ LATE_WORLDS: Final = (
     "a soft master and a master",
     "two soft masters",
 )
-"""Where members are late, too."""
+"""The worlds that are also run with late members."""
 ALIKE: Final = 2
-"""Runs that are kept of those that go the same ways."""
+"""The number of runs kept for each world and coverage."""
 
 
 class TellingRun(NamedTuple):
-    """A program on a world, and what the layer below answers."""
+    """A case, and the chain layer's answers."""
 
     case: Case
     picks: tuple[int, ...]
 
     def wrong_in(self) -> str | None:
-        """The operation after which a rule is broken."""
+        """Return the operation after which a rule is violated, if any."""
         violation = self.case.run(REPAIRED_2, self.picks)[2]
         return None if violation is None else violation.operation
 
 
 def telling_runs(every: Sequence[Case], most_bad: int) -> list[TellingRun | Misused]:
-    """The runs of these cases that are kept. Found out in a process of its own."""
+    """Select the runs to keep, in a subprocess."""
 
     def work() -> list[tuple[int, tuple[int, ...]]]:
         seen: set[Way] = set()
@@ -69,7 +69,7 @@ def telling_runs(every: Sequence[Case], most_bad: int) -> list[TellingRun | Misu
 
 
 class Properties:
-    """Telling runs, the simplest first, then the misuses, then telling runs with a member that is late."""
+    """The selected runs, simplest first, then the misuses, then the runs with a late member."""
 
     name = "properties"
     semantics = REPAIRED_2
@@ -88,13 +88,13 @@ class Properties:
         self._parts["runs with a member that is late"] = len(self._cases)
 
     def parts(self) -> Mapping[str, int]:
-        """Where each kind of its cases ends."""
+        """Return the index at which each kind of case ends."""
         return self._parts
 
     def count(self) -> int:
-        """Runs and misuses."""
+        """Return the number of cases."""
         return len(self._cases)
 
     def wrong_in(self, case: int) -> str | None:
-        """The operation after which a rule is broken, or in which a misuse is not reported."""
+        """Return the operation that violates a rule or fails to report a misuse, if any."""
         return self._cases[case].wrong_in()

@@ -1,4 +1,4 @@
-"""A client that locks, looks up, scans and reads, and judges what it gets by the claims."""
+"""A client that locks, looks up, scans and reads on the model, and checks the results against the claims."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -27,29 +27,29 @@ from hammer2_spec.vocabulary import (
 EDITED = 0x040
 """The offset of the byte that clients change."""
 SCAN_LIMIT = 12
-"""So many more elements than all nodes hold a scan may find before it is called endless."""
+"""A scan that exceeds the total number of elements by this many counts as endless."""
 
 
 class Before(NamedTuple):
-    """What a search began with."""
+    """The state before a search."""
 
     follows: int | None
     """The slot of the parent's focus."""
     members: tuple[Chain | None, ...]
-    """The parent's, by slot."""
+    """The parent's members, by slot."""
     unread: frozenset[int]
-    """Those that could not be read."""
+    """The slots with an error."""
     there: Mapping[int, lookups.Element | None]
-    """What each member that is asked has first in the range."""
+    """The first element in the range on each member that is asked."""
     is_above: bool
-    """Whether all members are at a directory, or at a block table for all of the range: none has to go up."""
+    """Whether no member needs to ascend, because each is a directory or covers the whole range."""
 
 
 class Reader(Judge):
-    """Each operation that modifies nothing, with what it promises."""
+    """Checked versions of the operations that modify nothing."""
 
     def top(self, nchains: int | None = None) -> Cluster:
-        """The directory as an inode holds it: referenced, not locked. nchains: made when there were so many nodes."""
+        """Return the root directory's cluster, referenced and unlocked, with only ``nchains`` slots if given."""
         nodes = self.model.nodes[:nchains]
         cluster = self.model.kmalloc()
         cluster.pmp, cluster.refs, cluster.nchains = self.model.pfs, 1, len(nodes)
@@ -62,7 +62,7 @@ class Reader(Judge):
     # ---- references and locks
 
     def lock(self, cluster: Cluster, how: int = Resolve.ALWAYS) -> bool:
-        """Lock; False if that fails."""
+        """Check lock, and return whether it succeeded."""
         refs, flags = cluster.refs, cluster.flags
         error = self.perform(locking.lock, cluster, how)
         self.demand(not self.noted("already locked"), "Only a second lock is reported")
@@ -81,7 +81,7 @@ class Reader(Judge):
         return True
 
     def unlock(self, cluster: Cluster) -> None:
-        """Unlock."""
+        """Check unlock."""
         refs, flags = cluster.refs, cluster.flags
         self.perform(locking.unlock, cluster)
         self.demand(not self.noted("not locked"), "Only a second unlock is reported")
@@ -91,20 +91,20 @@ class Reader(Judge):
         self.obeys(rules.an_unlocked_cluster_has_no_focus, cluster)
 
     def ref(self, cluster: Cluster) -> None:
-        """Reference."""
+        """Check ref."""
         refs = cluster.refs
         self.perform(life_cycle.ref, cluster)
         self.demand(cluster.refs == refs + 1, "A reference is one more")
 
     def drop(self, cluster: Cluster) -> None:
-        """Drop."""
+        """Check drop."""
         refs = cluster.refs
         self.perform(life_cycle.drop, cluster)
         self.demand(cluster.refs == refs - 1, "A drop gives back one reference")
         self.is_gone(cluster, last=refs == 1)
 
     def resolve(self, cluster: Cluster) -> None:
-        """Decide again, twice."""
+        """Check resolve, and that it is idempotent."""
         self.perform(locking.resolve, cluster)
         self.judge_resolved(cluster)
         decided = cluster.focus, cluster.error, cluster.flags
@@ -113,7 +113,7 @@ class Reader(Judge):
         self.demand(same, "Resolving twice gives the same")
 
     def copy(self, cluster: Cluster) -> Cluster:
-        """Copy."""
+        """Check copy."""
         new: Cluster = self.perform(life_cycle.copy, cluster)
         self.demand(not rules.is_locked(new), "A copy is not locked")
         self.judge_new(new, cluster)
@@ -124,7 +124,7 @@ class Reader(Judge):
         return new
 
     def from_chain(self, chain: Chain) -> Cluster:
-        """A cluster of one chain of a node, which the caller has referenced and locked."""
+        """Reference and lock a chain, and check from_chain on it."""
         chain.refs += 1
         self.run(self.model.lock(chain, Resolve.ALWAYS | Resolve.NOREF))
         cluster: Cluster = self.perform(life_cycle.from_chain, chain)
@@ -143,7 +143,7 @@ class Reader(Judge):
     # ---- looking up
 
     def open(self, cluster: Cluster, flags: int = 0) -> Cluster | None:
-        """lookup_init."""
+        """Check lookup_init."""
         new: Cluster | None = self.perform(lookups.lookup_init, cluster, flags)
         self.passes_on("lock", Resolve.ALWAYS | (Resolve.SHARED if flags & Lookup.SHARED else 0))
         if new is None:
@@ -156,7 +156,7 @@ class Reader(Judge):
         return new
 
     def close(self, cluster: Cluster | None) -> None:
-        """lookup_done."""
+        """Check lookup_done."""
         self.perform(lookups.lookup_done, cluster)
         if cluster is not None:
             self.is_gone(cluster, last=True)
@@ -181,7 +181,7 @@ class Reader(Judge):
             self.judge_new(found, parent, refs)
             follows = before.follows
             if follows is not None and self.was_late(follows) and self.had_answered(found, follows):
-                follows = parent.slot_of(parent.focus)  # late on the way up, it lost the parent's focus to this one
+                follows = parent.slot_of(parent.focus)  # it was late while ascending, so the focus moved
             self.judge_resolved(found, follows)
         if parent.error and self.verdict_on(parent).error == 0:
             self.demand(parent.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
@@ -201,7 +201,7 @@ class Reader(Judge):
             self.demand(same, "What is found is what a quorum has", where)
 
     def _before(self, parent: Cluster, beg: int, end: int, found: Cluster | None = None) -> Before:
-        """How things stand before a search; for more is asked who has found what was before."""
+        """Record the state before a search. For next, only members that hold the current element are asked."""
         asked = [i for i in self.may_be_read(parent) if found is None or found.array[i].chain is not None]
         firsts = {i: self.first_of(self.model.nodes[i], deref(parent.array[i].chain), beg, end) for i in asked}
         return Before(
@@ -217,7 +217,7 @@ class Reader(Judge):
         )
 
     def _judge_who_left(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
-        """Members leave the parent in consequence of what they found; who has found it is in the result too."""
+        """Check that exactly the outvoted members left the parent, and that the others are in the result."""
         if parent.error:
             return
         follows, _, unread, there, _ = before
@@ -232,7 +232,7 @@ class Reader(Judge):
         for i, was in enumerate(before.members):
             now = parent.array[i].chain
             if was is not None and i not in there and not self.was_late(i):
-                # Where the search went up, who could not be read before was tried again, and may have been asked then.
+                # An ascending search reloads unreadable members, and may then have asked them.
                 is_tried_again = i in unread and self.noted("lock")
                 stays = now is not None or is_tried_again or (self.unread_leave and was.error)
                 self.demand(stays, "Who may not be read is not asked, and stays a member", f"member {i}")
@@ -248,7 +248,7 @@ class Reader(Judge):
     def lookup(
         self, parent: Cluster, beg: int, end: int, flags: int = 0, key_next: int | None = None
     ) -> tuple[Cluster | None, int]:
-        """The first element of a range."""
+        """Check lookup."""
         agreed = self.first_of_quorum(parent, beg, end)
         before = self._before(parent, beg, end)
         variable = beg if key_next is None else key_next
@@ -261,7 +261,7 @@ class Reader(Judge):
             locked = not flags & Lookup.NOLOCK
             self.demand(rules.is_locked(found) == locked, "A result is locked unless NOLOCK is given")
         if not (parent_flags | parent.flags) & CLUSTER_RDOK:
-            agreed = False, None  # whoever cannot be read says nothing
+            agreed = False, None  # an unreadable parent gives no answer
         self._judge_found(parent, found, self._unless_unread(agreed, parent, before, beg, end), before)
         self.judge_usable(parent)
         self._judge_key_next(parent, found, after)
@@ -269,7 +269,7 @@ class Reader(Judge):
         return found, after
 
     def overtake_scan(self, top: Cluster, cluster: Cluster, key_next: int) -> Cluster | None:
-        """The element behind, under a parent that a node is late to lock, and perhaps cannot; nobody waits for it."""
+        """Check next under a parent that a late node has not locked yet, without waiting for that node."""
         beg, bad = rules.chains_of(cluster)[0].bref.key + 1, self.bad_answers()
         agreed, expected = self.first_of_quorum(top, beg, KEY_MAX)
         found: Cluster | None = cluster
@@ -288,7 +288,7 @@ class Reader(Judge):
     def _unless_unread(
         self, agreed: tuple[bool, Chain | None], parent: Cluster, before: Before, beg: int, end: int
     ) -> tuple[bool, Chain | None]:
-        """What the masters agree on that could read their directory: those that could not are out of the parent."""
+        """Recompute the expected answer without the masters that could not read their directory."""
         stayed = [
             item.chain is not None for was, item in zip(before.members, parent.array, strict=True) if was is not None
         ]
@@ -297,7 +297,7 @@ class Reader(Judge):
         return self.first_of_quorum(parent, beg, end)
 
     def _judge_way_up(self, parent: Cluster, found: Cluster | None, before: Before, flags: int) -> None:
-        """Nobody goes up without need; who does holds nothing below the directory that others may have come down to."""
+        """Check that a search ascends only if needed, and then holds no lock that could cause a deadlock."""
         locks = [how for (how,) in self.noted("lock") if isinstance(how, int)]
         self.demand(not (locks and before.is_above), "A search that nobody has to go up for locks nothing above")
         as_asked = all(bool(how & Resolve.SHARED) == bool(flags & Lookup.SHARED) for how in locks)
@@ -308,9 +308,9 @@ class Reader(Judge):
         for waits_for, *held in self.noted("waits") if self.slot_by_slot else ():
             is_safe = waits_for not in directories or (directories | callers).issuperset(held)
             self.demand(is_safe, "Who goes up in a search holds nothing that who comes down may wait for")
-        # On the nodes that were asked before, nothing below the directory is held; on those behind, nothing at all.
+        # On nodes asked earlier, nothing below the directory may be held. On later ones, nothing at all.
         for was, *held in self.noted("goes up") if self.slot_by_slot else ():
-            assert isinstance(was, Chain)  # noqa: S101 - so it was noted
+            assert isinstance(was, Chain)  # noqa: S101 - the model logs a chain
             others = [c for c in held if isinstance(c, Chain) and c.hmp != was.hmp]
             waited_for = [c for c in others if deref(c.hmp) > deref(was.hmp) or c.bref.type == BrefType.INDIRECT]
             self.demand(not waited_for, "Who goes up in a search holds nothing that who comes down may wait for")
@@ -332,13 +332,13 @@ class Reader(Judge):
     def next(
         self, parent: Cluster, cluster: Cluster, end: int, key_next: int, flags: int = 0
     ) -> tuple[Cluster | None, int]:
-        """The element behind."""
+        """Check next."""
         focus = cluster.focus or next((chain for _, chain in cluster.members()), None)
         assert focus is not None  # noqa: S101 - a cluster found has members
         beg = focus.bref.key + 2**focus.bref.keybits
         agreed, before = self.first_of_quorum(parent, beg, end), self._before(parent, beg, end, cluster)
         if any(self.inode_of(chain) is focus for _, chain in parent.members()):
-            agreed, before = (True, None), before._replace(there={})  # a file with embedded data: all that there is
+            agreed, before = (True, None), before._replace(there={})  # embedded data is the only element
         decides = self.who_decides(parent)
         held = [cluster.array[n.number].chain is not None for n, c in self.deciding(parent) if self.speaks(parent, c)]
         if sum(held) < self.needed(decides):
@@ -362,7 +362,7 @@ class Reader(Judge):
     def scan(
         self, parent: Cluster, beg: int = 0, end: int = KEY_MAX, *, by_key: bool = False, flags: int = 0
     ) -> list[int]:
-        """All keys of a range, by next or by lookups that go on at key_next."""
+        """Check a scan of a range, by next or by lookups at key_next, and return its keys."""
         expected = self._keys_of_a_quorum(parent, beg, end)
         embedded = any(c.data is not None and c.data[0x051] & 1 for _, c in parent.members())
         most = SCAN_LIMIT + sum(1 for node in self.model.nodes for _ in node.elements())
@@ -380,7 +380,7 @@ class Reader(Judge):
             else:
                 cluster, after = self.next(parent, cluster, end, after, flags)
         if parent.error == 0 and not embedded:
-            stayed = {*self._keys_of_a_quorum(parent, beg, end)}  # others may delete what was not reached yet
+            stayed = {*self._keys_of_a_quorum(parent, beg, end)}  # others may delete elements ahead of the scan
             self.demand(
                 seen == [key for key in expected if key in stayed or key in seen],
                 "A scan visits every key that a quorum has, once, in order",
@@ -399,7 +399,7 @@ class Reader(Judge):
         return sorted(e.key for e, n in held.items() if n >= self.needed(self.who_decides(parent)))
 
     def parent(self, cluster: Cluster) -> Cluster:
-        """The parent of a locked child."""
+        """Check parent."""
         follows, before = cluster.slot_of(cluster.focus), dict(cluster.members())
         above: Cluster = self.perform(lookups.parent, cluster)
         open_to_others = {child for _, *held in self.noted("waits") for child in held if self.slot_by_slot}
@@ -423,10 +423,10 @@ class Reader(Judge):
     def _judge_directories(
         self, before: Mapping[int, Chain], cluster: Cluster, above: Cluster, follows: int | None
     ) -> bool:
-        """Members of a parent are one directory, a quorum's or the focus's own; False if none agree, and it says so."""
+        """Check that the parent's members are all one directory. Return False if it rightly reports no agreement."""
         there = {i: inode_above(chain) for i, chain in before.items()}
         said = {
-            i: None if inode is self.model.nodes[i].root else lookups.element(inode)  # a node's own name for the PFS
+            i: None if inode is self.model.nodes[i].root else lookups.element(inode)  # a PFS root's key is per node
             for i, inode in there.items()
             if inode is not None and not deref(before[i].parent).error and self.had_answered(above, i)
         }
@@ -435,7 +435,7 @@ class Reader(Judge):
         if follows is not None and self.model.types[follows] in ALONE:
             agreed = [said[follows]] if follows in said else []
         for i, what in said.items() if agreed else ():
-            may_leave = self.unread_leave and before[i].error  # looked at again, it may be unreadable
+            may_leave = self.unread_leave and before[i].error  # reloading it may fail
             stays = above.array[i].chain is not None and (cluster.array[i].chain is not None or may_leave)
             gone = above.array[i].chain is None and cluster.array[i].chain is None
             self.demand(what not in agreed or stays, "Who is in the directory of a quorum stays", f"member {i}")
@@ -450,11 +450,11 @@ class Reader(Judge):
     # ---- reading
 
     def load(self, cluster: Cluster) -> None:
-        """load_async."""
+        """Check load_async."""
         delivered: list[Iocb] = []
         token = object()
         sound = {chain for _, chain in cluster.members() if not chain.error and self.standing(cluster, chain)}
-        sound = {chain for chain in sound if chain.flags & ChainFlag.MODIFIED} or sound  # slaves miss what is written
+        sound = {chain for chain in sound if chain.flags & ChainFlag.MODIFIED} or sound  # slaves lack unflushed writes
         blank = {chain for chain in sound if chain.data is None and chain.flags & ChainFlag.INITIAL}
         ready = {chain for chain in sound if chain.data is not None} | blank
         good = self.model.given["getblk", "data"] + self.model.given["getblk", "data, later"]
@@ -485,7 +485,7 @@ class Reader(Judge):
             self.demand(len(reads) == len(sound), "Every member that may have valid data is read")
 
     def look(self, cluster: Cluster) -> None:
-        """The accessors, on a locked cluster."""
+        """Check the accessors on a locked cluster."""
         focus = cluster.focus
         chains = [chain for _, chain in cluster.members() if not (self.checks_version_2 and chain.error)]
         perform, demand = self.perform, self.demand
@@ -517,5 +517,5 @@ class Reader(Judge):
         demand(self.noted("sleep") == [(focus, 1)], "wait sleeps on the focus for a tick")
 
     def access(self, cluster: Cluster) -> tuple[bool, bool]:
-        """Whether a cluster says that it can be read, and be written."""
+        """Return whether a cluster's flags allow reading, and writing."""
         return bool(cluster.flags & CLUSTER_RDOK), bool(cluster.flags & CLUSTER_WROK)

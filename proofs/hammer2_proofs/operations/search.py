@@ -1,4 +1,4 @@
-"""Every answer that the chain layer may give, a run for each, up to so many answers that are not the good day's."""
+"""Enumeration of the chain layer's answers, with a limit on the "bad" ones: faults and other unusual answers."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -14,15 +14,15 @@ Program = Callable[[Client], None]
 
 
 class Script:
-    """A chooser that follows a script, then gives the good day's answers; it keeps what was asked."""
+    """A chooser that follows a script and then gives fault-free answers. It records the questions."""
 
     def __init__(self, picks: Sequence[int] = ()) -> None:
         self._picks = picks
         self.trail: list[tuple[str, int, int]] = []
-        """Each question, how many answers it has, and which one was given."""
+        """Each question, its number of answers, and the one chosen."""
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
-        """The script's next answer; the good day's, if the question is another one and has no such answer."""
+        """Return the script's next answer, or the fault-free one if the script has ended or does not fit."""
         at = len(self.trail)
         pick = self._picks[at] if at < len(self._picks) and self._picks[at] < len(answers) else 0
         self.trail.append((question, len(answers), pick))
@@ -31,43 +31,43 @@ class Script:
 
 @dataclass(frozen=True)
 class World:
-    """Nodes, and the masters that their PFS has."""
+    """The initial nodes, and pfs_nmasters."""
 
     specs: tuple[NodeSpec, ...]
     nmasters: int | None
-    """None: it has no PFS, and belongs to the super-root topology."""
+    """None if the nodes have no PFS and belong to the super-root topology."""
 
 
 @dataclass(frozen=True)
 class Counterexample:
-    """A program in a world, what the layer below answered, and the sentence that was broken."""
+    """A program, a world and the chain layer's answers, with the rule that they violate."""
 
     program: str
     world: str
     picks: tuple[int, ...]
-    """Which answer was given to each question, in order; the good day's 0 to those that follow."""
+    """The index of the answer to each question, in order. Later questions get 0."""
     answers: tuple[str, ...]
-    """The answers that were not the good day's."""
+    """The bad answers, in words."""
     rule: str
     operation: str
     message: str
 
     def __str__(self) -> str:
-        """In two lines."""
+        """Describe it in two lines."""
         return f"{self.program} on {self.world}; below: {', '.join(self.answers) or 'all is well'}\n  {self.message}"
 
 
 @dataclass
 class Coverage:
-    """What a search went through."""
+    """The coverage of a search."""
 
     runs: int = 0
     given: Counter[tuple[str, str]] = field(default_factory=Counter)
     complete: bool = False
-    """No run was left out for its number of bad answers."""
+    """Whether no run was skipped for having too many bad answers."""
 
     def never_given(self) -> list[tuple[str, str]]:
-        """The answers that the contract permits and that no run gave."""
+        """Return the permitted answers that no run gave."""
         return [(q, answer) for q, answers in QUESTIONS.items() for answer in answers if not self.given[q, answer]]
 
 
@@ -80,10 +80,10 @@ class Case:
     world_name: str
     world: World
     late: int | None = None
-    """The node that answers later than all others; none if all operations go from slot to slot."""
+    """The late node, or None to run the operations sequentially."""
 
     def run(self, semantics: Semantics, picks: Sequence[int] = ()) -> tuple[Client, Script, Violation | None]:
-        """One run by a script: the client as it stands then, what was asked, and what was wrong."""
+        """Run one script. Return the client, the script with its questions, and the violation, if any."""
         script = Script(picks)
         specs, nmasters = self.world.specs, self.world.nmasters
         client = (
@@ -98,7 +98,7 @@ class Case:
         return client, script, None
 
     def counterexample(self, script: Script, violation: Violation) -> Counterexample:
-        """A run that went wrong, as a record."""
+        """Describe a failed run."""
         picks = [pick for _, _, pick in script.trail]
         while picks and picks[-1] == 0:
             picks.pop()
@@ -108,12 +108,12 @@ class Case:
 
 
 def cases(programs: Mapping[str, Program], worlds: Mapping[str, World]) -> list[Case]:
-    """Every program in every world, the simplest worlds first."""
+    """Return every program in every world, simplest worlds first."""
     return [Case(p, program, w, world) for w, world in worlds.items() for p, program in programs.items()]
 
 
 def late_cases(programs: Mapping[str, Program], worlds: Mapping[str, World]) -> list[Case]:
-    """Every program in every world of several nodes, with each node being late, and another one each time."""
+    """Return every program in every multi-node world, with each node late and with a rotating late node."""
     return [
         Case(
             p, program, f"{w}, {f'node {late}' if late < len(world.specs) else 'one after the other'} late", world, late
@@ -125,7 +125,7 @@ def late_cases(programs: Mapping[str, Program], worlds: Mapping[str, World]) -> 
 
 
 class Run(NamedTuple):
-    """What came of one run."""
+    """The result of one run."""
 
     case: Case
     picks: tuple[int, ...]
@@ -136,16 +136,16 @@ class Run(NamedTuple):
 def search(
     every: Sequence[Case], semantics: Semantics, most_bad: int | None, coverage: Coverage
 ) -> Iterator[Counterexample]:
-    """Those of all runs that go wrong."""
+    """Yield the counterexamples among all runs."""
     for run in runs(every, semantics, most_bad, coverage):
         if run.violation is not None:
             yield run.case.counterexample(run.script, run.violation)
 
 
 def runs(every: Sequence[Case], semantics: Semantics, most_bad: int | None, coverage: Coverage) -> Iterator[Run]:
-    """All runs with at most so many answers that are not the good day's; all runs if None.
+    """Yield all runs with at most ``most_bad`` bad answers, or without limit for None.
 
-    The simplest come first: fewest such answers, then the order of the cases, then the earliest answers.
+    They are ordered by the number of bad answers, then by case, then by the position of the answers.
     """
     level: list[tuple[Case, tuple[int, ...]]] = [(case, ()) for case in every]
     bad = 0

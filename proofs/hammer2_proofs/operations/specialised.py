@@ -1,11 +1,9 @@
-"""What is left of the operations under one semantics, and one runner: the switches evaluated, the rest removed.
+"""Partial evaluation of the operations for one semantics and one kind of runner.
 
     code = Code(texts, SEED, roots)
 
-A mutant belongs to a semantics if it changes what is left under it; a branch does if it is still there. So each judge
-answers for the code that it runs, and which code that is follows from the text. Nothing is removed that could be
-noticed: only what the switches rule out, values that nobody reads, and, for judges who run the operations straight on
-from slot to slot, what the straight runner ignores.
+A mutant or branch counts for a semantics only if it affects the code that remains. Only unobservable code is removed:
+branches that the switches rule out, unused values and, for sequential runs, whatever that runner ignores.
 """
 
 import ast
@@ -41,44 +39,44 @@ QUIET: Final = frozenset(
         "sorted",
     }
 )
-"""Functions and methods that change nothing; others are found out."""
+"""Functions and methods known to have no side effects. Others are inferred."""
 UNHEEDED: Final = frozenset({"until", "fills"})
-"""Keywords of ask and tell that the straight runner ignores."""
+"""Keywords of ask and tell that the sequential runner ignores."""
 WAITS: Final = frozenset({"known", "decided"})
-"""Calls of the runner for members that are late; under the straight runner nobody is: `late()` is empty, `owes` 0."""
+"""Runner calls that concern late members. The sequential runner has none: `late()` is empty and `owes` is 0."""
 
 
 @dataclass
 class Facts:
-    """What is known of functions by their names."""
+    """Inferred facts about functions, by name."""
 
     answers: dict[str, ast.Constant] = field(default_factory=dict)
-    """The one value that a function returns, whatever it does."""
+    """Functions that always return one constant."""
     quiet: set[str] = field(default_factory=set)
-    """Functions that change nothing."""
+    """Functions without side effects."""
     idle: set[str] = field(default_factory=set)
-    """Functions of which nothing is left."""
+    """Functions whose body is empty after evaluation."""
     arguments: dict[tuple[str, str], ast.Constant] = field(default_factory=dict)
-    """The one value that all who call a function give for a parameter."""
+    """Parameters for which all callers pass one constant."""
     something: set[str] = field(default_factory=lambda: {"deref"})
-    """Functions that return something, never None."""
+    """Functions that never return None."""
     private: set[str] = field(default_factory=set)
-    """Attributes with a leading underscore that nobody reads."""
+    """Private attributes that are never read."""
 
     def summary(self) -> object:
-        """Something to compare."""
+        """Return a comparable value, to detect the fixpoint."""
         answers, arguments = self.answers.items(), self.arguments.items()
         constants = {name: answer.value for name, answer in answers}, {name: given.value for name, given in arguments}
         return constants, self.quiet, self.idle, self.something, self.private
 
     def is_something(self, node: ast.expr | None) -> bool:
-        """Whether an expression never comes to None, as far as that is known."""
+        """Return whether an expression is known never to be None."""
         if isinstance(node, ast.Await):
             node = node.value
         return isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id in self.something
 
     def is_quiet(self, node: ast.AST | None) -> bool:
-        """Whether the evaluation of an expression changes nothing."""
+        """Return whether an expression has no side effects."""
         if node is None:
             return True
         for inner in ast.walk(node):
@@ -92,7 +90,7 @@ class Facts:
         return True
 
     def value_of(self, node: ast.expr) -> ast.Constant | None:
-        """The constant that an expression comes to."""
+        """Return an expression's constant value, if known."""
         match node:
             case ast.Constant():
                 return node
@@ -109,7 +107,7 @@ class Facts:
         return None
 
     def truth(self, node: ast.expr) -> bool | None:
-        """What a condition comes to whatever its variables hold, if that is known."""
+        """Return a condition's constant truth value, if known."""
         match node:
             case ast.UnaryOp(op=ast.Not(), operand=operand):
                 inner = self.truth(operand)
@@ -130,7 +128,7 @@ BIT_OPERATORS: Final[dict[type[ast.operator], Callable[[int, int], int]]] = {
 
 
 def number_in(node: ast.expr) -> int | None:
-    """The number that a constant of the vocabulary, or several combined bit by bit, come to."""
+    """Evaluate a constant of the vocabulary, or a bitwise combination of them."""
     match node:
         case ast.Constant(value=int() as value) if not isinstance(value, bool):
             return value
@@ -148,7 +146,7 @@ def number_in(node: ast.expr) -> int | None:
 
 
 def _name_of(statement: ast.stmt) -> tuple[str, ast.expr] | None:
-    """The name that a statement binds and its value, if it does nothing else."""
+    """Return the name and value of a simple assignment."""
     match statement:
         case ast.Assign(targets=[ast.Name(id=name)], value=value):
             return name, value
@@ -158,7 +156,7 @@ def _name_of(statement: ast.stmt) -> tuple[str, ast.expr] | None:
 
 
 def _mentioned(node: ast.AST) -> str | None:
-    """The name that an expression is, alone or of a module."""
+    """Return the name of a variable or attribute expression."""
     match node:
         case ast.Name(id=name) | ast.Attribute(attr=name):
             return name
@@ -166,7 +164,7 @@ def _mentioned(node: ast.AST) -> str | None:
 
 
 def returned(function: AnyFunction) -> list[ast.expr | None]:
-    """What the returns of a function return; None where it may come to its end."""
+    """Return a function's return expressions, with None if it can fall off its end."""
     found: list[ast.expr | None] = []
 
     def below(node: ast.AST) -> None:
@@ -181,7 +179,7 @@ def returned(function: AnyFunction) -> list[ast.expr | None]:
 
 
 def one_answer(function: AnyFunction) -> ast.Constant | None:
-    """The constant that a function returns in every case."""
+    """Return the constant that a function always returns, if there is one."""
     values = [value if isinstance(value, ast.Constant) else None for value in returned(function)]
     first = values[0] if values else None
     if first is None or any(value is None or value.value != first.value for value in values):
@@ -190,7 +188,7 @@ def one_answer(function: AnyFunction) -> ast.Constant | None:
 
 
 class _Specialiser(ast.NodeTransformer):
-    """Evaluates the switches, and the names of a function that are bound once, to something known."""
+    """Substitutes the switches, and the local variables that are bound once to a constant."""
 
     def __init__(self, semantics: Semantics, straight: bool, facts: Facts) -> None:
         self._semantics = semantics
@@ -198,7 +196,7 @@ class _Specialiser(ast.NodeTransformer):
         self._facts = facts
         self._known: dict[str, ast.Constant] = {}
         self._something: set[str] = set()
-        """Names that are bound once, to something."""
+        """Names that are bound once, to a value that is not None."""
         self._is_outermost = True
 
     def visit_Attribute(self, node: ast.Attribute) -> ast.AST:
@@ -267,7 +265,7 @@ class _Specialiser(ast.NodeTransformer):
                     yield bound[0], constant
             if isinstance(statement, FUNCTIONS):
                 steps[statement.name] = one_answer(self.visit(copy.deepcopy(statement)))
-            match statement:  # what every step answers is what the fold is given
+            match statement:  # a step's constant result is also the loop's answer
                 case ast.AsyncFor(
                     target=ast.Tuple(elts=[_, ast.Name(id=name)]), iter=ast.Call(args=[_, ast.Name(id=step), *_])
                 ) if stored[name] == 1:
@@ -276,7 +274,7 @@ class _Specialiser(ast.NodeTransformer):
                         yield name, constant
 
     def _block(self, body: Iterable[ast.stmt]) -> list[ast.stmt]:
-        """A block, up to the first statement that ends it."""
+        """Specialise a block, dropping unreachable statements."""
         kept: list[ast.stmt] = []
         for statement in body:
             new = self.visit(statement)
@@ -372,7 +370,7 @@ class _Specialiser(ast.NodeTransformer):
 
 
 class _Sweeper(ast.NodeTransformer):
-    """Removes what nobody reads and what does nothing from one function."""
+    """Removes unused values and statements without effect from one function."""
 
     def __init__(self, function: AnyFunction, facts: Facts) -> None:
         self._facts = facts
@@ -384,7 +382,7 @@ class _Sweeper(ast.NodeTransformer):
         self._unheard = {step: parts for node in ast.walk(function) for step, parts in self._what_nobody_hears(node)}
 
     def _what_nobody_hears(self, node: ast.AST) -> Iterator[tuple[str, frozenset[int] | None]]:
-        """Of a step that is asked once: the parts of its answers that no name that is read is bound to; None: all."""
+        """Yield each step that is used once, with the unused parts of its answer (None for all)."""
         match node:
             case ast.AsyncFor(target=target, iter=ast.Call(args=[_, ast.Name(id=step), *_])) if self._read[step] == 1:
                 if isinstance(target, ast.Tuple):
@@ -397,7 +395,7 @@ class _Sweeper(ast.NodeTransformer):
                     yield step, None if len(unread) == len(parts) else frozenset(unread)
 
     def _is_read(self, name: str) -> bool:
-        """Whether the function, or a step in it that has no name of its own like that, reads it."""
+        """Return whether the function, or a nested step that does not shadow the name, reads it."""
 
         def reads(node: ast.AST) -> bool:
             if isinstance(node, ast.Name) and node.id == name:
@@ -456,7 +454,7 @@ class _Sweeper(ast.NodeTransformer):
         return self._unread(node) if self._counts(node.target, node.value) else None
 
     def _counts(self, target: ast.expr, value: ast.expr | None) -> bool:
-        """Whether an assignment does something: not if it is to an attribute that nobody reads."""
+        """Return whether an assignment matters, which it does not if the attribute is never read."""
         is_private = isinstance(target, ast.Attribute) and target.attr in self._facts.private
         return not is_private or not self._facts.is_quiet(value)
 
@@ -495,13 +493,13 @@ class _Sweeper(ast.NodeTransformer):
 
 
 def _stored_in(function: ast.AST) -> set[str]:
-    """The names that a function binds."""
+    """Return the names that a function binds."""
     names = {n.id for n in ast.walk(function) if isinstance(n, ast.Name) and not isinstance(n.ctx, ast.Load)}
     return names | {argument.arg for argument in ast.walk(function) if isinstance(argument, ast.arg)}
 
 
 class _Emptier(ast.NodeTransformer):
-    """Takes a list to be empty that is bound to an empty one, and else only used where it is found not to be empty."""
+    """Simplifies conditions on a list that starts empty and is used only where it is non-empty."""
 
     def __init__(self, function: AnyFunction) -> None:
         bound = Counter(n.id for n in ast.walk(function) if isinstance(n, ast.Name) and not isinstance(n.ctx, ast.Load))
@@ -528,7 +526,7 @@ class _Emptier(ast.NodeTransformer):
 
 
 def drop_last_return(body: list[ast.stmt]) -> None:
-    """Drop a return of nothing where the function would end anyway."""
+    """Remove a final bare return."""
     match body:
         case [*_, ast.Return(value=None)]:
             body.pop()
@@ -540,7 +538,7 @@ def drop_last_return(body: list[ast.stmt]) -> None:
 
 
 def bare(text: str) -> ast.Module:
-    """The text as a tree, without contracts and docstrings."""
+    """Parse source text, without contracts and docstrings."""
     tree = ast.parse(text)
     for node in ast.walk(tree):
         if isinstance(node, FUNCTIONS):
@@ -551,7 +549,7 @@ def bare(text: str) -> ast.Module:
 
 
 def functions_of(tree: ast.Module) -> dict[str, AnyFunction]:
-    """The functions and methods of a module by their qualified names; inner ones belong to the outer."""
+    """Return a module's top-level functions and methods by qualified name."""
     found: dict[str, AnyFunction] = {node.name: node for node in tree.body if isinstance(node, FUNCTIONS)}
     for node in tree.body:
         if isinstance(node, ast.ClassDef):
@@ -560,7 +558,7 @@ def functions_of(tree: ast.Module) -> dict[str, AnyFunction]:
 
 
 def _always_given(function: AnyFunction, calls: Sequence[ast.Call]) -> Iterator[tuple[str, ast.Constant]]:
-    """The parameters for which all calls of a function give one constant, or none where that is the default."""
+    """Yield the parameters that get the same constant in all calls, including by default."""
     arguments, defaults = function.args.args, function.args.defaults
     for at, argument in enumerate(arguments):
         default = defaults[at - len(arguments)] if at >= len(arguments) - len(defaults) else None
@@ -574,7 +572,7 @@ def _always_given(function: AnyFunction, calls: Sequence[ast.Call]) -> Iterator[
 
 
 class Code:
-    """The operations as they are left under one semantics."""
+    """The live code of the operations under one semantics."""
 
     def __init__(
         self, texts: Mapping[str, str], semantics: Semantics, roots: Sequence[str], *, straight: bool = True
@@ -583,7 +581,7 @@ class Code:
         self._straight = straight
         self._roots = frozenset(roots)
         self._facts = Facts()
-        while True:  # what is known of one function lets more be known of its callers
+        while True:  # facts about a function yield more about its callers
             trees = {module: functions_of(bare(text)) for module, text in texts.items()}
             self._left = {
                 module: {name: self._special(function) for name, function in functions.items()}
@@ -594,7 +592,7 @@ class Code:
                 break
             self._facts = facts
         self.functions = self._reached(roots)
-        """By module and qualified name, what the roots come to."""
+        """The functions reachable from the roots, by module and qualified name."""
 
     def _special(self, function: AnyFunction) -> AnyFunction:
         new: AnyFunction = _Specialiser(self.semantics, self._straight, self._facts).visit(function)
@@ -647,7 +645,7 @@ class Code:
         return all(self._facts.is_quiet(n) for s in function.body for n in ast.walk(s) if isinstance(n, ast.expr))
 
     def _reached(self, roots: Sequence[str]) -> dict[str, dict[str, AnyFunction]]:
-        """The functions that the roots can come to by any name that they mention."""
+        """Return the functions that the roots can reach through any name that they mention."""
         mentioned, more = set(roots), True
         found: dict[str, dict[str, AnyFunction]] = {module: {} for module in self._left}
         while more:
@@ -664,13 +662,13 @@ class Code:
         return found
 
     def is_changed_by(self, module: str, name: str, text: str) -> bool:
-        """Whether another text of a module has another function of that name, as far as it is left and reached."""
+        """Return whether a module's new text changes the live code of a function."""
         ours = self.functions[module].get(name)
         return ours is not None and ast.dump(self._special(functions_of(bare(text))[name])) != ast.dump(ours)
 
 
 def branch_points(function: ast.AST) -> Sequence[tuple[ast.AST, str]]:
-    """Where a function goes one way or the other, each with its kind: condition, operand, loop or case."""
+    """Return a function's branch points, each with its kind: condition, operand, loop or case."""
     points: list[tuple[ast.AST, str]] = []
     for node in ast.walk(function):
         match node:

@@ -1,8 +1,8 @@
-"""Expressions of the dialect, evaluated symbolically.
+"""Symbolic evaluation of the dialect's expressions.
 
-Where the dialect is narrower than Python: ``and``, ``or`` and ``not`` give bools; ``is`` asks only for None; an index
-lies within 0..len-1 (Python would wrap a negative one); every element of a generator is defined by itself, even one
-that ``any`` or ``all`` would not have reached; bools are no numbers.
+The dialect is stricter than Python. ``and``, ``or`` and ``not`` give bools, ``is`` tests only for None, and bools are
+not numbers. An index must be in 0..len-1. Every element of a generator must be defined, even one that ``any`` or
+``all`` would skip.
 """
 
 import ast
@@ -29,7 +29,7 @@ T = TypeVar("T")
 
 
 class Demanded(NamedTuple):
-    """Something that must be impossible, because CPython would raise."""
+    """A condition under which CPython would raise. A separate proof must show that it is impossible."""
 
     place: Place
     what: str
@@ -37,7 +37,7 @@ class Demanded(NamedTuple):
 
 
 class Partial(NamedTuple):
-    """A name that is bound on some of the paths that lead here."""
+    """A variable that is bound on only some paths."""
 
     bound: Truth
     value: Value
@@ -47,18 +47,18 @@ Names: TypeAlias = Mapping[str, Value | Partial | FunctionType]
 
 
 class Here(NamedTuple):
-    """Where evaluation stands: the function, its names, and the conditions under which this is reached at all."""
+    """The evaluation context: the function, its variables, and the path condition."""
 
     source: Source
     names: Names
     path: tuple[Truth, ...] = ()
 
     def under(self, condition: Truth) -> "Here":
-        """The same place where a condition holds as well."""
+        """Return this context with a stronger path condition."""
         return self if condition is True else Here(self.source, self.names, (*self.path, condition))
 
     def binding(self, names: Names) -> "Here":
-        """The same place with more names."""
+        """Return this context with more variables."""
         return Here(self.source, {**self.names, **names}, self.path)
 
 
@@ -77,15 +77,15 @@ BINARY: Mapping[type[ast.operator], Callable[[Value, Value, values.Demand], Valu
 
 
 class Expressions:
-    """The evaluator; ``demanded`` collects what must not happen."""
+    """The expression evaluator. ``demanded`` collects the conditions under which CPython would raise."""
 
     def __init__(self, call: Callable[[FunctionType, Mapping[str, Value | FunctionType], Here], Value]) -> None:
-        """``call`` gives the value of a call of another function of the dialect."""
+        """Use ``call`` to evaluate calls of other dialect functions."""
         self._call_of = call
         self.demanded: list[Demanded] = []
 
     def demand(self, node: ast.AST, here: Here) -> values.Demand:
-        """What an operation calls with a condition that it needs."""
+        """Return the callback through which an operation at this node states its preconditions."""
 
         def demand(condition: Truth, otherwise: str) -> None:
             if condition is not True:
@@ -94,21 +94,21 @@ class Expressions:
         return demand
 
     def demand_never(self, place: Place, what: str, when: Truth, here: Here) -> None:
-        """Put on record what must be impossible here."""
+        """Record a condition that must be impossible here."""
         if (reached := conjunction(*here.path, when)) is not False:
             self.demanded.append(Demanded(place, what, reached))
 
-    # ------------------------------------------------------------ the two ways to read an expression
+    # ------------------------------------------------------------ expressions as values and as conditions
 
     def value(self, node: ast.expr, here: Here) -> Value:
-        """The value of an expression. Raises Refused for what is outside the dialect, Undefined as values does."""
+        """Evaluate an expression. Raises Refused outside the dialect, and Undefined if CPython always raises."""
         try:
             return self._value(node, here)
         except Unliftable as reason:
             raise here.source.refuse(node, str(reason)) from None
 
     def truth(self, node: ast.expr, here: Here) -> Truth:
-        """An expression as a condition: here ``and``, ``or`` and ``not`` take sets and ints too."""
+        """Evaluate a condition, in which ``and``, ``or`` and ``not`` also take sets and ints."""
         match node:
             case ast.BoolOp(op=op, values=operands):
                 return self._logic(isinstance(op, ast.And), operands, here, self.truth)
@@ -163,7 +163,7 @@ class Expressions:
         raise Unliftable("not in the dialect")
 
     def look_up(self, node: ast.Name, here: Here) -> Value | Callable[..., object]:
-        """What a name stands for; demands that it is bound."""
+        """Resolve a name, and require that it is bound."""
         if node.id in here.names:
             thing = here.names[node.id]
             if isinstance(thing, Partial):
@@ -192,7 +192,7 @@ class Expressions:
         return field
 
     def _tuple(self, elements: list[ast.expr], here: Here) -> Value:
-        """A tuple, with the elements of others where they are starred."""
+        """Evaluate a tuple display, unpacking starred elements."""
         found: list[Value] = []
         for element in elements:
             if isinstance(element, ast.Starred):
@@ -202,7 +202,7 @@ class Expressions:
         return tuple(found)
 
     def _bound(self, node: ast.expr | None, here: Here) -> int | None:
-        """A bound of a slice."""
+        """Evaluate a slice bound."""
         x = None if node is None else self.value(node, here)
         if x is not None and not (isinstance(x, int) and not isinstance(x, bool) and x >= 0):
             raise Unliftable("a slice whose bounds are no constants of at least 0")
@@ -217,12 +217,12 @@ class Expressions:
     def _logic(
         self, is_and: bool, operands: list[ast.expr], here: Here, read: Callable[[ast.expr, Here], Truth]
     ) -> Truth:
-        """and/or: each operand is evaluated where the ones before it have not decided."""
+        """Evaluate and/or, with each operand under the condition that the earlier ones did not decide."""
         found: list[Truth] = []
         for operand in operands:
             try:
                 found.append(read(operand, here))
-            except Undefined:  # on record; nothing depends on what stands here
+            except Undefined:  # already recorded; the value is irrelevant
                 if not found:
                     raise
                 break
@@ -267,7 +267,7 @@ class Expressions:
         for branch, condition in ((node.body, test), (node.orelse, negation(test))):
             try:
                 found.append(self.value(branch, here.under(condition)))
-            except Undefined:  # on record: the other branch is taken
+            except Undefined:  # already recorded; use the other branch
                 continue
         if not found:
             raise Undefined
@@ -276,9 +276,9 @@ class Expressions:
     # ------------------------------------------------------------ collections
 
     def items(self, node: ast.expr, here: Here, *, ordered: bool = False) -> list[tuple[Truth, Value]]:
-        """The elements of what a for or a call runs over, each with the condition under which it is there.
+        """Return the elements of an iterable, each with the condition under which it is present.
 
-        ``enumerate``, ``range`` and ``zip`` have a meaning only here. Where order matters, sets are refused.
+        ``enumerate``, ``range`` and ``zip`` are supported only here. With ``ordered``, sets are refused.
         """
         if isinstance(node, ast.GeneratorExp):
             return list(self.elements(node, here, self.value, ordered=ordered))
@@ -317,7 +317,7 @@ class Expressions:
         *,
         ordered: bool = False,
     ) -> Iterator[tuple[Truth, T]]:
-        """The elements of a comprehension, read as values or as conditions, each with when it is there."""
+        """Evaluate a comprehension's elements with ``read``, each with the condition under which it is present."""
 
         def each(generators: list[ast.comprehension], here: Here, there: Truth) -> Iterator[tuple[Truth, T]]:
             if not generators:
@@ -333,13 +333,13 @@ class Expressions:
                         condition, inside = conjunction(condition, holds), inside.under(holds)
                     if condition is not False:
                         yield from each(inner, inside, condition)
-                except Undefined:  # on record; this element is none
+                except Undefined:  # already recorded; skip the element
                     continue
 
         return each(node.generators, here, True)
 
     def bind(self, target: ast.expr, x: Value, source: Source) -> dict[str, Value]:
-        """The names that an assignment of x to a target binds."""
+        """Return the variables that assigning x to a target binds."""
         match target:
             case ast.Name(id=name):
                 return {name: x}
@@ -376,7 +376,7 @@ class Expressions:
     def _arguments(
         self, node: ast.Call, parameters: Sequence[str], here: Here, defaults: Sequence[str] = ()
     ) -> dict[str, Value | FunctionType]:
-        """The arguments of a call by the parameters' names; only those with defaults may be missing."""
+        """Match a call's arguments to parameter names. Only those in ``defaults`` may be missing."""
         given = [*zip(parameters, node.args, strict=False), *((k.arg or "**", k.value) for k in node.keywords)]
         names = [name for name, _ in given]
         missing = [name for name in parameters if name not in names and name in defaults]
@@ -392,7 +392,7 @@ class Expressions:
         return self.value(node, here)
 
     def _replace(self, record: Value, node: ast.Call, here: Here) -> Value:
-        """``record._replace(field=...)``."""
+        """Evaluate ``record._replace(field=...)``."""
         fields = {keyword.arg: self.value(keyword.value, here) for keyword in node.keywords}
         known = getattr(record, "_fields", ())
         if node.args or not set(fields) <= set(known) or not isinstance(record, tuple):
@@ -400,7 +400,7 @@ class Expressions:
         return values.rebuilt(record, [fields.get(name, x) for name, x in zip(known, record, strict=True)])
 
     def _aggregate(self, function: object, argument: ast.expr, here: Here) -> Value:
-        """A builtin of one argument."""
+        """Evaluate a one-argument builtin."""
         if function is any:
             return disjunction(*(conjunction(there, x) for there, x in self._conditions(argument, here)))
         if function is all:
@@ -424,7 +424,7 @@ class Expressions:
         return [(there, values.truth(x)) for there, x in self.items(node, here)]
 
     def _extreme(self, is_max: bool, node: ast.Call, here: Here) -> Value:
-        """max or min, of a collection or of several numbers."""
+        """Evaluate max or min of a collection or of several numbers."""
         if len(node.args) == 1 and [k.arg for k in node.keywords] in ([], ["default"]):
             items = self.items(node.args[0], here)
         elif len(node.args) > 1 and not node.keywords:
@@ -457,7 +457,7 @@ class Expressions:
 
 
 def _members(items: list[tuple[Truth, Value]]) -> Members:
-    """A set of the elements that are there."""
+    """Build a set from conditionally present elements."""
     holds: dict[int, Truth] = {}
     for there, x in items:
         if not isinstance(x, int) or isinstance(x, bool):

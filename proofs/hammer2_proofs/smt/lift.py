@@ -1,12 +1,11 @@
-"""The lifter: functions of the dialect, read from their source text, as z3 terms.
+"""The lifter, which translates the source of dialect functions to z3 terms.
 
     lifter = Lifter()
-    verdict = lifter.lift(resolve, slots, pfs_nmasters, prior, flags, SEED)  # any of the arguments may be symbolic
-    lifter.demanded  # what must be impossible, because CPython would raise
+    verdict = lifter.lift(resolve, slots, pfs_nmasters, prior, flags, SEED)  # any argument may be symbolic
+    lifter.demanded  # the conditions under which CPython would raise
 
-All paths are followed at once and merged where they meet. Nothing is approximated: what has no exact meaning here is
-refused with file, line, column and construct (``Refused``). Where CPython would raise, the condition is recorded in
-``demanded``: a lifted value means something only where none of these conditions holds.
+It follows all paths and merges them at join points. It never approximates: a construct that it cannot translate exactly
+raises ``Refused`` with its location. A lifted value is meaningful only where no condition in ``demanded`` holds.
 """
 
 import ast
@@ -34,42 +33,42 @@ from hammer2_proofs.smt.values import (
 __all__ = ["Demanded", "Flow", "Lifter", "Place", "Refused", "loops"]
 
 Stand: TypeAlias = Callable[..., Value]
-"""What a function is replaced by while another one is lifted: Python code that builds the value of a call."""
+"""A stub: Python code that builds the value of a call instead of lifting the function."""
 
 
 @dataclass(frozen=True, eq=False)
 class Flow:
-    """The ways out of a block, each with the condition, seen from the block's start, under which it is taken.
+    """The exits of a block, each with its condition relative to the block's start.
 
-    The conditions exclude each other, and together they are all cases but those in which CPython raises.
+    The conditions are disjoint, and cover every case in which CPython does not raise.
     """
 
     onward: Truth
     names: Names
-    """The names for whoever goes on after the block."""
+    """The variables at the normal exit."""
     continues: list[tuple[Truth, Names]] = field(default_factory=list)
     returns: list[tuple[Truth, Value]] = field(default_factory=list)
 
 
 def loops(function: Callable[..., object]) -> list[ast.For]:
-    """The for statements at the top level of a function's body, in order."""
+    """Return the top-level for statements of a function, in order."""
     return [node for node in source_of(function).tree.body if isinstance(node, ast.For)]
 
 
 class Called(NamedTuple):
-    """What a call comes to, wherever it stands."""
+    """The cached result of a call, independent of the call site."""
 
     arguments: Mapping[str, Value | FunctionType]
-    """Kept because the call is found again by their identities."""
+    """Kept alive because the cache key uses their identities."""
     value: Value | type[Undefined]
     demanded: list[Demanded]
 
 
 class Lifter(Expressions):
-    """Lifts functions; what it demands of their inputs adds up over its life."""
+    """Lifts functions. ``demanded`` accumulates over all calls."""
 
     def __init__(self, standing_in: Mapping[Callable[..., object], Stand] | None = None) -> None:
-        """``standing_in``: calls of these functions are not followed, their values are built by what is given."""
+        """Optionally replace the functions in ``standing_in`` with stubs."""
         super().__init__(self._follow)
         self._standing_in = standing_in or {}
         self._sources: dict[Callable[..., object], Source] = {}
@@ -79,7 +78,7 @@ class Lifter(Expressions):
     def lift(
         self, function: Callable[..., object], *arguments: Value | FunctionType, **named: Value | FunctionType
     ) -> Value:
-        """The value of a call. Raises Refused, or Undefined if CPython raises on every path."""
+        """Return the value of a call. Raises Refused, or Undefined if CPython raises on every path."""
         source = self._source(function)
         given = {**dict(zip(source.parameters, arguments, strict=False)), **named}
         if sorted(given) != sorted(source.parameters) or len(given) != len(arguments) + len(named):
@@ -90,7 +89,7 @@ class Lifter(Expressions):
     def statements(
         self, function: Callable[..., object], body: Sequence[ast.stmt], names: Names, path: Truth = True
     ) -> Flow:
-        """Some statements of a function, begun with these names: for proofs by induction over a loop."""
+        """Lift some statements of a function from the given variables, for an inductive proof of a loop."""
         return self._block(body, Here(self._source(function), names).under(path))
 
     # ------------------------------------------------------------ calls
@@ -153,7 +152,7 @@ class Lifter(Expressions):
             inside = Here(here.source, flow.names, here.path).under(flow.onward)
             try:
                 step = self._statement(statement, inside)
-            except Undefined:  # on record; this path ends
+            except Undefined:  # already recorded; this path ends
                 step = Flow(False, {})
             except Unliftable as reason:
                 raise here.source.refuse(statement, str(reason)) from None
@@ -167,7 +166,7 @@ class Lifter(Expressions):
 
     def _statement(self, node: ast.stmt, here: Here) -> Flow:
         match node:
-            case ast.Pass() | ast.Expr():  # an expression is a docstring: source_of refuses others
+            case ast.Pass() | ast.Expr():  # source_of allows no bare expression but a docstring
                 return Flow(True, here.names)
             case ast.Continue():
                 return Flow(False, {}, continues=[(True, here.names)])
@@ -248,7 +247,7 @@ class Lifter(Expressions):
         return flow
 
     def _merged(self, arriving: list[tuple[Truth, Names]], node: ast.AST, source: Source) -> Names:
-        """The names where several paths meet; their conditions exclude each other, so the last needs none."""
+        """Merge the variables at a join point. The conditions are disjoint, so the last one is implied."""
         if not arriving:
             return {}
         *others, (_, names) = arriving
@@ -269,7 +268,7 @@ UNBOUND = Partial(False, None)
 def _join(
     condition: Truth, x: Value | Partial | FunctionType, y: Value | Partial | FunctionType
 ) -> Value | Partial | FunctionType:
-    """x if condition else y, of what a name may stand for."""
+    """Return ``x if condition else y`` for variables that may be unbound."""
     if x is y:
         return x
     if isinstance(x, FunctionType) or isinstance(y, FunctionType):

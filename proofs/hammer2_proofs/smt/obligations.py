@@ -1,14 +1,14 @@
-"""Proof obligations: what is asked of the solvers, and what they answer.
+"""Proof obligations, and the interface to z3 and cvc5.
 
     for obligation in equivalence.obligations():
         result = discharge(obligation, solver="cvc5")
         print(result.status, result.seconds, obligation.name)
 
-An obligation is proved when no model of its hypotheses makes its goal false, provided that they have a model at all:
-hypotheses that contradict each other prove anything, and count as a failure. A solver that gives up is undecided. A
-model is a counterexample only after CPython has shown the same (``Obligation.reproduce``).
+An obligation is proved if its hypotheses are satisfiable and imply its goal. Contradictory hypotheses make it vacuous,
+which counts as a failure. A model is reported as a counterexample only after CPython has reproduced it
+(``Obligation.reproduce``).
 
-Both solvers are asked the same text, the SMT-LIB script that ``script`` writes; z3 gets it without the detour.
+cvc5 gets the SMT-LIB text that ``script`` writes. z3 gets the same formulas directly.
 """
 
 import time
@@ -30,27 +30,27 @@ TIMEOUT_SECONDS: Final = 900.0
 """CPU time for one query; the hardest takes about 10 s on an idle machine."""
 
 WORKER: Final = ThreadPoolExecutor(max_workers=1)
-"""The solvers work in a thread of their own: Ctrl-C must find Python at work, not code that takes no notice of it."""
+"""Solvers run in this thread, so that the main thread can respond to Ctrl-C."""
 
 POLL_SECONDS: Final = 0.05
-"""Python must look for Ctrl-C: where z3 has put Python's handler back, a signal no longer ends a system call."""
+"""The main thread polls, because after z3 restores Python's handler a signal no longer interrupts system calls."""
 
 SCALARS: Final = (z3.Z3_BOOL_SORT, z3.Z3_INT_SORT)
 
 Read: TypeAlias = Callable[[Value], Value]
-"""Gives the Python value that a lifted value has in a counterexample."""
+"""Returns the Python value of a lifted value in a counterexample."""
 
 Wanted: TypeAlias = Callable[[str], bool]
-"""Whether an obligation of this name is asked for: what is not need not be lifted."""
+"""Selects obligations by name, so that the others need not be lifted."""
 
 
 def anything(_name: str) -> bool:
-    """Every obligation is wanted."""
+    """Select every obligation."""
     return True
 
 
 class Status(Enum):
-    """What came of an obligation."""
+    """The result of an obligation."""
 
     PROVED = "proved"
     REFUTED = "refuted"
@@ -60,27 +60,29 @@ class Status(Enum):
 
 
 class NotReproduced(Exception):
-    """A solver's counterexample is none to CPython: the lifter or the solver is wrong, and nothing may be believed."""
+    """CPython does not reproduce a solver's counterexample, so the lifter or the solver is wrong."""
 
 
 @dataclass(frozen=True, eq=False)
 class Obligation:
-    """One question: does the goal follow from the hypotheses?"""
+    """A goal that must follow from its hypotheses."""
 
     name: str
     hypotheses: tuple[Truth, ...]
     goal: Truth
     reproduce: Callable[[Read], str] | None = None
-    """Runs a counterexample in CPython and tells what happened, or raises NotReproduced; None: there is no program to
-    run, as for one step of a loop from an arbitrary state."""
+    """Runs a counterexample in CPython and describes it, or raises NotReproduced.
+
+    None if there is no program to run, as for one loop iteration from an arbitrary state.
+    """
     solvers: tuple[Solver, ...] = ("z3",)
     """The solvers that must prove it."""
     instance: Callable[[Truth], Truth] | None = None
-    """Reads a hypothesis with quantifiers in a definite, small situation; None: the hypotheses have no quantifiers."""
+    """Instantiates a quantified hypothesis on a small example. None if the hypotheses have no quantifiers."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
-            raise ValueError(f"nobody must prove: {self.name}")
+            raise ValueError(f"no solver is assigned to: {self.name}")
 
 
 @dataclass(frozen=True)
@@ -97,9 +99,9 @@ class Result:
 
 
 def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TIMEOUT_SECONDS) -> Result:
-    """Ask a solver, within so many seconds of CPU time for each question.
+    """Check an obligation with one solver, allowing ``timeout`` CPU seconds for each query.
 
-    Raises NotReproduced, and KeyboardInterrupt on Ctrl-C: z3 stops at once, cvc5 when it has an answer.
+    Raises NotReproduced. On Ctrl-C, z3 stops at once and cvc5 after its current query.
     """
     try:
         answer = WORKER.submit(_discharge, obligation, solver, timeout)
@@ -107,7 +109,7 @@ def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TI
             wait([answer], POLL_SECONDS)
         return answer.result()
     except KeyboardInterrupt:
-        done = WORKER.submit(int)  # nothing, once the worker has come to the end of the question
+        done = WORKER.submit(int)  # a no-op that completes when the current query has ended
         while not done.done():
             z3.main_ctx().interrupt()
             wait([done], POLL_SECONDS)
@@ -122,7 +124,7 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
 
     if obligation.instance is None:
         possible = _possible(tuple(map(_term, obligation.hypotheses)), solver, timeout)
-    else:  # what can hold in one situation can hold; z3 finds models of quantified conditions over a few integers
+    else:  # a small instance suffices to show satisfiability, and z3 can find a model for it
         possible = _possible(tuple(_term(obligation.instance(x)) for x in obligation.hypotheses), "z3", timeout)
     if possible is not True:
         return result(Status.VACUOUS) if possible is False else result(Status.UNDECIDED, f"the hypotheses: {possible}")
@@ -140,9 +142,9 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
 
 
 def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprRef]) -> str:
-    """The values that a counterexample gives to the constants of a question, such as the state of a loop."""
+    """Format the values that a counterexample gives to the query's constants."""
     ahead: list[z3.ExprRef] = [_term(condition) for condition in question]
-    seen: set[int] = set()  # terms share their parts: a walk that forgot where it has been would not come to an end
+    seen: set[int] = set()  # terms are DAGs, so a naive walk would take exponential time
     constants: dict[str, z3.ExprRef] = {}
     while ahead:
         term = ahead.pop()
@@ -156,13 +158,13 @@ def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprR
 
 @cache
 def _possible(hypotheses: tuple[z3.BoolRef, ...], solver: Solver, timeout: float) -> bool | str:
-    """Whether hypotheses can hold together, or why the solver gave up. Many obligations have the same ones."""
+    """Return whether the hypotheses are satisfiable, or why the solver gave up. Cached, because many are shared."""
     found = _ask(solver, hypotheses, timeout)
     return found if isinstance(found, str) else found is not None
 
 
 def script(conditions: Iterable[Truth]) -> str:
-    """An SMT-LIB script that asks whether conditions can hold together. Equal for equal conditions."""
+    """Return a deterministic SMT-LIB script that asks whether the conditions are satisfiable."""
     solver = z3.Solver()
     solver.add(*map(_term, conditions))
     body = "".join(line for line in solver.to_smt2().splitlines(keepends=True) if not line.startswith(";"))
@@ -174,7 +176,7 @@ def _term(condition: Truth) -> z3.BoolRef:
 
 
 Found: TypeAlias = Callable[[z3.ExprRef], z3.ExprRef] | str | None
-"""A model, as a function of terms; None if there is none; or why the solver gave up."""
+"""A model as a function of terms, None for unsat, or the reason why the solver gave up."""
 
 
 def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float) -> Found:
@@ -191,7 +193,7 @@ def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float) -> Found:
 
 
 def _ask_z3(conditions: Sequence[Truth], timeout: float) -> Found:
-    # The plain solver: on these goals several times faster than the one that z3 would choose and prepare.
+    # On these goals SimpleSolver is several times faster than z3's default tactic.
     solver = z3.SimpleSolver()
     solver.set("timeout", int(timeout * 1000))
     solver.set("ctrl_c", False)
@@ -214,7 +216,7 @@ def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
     solver.setOption("produce-models", "true")
     text = script(conditions)
     if "(forall " not in text and "(exists " not in text:
-        solver.setOption("decision", "internal")  # what cvc5 itself takes without quantifiers, if it is told the logic
+        solver.setOption("decision", "internal")  # cvc5's own default for quantifier-free logics
     parser = cvc5.InputParser(solver)
     parser.setStringInput(cvc5.InputLanguage.SMT_LIB_2_6, text, "obligation")
     answer = None
@@ -229,7 +231,7 @@ def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
 
 
 def _model_of_cvc5(solver: Any, symbols: Any) -> Found:  # noqa: ANN401 - cvc5 has no types
-    """A model of cvc5 as one of z3: the constants' values are handed over."""
+    """Convert a cvc5 model to a z3 model by copying the constants' values."""
     copy = z3.Solver()
     copy.set("ctrl_c", False)
     for term in symbols.getDeclaredTerms():

@@ -1,7 +1,7 @@
-"""The source text of a function that is to be lifted, and the checks that it is what CPython runs.
+"""Reading a function's source for the lifter, and checking it against the dialect.
 
-A function is read from the file that its code object names; the text is compiled again and must give the same code.
-Here is also decided, without looking at values, which syntax the dialect has and what a global name may stand for.
+The source comes from the file that the code object names. It is recompiled and must give the same code, so what is
+lifted is what CPython runs. This module also defines the dialect's syntax and the allowed globals.
 """
 
 import ast
@@ -31,7 +31,7 @@ EXPRESSIONS = (
 
 
 class Place(NamedTuple):
-    """A place in a source file: line from 1, column from 1."""
+    """A source location. Lines and columns start at 1."""
 
     file: str
     line: int
@@ -42,7 +42,7 @@ class Place(NamedTuple):
 
 
 class Refused(Exception):
-    """A construct outside the dialect: where, what, and why it is refused."""
+    """A construct is outside the dialect."""
 
     def __init__(self, place: Place, construct: str, reason: str) -> None:
         super().__init__(f"{place}: {construct}: {reason}")
@@ -58,20 +58,20 @@ class Source:
     file: str
     parameters: tuple[str, ...]
     locals: frozenset[str]
-    """Parameters and every name that the body assigns."""
+    """The parameters and all assigned names."""
     bindings: dict[str, int]
-    """How often each global name is bound in the function's module, wherever that is written."""
+    """The number of bindings of each global name in the function's module."""
 
     def place(self, node: ast.AST) -> Place:
-        """Where a node of the function stands."""
+        """Return a node's location."""
         return Place(self.file, getattr(node, "lineno", self.tree.lineno), getattr(node, "col_offset", 0) + 1)
 
     def refuse(self, node: ast.AST, reason: str) -> Refused:
-        """The exception that refuses a node of the function."""
+        """Return the exception that refuses a node."""
         return Refused(self.place(node), type(node).__name__, reason)
 
     def constant(self, node: ast.Name) -> object:
-        """What a global name stands for: refused unless it is bound once, to something that never changes."""
+        """Resolve a global name, which must be bound exactly once, to an immutable value."""
         name = node.id
         if name in self.function.__globals__:
             if self.bindings.get(name, 0) != 1:
@@ -90,16 +90,16 @@ class Source:
 
 SPECIAL = {"__eq__", "__ne__", "__lt__", "__le__", "__gt__", "__ge__", "__hash__", "__bool__", "__int__", "__index__",
            "__len__", "__iter__", "__getitem__", "__contains__", "__getattr__", "__getattribute__"}  # fmt: skip
-"""What a class may not redefine if its instances are to be plain tuples or ints."""
+"""The methods that a class must not override if its instances are to behave as plain tuples or ints."""
 
 
 def is_record(thing: object) -> bool:
-    """Whether a thing is a NamedTuple class whose instances are plain tuples."""
+    """Return whether this is a NamedTuple class whose instances behave as plain tuples."""
     return isinstance(thing, type) and thing.__bases__ == (tuple,) and hasattr(thing, "_fields") and _plain(thing)
 
 
 def is_enumeration(thing: object) -> bool:
-    """Whether a thing is an IntEnum class whose members are plain ints."""
+    """Return whether this is an IntEnum class whose members behave as plain ints."""
     return isinstance(thing, type) and thing.__bases__ == (IntEnum,) and _plain(thing)
 
 
@@ -108,13 +108,13 @@ def _plain(thing: type) -> bool:
 
 
 def is_constant(thing: object) -> bool:
-    """Whether a thing is a constant of the dialect: None, a bool, an int, or a tuple of such."""
+    """Return whether this is None, a bool, an int, or a tuple of such values."""
     return thing is None or isinstance(thing, int) or (isinstance(thing, tuple) and all(map(is_constant, thing)))
 
 
 @cache
 def _module(file: str, text: str) -> tuple[ast.Module, dict[str, CodeType], dict[str, int]]:
-    """A file's tree, its functions' code objects by line and qualified name, and its bindings of globals."""
+    """Parse a file into its tree, its code objects by line and qualified name, and its global binding counts."""
     tree = ast.parse(text, file)
 
     def codes(code: CodeType) -> Iterator[CodeType]:
@@ -149,9 +149,9 @@ def _global_bindings(tree: ast.Module) -> Iterator[str]:
 
 
 def source_of(function: Callable[..., object]) -> Source:
-    """The source of a function, checked to be the text that CPython runs and to keep to the dialect's syntax.
+    """Return a function's source, after checking that it matches the running code and the dialect's syntax.
 
-    icontract's decorators are taken off, no others. Raises Refused.
+    icontract's decorators are unwrapped; all others are refused. Raises Refused.
     """
     inner = inspect.unwrap(function) if hasattr(function, "__wrapped__") else function
     if not isinstance(inner, FunctionType):
@@ -196,7 +196,7 @@ def _definition(tree: ast.Module, name: str, first_line: int) -> ast.FunctionDef
 
 
 def load(text: str, file: str) -> dict[str, object]:
-    """The globals of a module made from a text, whose functions can be lifted like those of a file."""
+    """Execute source text as a module whose functions can be lifted, and return its globals."""
     linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)
     module: dict[str, object] = {"__name__": file}
     exec(compile(text, file, "exec", dont_inherit=True), module)  # noqa: S102 - our own sources and mutants of them
@@ -204,7 +204,7 @@ def load(text: str, file: str) -> dict[str, object]:
 
 
 def _body(definition: ast.FunctionDef) -> Iterator[ast.AST]:
-    """All nodes of a function's body, without annotations (which do nothing)."""
+    """Yield all nodes of a function's body except annotations."""
     waiting: list[ast.AST] = list(reversed(definition.body))
     while waiting:
         node = waiting.pop()
@@ -226,7 +226,7 @@ def _check_definition(source: Source) -> None:
 
 
 def _check_decorators(source: Source) -> None:
-    """A function that was wrapped: only by icontract, whose checks leave the value as it is."""
+    """Allow only icontract's decorators, which do not change the result."""
     for node in source.tree.decorator_list:
         match node.func if isinstance(node, ast.Call) else node:
             case ast.Attribute(value=ast.Name(id=module), attr="require" | "ensure" | "snapshot"):
@@ -276,7 +276,7 @@ def _locals(definition: ast.FunctionDef) -> set[str]:
 
 
 def _check_shadowing(source: Source) -> None:
-    """A name means one thing in a function, inside comprehensions too."""
+    """Refuse names that have two meanings in a function, including its comprehensions."""
     taken = {*source.function.__globals__, *(f.__name__ for f in BUILTINS)}
     parameters = [node for node in ast.walk(source.tree.args) if isinstance(node, ast.arg)]
     for name, node in (*((a.arg, a) for a in parameters), *((n.id, n) for n in _bound(source.tree))):

@@ -1,8 +1,8 @@
-"""The values that a lifted program computes with, and what Python's operators do to them.
+"""The values of a lifted program, and Python's operators on them.
 
-A value is concrete (Python's own bool, int, None, tuple) or symbolic (a z3 term, or one of the classes below). Every
-operation folds what is concrete, is exact on what is symbolic, and raises ``Unliftable`` for whatever it cannot
-express exactly. Integers are mathematical, as Python's are; a flag word is held bit by bit.
+A value is concrete (a bool, int, None or tuple) or symbolic (a z3 term, or one of the classes below). Every operation
+folds concrete operands, is exact on symbolic ones, and otherwise raises ``Unliftable``. Integers are unbounded, as in
+Python. Flag words are held bit by bit.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -23,7 +23,7 @@ class Bits:
     sign: Truth = False
 
     def at(self, k: int) -> Truth:
-        """Bit k."""
+        """Return bit k."""
         return self.bit.get(k, self.sign)
 
 
@@ -42,19 +42,19 @@ class Members:
     holds: Mapping[int, Truth]
 
     def has(self, k: int) -> Truth:
-        """Whether k is an element."""
+        """Return the condition under which k is an element."""
         return self.holds.get(k, False)
 
 
 Value: TypeAlias = Truth | Number | Bits | Optional | Members | tuple["Value", ...] | None
 
 MOST_SHIFT_BIT: Final = 6
-"""A number that is shifted by may have the bits 0 to 6: by more than 127 nobody shifts."""
+"""The highest bit of a symbolic shift count, which allows shifts up to 127."""
 
 SHIFT_BELOW_0: Final = "a shift by less than 0"
 
 Demand: TypeAlias = Callable[[Truth, str], None]
-"""``demand(condition, otherwise)``: CPython goes on only if the condition holds."""
+"""``demand(condition, otherwise)`` records that CPython raises unless the condition holds."""
 
 
 class Unliftable(Exception):
@@ -62,14 +62,14 @@ class Unliftable(Exception):
 
 
 class Undefined(Exception):
-    """CPython certainly raises here, which has been recorded as a demand; there is no value."""
+    """CPython always raises here, so there is no value. The condition has already been recorded."""
 
 
 # ---------------------------------------------------------------- truth values
 
 
 def conjunction(*conditions: Truth) -> Truth:
-    """All of them."""
+    """Return the conjunction of the conditions."""
     if any(c is False for c in conditions):
         return False
     open_ = [c for c in conditions if c is not True]
@@ -77,7 +77,7 @@ def conjunction(*conditions: Truth) -> Truth:
 
 
 def disjunction(*conditions: Truth) -> Truth:
-    """Any of them."""
+    """Return the disjunction of the conditions."""
     if any(c is True for c in conditions):
         return True
     open_ = [c for c in conditions if c is not False]
@@ -85,22 +85,22 @@ def disjunction(*conditions: Truth) -> Truth:
 
 
 def _joined(make: Callable[..., z3.Ast], conditions: Sequence[z3.BoolRef]) -> z3.BoolRef:
-    """As z3.And and z3.Or, which look at every operand's sort before: that took half the time of lifting."""
+    """Build an And or Or without z3py's sort checks, which would double the time of lifting."""
     context = z3.main_ctx()
     terms = (z3.Ast * len(conditions))(*(condition.as_ast() for condition in conditions))
     return z3.BoolRef(make(context.ref(), len(conditions), terms), context)
 
 
 def negation(condition: Truth) -> Truth:
-    """Not."""
+    """Return the negation of a condition."""
     if isinstance(condition, bool):
         return not condition
     return condition.arg(0) if z3.is_not(condition) else z3.Not(condition)
 
 
 def choose_truth(condition: Truth, x: Truth, y: Truth) -> Truth:
-    """x if condition else y."""
-    if x is y:  # most bits of most flags: no term need be made
+    """Return ``x if condition else y`` for bools."""
+    if x is y:  # true of most flag bits, and avoids building a term
         return x
     if isinstance(condition, bool):
         return x if condition else y
@@ -112,27 +112,27 @@ def choose_truth(condition: Truth, x: Truth, y: Truth) -> Truth:
 
 
 def same_truth(x: Truth, y: Truth) -> Truth:
-    """x == y, of two bools."""
+    """Return ``x == y`` for bools."""
     if isinstance(x, bool):
         return y if x else negation(y)
     return same_truth(y, x) if isinstance(y, bool) else x == y
 
 
-# ---------------------------------------------------------------- what kind of value
+# ---------------------------------------------------------------- kinds of values
 
 
 def is_truth(x: Value) -> bool:
-    """Whether x is a bool to Python."""
+    """Return whether x stands for a bool."""
     return isinstance(x, bool) or z3.is_bool(x)
 
 
 def is_number(x: Value) -> bool:
-    """Whether x is an int to Python, and no bool."""
+    """Return whether x stands for an int that is not a bool."""
     return (isinstance(x, int) and not isinstance(x, bool)) or isinstance(x, z3.ArithRef | Bits)
 
 
 def kind(x: Value) -> str:
-    """The kind of x, for messages."""
+    """Describe the kind of x for a message."""
     if x is None:
         return "None"
     if is_truth(x):
@@ -149,7 +149,7 @@ def kind(x: Value) -> str:
 
 
 def number(x: Value, demand: Demand) -> Number:
-    """x as a number; demands that it is not None."""
+    """Convert x to a number, and require that it is not None."""
     if x is None:
         demand(False, "None where a number is needed")
         raise Undefined
@@ -170,7 +170,7 @@ def _if_number(condition: Truth, weight: int) -> Number:
 
 
 def bits(x: Value) -> Bits | None:
-    """x bit by bit, if it is known that way: a flag word or a constant, or a choice between such."""
+    """Return the bits of x if it is a flag word, a constant or a choice between those. Otherwise return None."""
     if isinstance(x, Bits):
         return x
     if is_number(x) and isinstance(x, int):
@@ -179,7 +179,7 @@ def bits(x: Value) -> Bits | None:
 
 
 def truth(x: Value) -> Truth:
-    """Python's truth of x, for a bool, an int or a set."""
+    """Return Python's truth value of a bool, an int or a set."""
     if is_truth(x):
         return x
     if isinstance(x, Bits):
@@ -195,7 +195,7 @@ def truth(x: Value) -> Truth:
 
 
 def choose_bits(condition: Truth, x: Bits, y: Bits) -> Bits:
-    """x if condition else y, bit by bit."""
+    """Return ``x if condition else y`` bit by bit."""
     return _bitwise(lambda a, b: choose_truth(condition, a, b), x, y)
 
 
@@ -204,7 +204,7 @@ def _bitwise(operation: Callable[[Truth, Truth], Truth], x: Bits, y: Bits) -> Bi
 
 
 def choose(condition: Truth, x: Value, y: Value) -> Value:
-    """x if condition else y. Both must be of one kind, except that either may be None."""
+    """Return ``x if condition else y``. Both must be of one kind, except that either may be None."""
     if isinstance(condition, bool):
         return x if condition else y
     if x is y:
@@ -236,19 +236,19 @@ def _same_term(p: Number, q: Number) -> bool:
 
 
 def optional(x: Value) -> Optional:
-    """x seen as an optional."""
+    """View x as an Optional."""
     return x if isinstance(x, Optional) else Optional(x is None, x)
 
 
 def rebuilt(like: tuple[Value, ...], values: list[Value]) -> tuple[Value, ...]:
-    """A tuple of the same class with other values."""
+    """Return a tuple of the same class with other values."""
     make = getattr(type(like), "_make", tuple)
     result: tuple[Value, ...] = make(values)
     return result
 
 
 def equal(x: Value, y: Value) -> Truth:
-    """x == y. Values of different kinds are refused rather than called unequal, except for None."""
+    """Return ``x == y``. Operands of different kinds are refused, unless one is None."""
     if x is None or y is None or isinstance(x, Optional) or isinstance(y, Optional):
         a, b = optional(x), optional(y)
         both = conjunction(a.none, b.none)
@@ -277,21 +277,21 @@ def _never(condition: Truth, otherwise: str) -> None:
 
 
 def add(x: Value, y: Value, demand: Demand) -> Value:
-    """x + y, of numbers or tuples."""
+    """Return ``x + y`` for numbers or tuples."""
     if isinstance(x, tuple) and isinstance(y, tuple):
         return tuple(x) + tuple(y)
     return number(x, demand) + number(y, demand)
 
 
 def subtract(x: Value, y: Value, demand: Demand) -> Value:
-    """x - y, of numbers or sets."""
+    """Return ``x - y`` for numbers or sets."""
     if isinstance(x, Members) and isinstance(y, Members):
         return Members({k: conjunction(c, negation(y.has(k))) for k, c in x.holds.items()})
     return number(x, demand) - number(y, demand)
 
 
 def multiply(x: Value, y: Value, demand: Demand) -> Value:
-    """x * y, one of them a constant."""
+    """Return ``x * y``, where one factor is a constant."""
     p, q = number(x, demand), number(y, demand)
     if not isinstance(p, int) and not isinstance(q, int):
         raise Unliftable("the product of two numbers that are not constant")
@@ -305,18 +305,18 @@ def _divisor(y: Value) -> int:
 
 
 def floor_divide(x: Value, y: Value, demand: Demand) -> Value:
-    """x // y for a positive constant y, where z3's division rounds down as Python's does."""
+    """Return ``x // y`` for a positive constant y, for which z3 rounds down as Python does."""
     p, d = number(x, demand), _divisor(y)
     return p // d if isinstance(p, int) else p / d
 
 
 def modulo(x: Value, y: Value, demand: Demand) -> Value:
-    """x % y for a positive constant y."""
+    """Return ``x % y`` for a positive constant y."""
     return number(x, demand) % _divisor(y)
 
 
 def shift_left(x: Value, y: Value, demand: Demand) -> Value:
-    """x << y for a constant y, or one that is a few bits."""
+    """Return ``x << y`` for a y that is constant or has few bits."""
     if isinstance(y, Bits):
         return _shifted_by_bits(shift_left, x, y, demand)
     n = _distance(y, demand)
@@ -326,7 +326,7 @@ def shift_left(x: Value, y: Value, demand: Demand) -> Value:
 
 
 def shift_right(x: Value, y: Value, demand: Demand) -> Value:
-    """x >> y for a constant y, or one that is a few bits."""
+    """Return ``x >> y`` for a y that is constant or has few bits."""
     if isinstance(y, Bits):
         return _shifted_by_bits(shift_right, x, y, demand)
     n = _distance(y, demand)
@@ -345,7 +345,7 @@ def _distance(y: Value, demand: Demand) -> int:
 
 
 def _shifted_by_bits(shift: Callable[[Value, Value, Demand], Value], x: Value, y: Bits, demand: Demand) -> Value:
-    """x shifted by 2**k for each bit k of y that is set."""
+    """Shift x by 2**k for each set bit k of y."""
     if max(y.bit, default=0) > MOST_SHIFT_BIT:
         raise Unliftable("a shift by a number of that many bits")
     demand(negation(y.sign), SHIFT_BELOW_0)
@@ -355,7 +355,7 @@ def _shifted_by_bits(shift: Callable[[Value, Value, Demand], Value], x: Value, y
 
 
 def bit_and(x: Value, y: Value, demand: Demand) -> Value:
-    """x & y, of flag words, constants or sets; of any number and a constant."""
+    """Return ``x & y`` for flag words, constants or sets, or for any number and a constant."""
     if isinstance(x, Members) and isinstance(y, Members):
         return Members({k: conjunction(c, y.has(k)) for k, c in x.holds.items()})
     if not _constants(x, y) and (a := bits(x)) and (b := bits(y)):
@@ -368,7 +368,7 @@ def _constants(x: Value, y: Value) -> bool:
 
 
 def bit_or(x: Value, y: Value, demand: Demand) -> Value:
-    """x | y, of flag words, constants or sets; of any number and a constant."""
+    """Return ``x | y`` for flag words, constants or sets, or for any number and a constant."""
     if isinstance(x, Members) and isinstance(y, Members):
         return Members({k: disjunction(x.has(k), y.has(k)) for k in {*x.holds, *y.holds}})
     if not _constants(x, y) and (a := bits(x)) and (b := bits(y)):
@@ -378,7 +378,7 @@ def bit_or(x: Value, y: Value, demand: Demand) -> Value:
 
 
 def bit_xor(x: Value, y: Value, demand: Demand) -> Value:
-    """x ^ y, of flag words or constants; of any number and a constant."""
+    """Return ``x ^ y`` for flag words or constants, or for any number and a constant."""
     if not _constants(x, y) and (a := bits(x)) and (b := bits(y)):
         return _bitwise(lambda c, d: negation(same_truth(c, d)), a, b)
     p, q = number(x, demand), number(y, demand)
@@ -386,14 +386,14 @@ def bit_xor(x: Value, y: Value, demand: Demand) -> Value:
 
 
 def bit_not(x: Value, demand: Demand) -> Value:
-    """~x."""
+    """Return ``~x``."""
     if isinstance(x, Bits):
         return Bits({k: negation(c) for k, c in x.bit.items()}, negation(x.sign))
     return -1 - number(x, demand)
 
 
 def bit_count(x: Value) -> Value:
-    """x.bit_count(), of a flag word or a constant."""
+    """Return ``x.bit_count()`` for a flag word or a constant."""
     known = bits(x)
     if known is None or known.sign is not False:
         raise Unliftable(f"the bits of {kind(x)} that is not known bit by bit, or may be less than 0")
@@ -401,7 +401,7 @@ def bit_count(x: Value) -> Value:
 
 
 def _masked(x: Number, y: Number) -> Number:
-    """x & y where one is a constant: each run of ones in it, from bit a up to bit b, keeps x % 2**b - x % 2**a."""
+    """Return ``x & y`` where one is a constant. Each run of ones from bit a to bit b keeps x % 2**b - x % 2**a."""
     if not isinstance(y, int):
         x, y = y, x
     if not isinstance(y, int):
@@ -418,19 +418,19 @@ def _masked(x: Number, y: Number) -> Number:
 
 
 def less(x: Value, y: Value, demand: Demand) -> Truth:
-    """x < y, of numbers."""
+    """Return ``x < y`` for numbers."""
     return number(x, demand) < number(y, demand)
 
 
 def less_or_equal(x: Value, y: Value, demand: Demand) -> Truth:
-    """x <= y, of numbers; of sets: subset."""
+    """Return ``x <= y`` for numbers, or the subset relation for sets."""
     if isinstance(x, Members) and isinstance(y, Members):
         return conjunction(*(disjunction(negation(c), y.has(k)) for k, c in sorted(x.holds.items())))
     return number(x, demand) <= number(y, demand)
 
 
 def contains(container: Value, x: Value) -> Truth:
-    """x in container, a set or a tuple."""
+    """Return ``x in container`` for a set or a tuple."""
     if isinstance(container, Members):
         return disjunction(*(conjunction(c, equal(x, k)) for k, c in sorted(container.holds.items())))
     if isinstance(container, tuple):
@@ -439,14 +439,14 @@ def contains(container: Value, x: Value) -> Truth:
 
 
 def count(conditions: list[Truth]) -> Number:
-    """How many of the conditions hold."""
+    """Count the conditions that hold."""
     certain = sum(c is True for c in conditions)
     open_ = [z3.If(c, 1, 0) for c in conditions if not isinstance(c, bool)]
     return z3.Sum([*open_, certain]) if open_ else certain
 
 
 def concrete(x: Value, evaluate: Callable[[z3.ExprRef], z3.ExprRef]) -> Value:
-    """The Python value that x takes where z3 terms take the values that evaluate gives them; sets become Members."""
+    """Return the Python value of x in the model ``evaluate``. Sets stay Members."""
     if isinstance(x, Bits):
         known = Bits({k: concrete_truth(c, evaluate) for k, c in x.bit.items()}, concrete_truth(x.sign, evaluate))
         return number(known, _never)
@@ -465,5 +465,5 @@ def concrete(x: Value, evaluate: Callable[[z3.ExprRef], z3.ExprRef]) -> Value:
 
 
 def concrete_truth(x: Truth, evaluate: Callable[[z3.ExprRef], z3.ExprRef]) -> bool:
-    """``concrete`` for a condition."""
+    """Return the Python value of a condition in the model ``evaluate``."""
     return x if isinstance(x, bool) else bool(z3.is_true(evaluate(x)))

@@ -1,11 +1,10 @@
-"""resolve is right for any number of slots, by induction over the lifted loop bodies, for SEED and for REPAIRED.
+"""Proof by induction that resolve is correct for any number of slots, under SEED and REPAIRED.
 
-``any_number_of_slots``: votes_for, quorum, choose and resolve are right, each by the proof of those that it calls
-(``rule``), by invariants that are checked (``invariants``), in the sense of a specification with quantifiers
-(``specification``).
+``any_number_of_slots`` proves votes_for, quorum, choose and resolve against a quantified ``specification``. It applies
+the induction ``rule`` to the lifted loop bodies, with checked ``invariants``.
 
-``same_specification``: that is hammer2_spec.resolve. What its functions return, lifted for 0 to MAXCLUSTER slots, is
-right in the sense of the one with quantifiers, and for any number of slots no two different results are.
+``same_specification`` ties the quantified specification to hammer2_spec.resolve: the latter satisfies it for 0 to
+MAXCLUSTER slots, and it allows only one result for any number of slots.
 """
 
 from collections.abc import Iterator
@@ -30,11 +29,11 @@ from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 TID: Final = z3.Int("tid_voted_for")
 RANKED: Final = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
-"""The types of which the best member is preferred."""
+"""The types among whose members the best is preferred."""
 
 
 def obligations(program: ModuleType = hammer2_cluster.decision.resolve) -> Iterator[Obligation]:
-    """All of them. ``program`` is a module like hammer2_cluster.decision.resolve. Raises Refused."""
+    """Yield all obligations. ``program`` is the resolve module or a mutant of it. Raises Refused."""
     for semantics in (SEED, REPAIRED):
         yield from any_number_of_slots(semantics, program)
         yield from same_specification(semantics)
@@ -46,13 +45,13 @@ def obligations(program: ModuleType = hammer2_cluster.decision.resolve) -> Itera
 def any_number_of_slots(
     semantics: Semantics, program: ModuleType = hammer2_cluster.decision.resolve
 ) -> Iterator[Obligation]:
-    """That the four functions of the decision are right, for any number of slots."""
+    """Yield the obligations that the decision's four functions are correct for any number of slots."""
     for claim in claims(semantics, program):
         yield from _named(f"{claim.function.__name__}, any slots, {describe(semantics)}", by_induction(claim))
 
 
 def claims(semantics: Semantics, program: ModuleType = hammer2_cluster.decision.resolve) -> list[Claim]:
-    """What the four functions of the decision are to return."""
+    """Return the correctness claims of the decision's four functions."""
     given = any_situation(semantics, z3.Int("n"))
     view = {"slots": Slots(given.length), "pfs_nmasters": given.pfs_nmasters, "semantics": semantics}
     every = {**view, "prior": given.prior, "flags": given.flags}
@@ -88,7 +87,7 @@ def claims(semantics: Semantics, program: ModuleType = hammer2_cluster.decision.
 
 
 def whole_decision(semantics: Semantics, program: ModuleType) -> Claim:
-    """That a program's resolve is right, its quorum and choose being right."""
+    """Return the claim that resolve is correct if quorum and choose are."""
     given = any_situation(semantics, z3.Int("n"))
     view = {"slots": Slots(given.length), "pfs_nmasters": given.pfs_nmasters, "semantics": semantics}
     every = {**view, "prior": given.prior, "flags": given.flags}
@@ -110,7 +109,7 @@ def whole_decision(semantics: Semantics, program: ModuleType) -> Claim:
 
 
 def same_specification(semantics: Semantics) -> Iterator[Obligation]:
-    """That the specification with quantifiers is hammer2_spec.resolve."""
+    """Yield the obligations that the quantified specification equals hammer2_spec.resolve."""
     specification, told = hammer2_spec.resolve, describe(semantics)
     for length in range(MAXCLUSTER + 1):
         for claim in declared(semantics, length):
@@ -122,7 +121,7 @@ def same_specification(semantics: Semantics) -> Iterator[Obligation]:
 
 
 def declared(semantics: Semantics, length: int) -> list[Claim]:
-    """What the functions of hammer2_spec.resolve are to return for so many slots."""
+    """Return the claims about the functions of hammer2_spec.resolve for a fixed number of slots."""
     specification = hammer2_spec.resolve
     given = any_situation(semantics, length)
     counted = replace(given, opaque_votes=True)
@@ -162,7 +161,7 @@ def declared(semantics: Semantics, length: int) -> list[Claim]:
 
 
 def no_choice_is_left(semantics: Semantics) -> Iterator[Obligation]:
-    """That for any number of slots no two different results are right."""
+    """Yield the obligations that the specification allows only one result, for any number of slots."""
     given = any_situation(semantics, z3.Int("n"))
     instance = few_slots(given.length, [given.votes, given.masters])
     quorum, other = any_quorum("agreed"), any_quorum("other")
@@ -183,7 +182,7 @@ def no_choice_is_left(semantics: Semantics) -> Iterator[Obligation]:
 
 
 def a_best_one_exists() -> Iterator[Obligation]:
-    """That of any slots of any kind one is the first that no other one outranks."""
+    """Yield the obligations that every non-empty kind of slots has a first best one."""
     kind = z3.Function("kind", INT, BOOL)
 
     def holds(seen: Number) -> Truth:
@@ -193,7 +192,7 @@ def a_best_one_exists() -> Iterator[Obligation]:
 
 
 def _first_best_exists(length: Number, kind: Kind, i: z3.ArithRef) -> Truth:
-    """The same for one kind, where i is the one."""
+    """State that lemma for one kind, with i as the witness."""
     return implies(some(length, kind), first_best(length, kind, i))
 
 
@@ -201,11 +200,11 @@ def _named(prefix: str, found: Iterator[Obligation]) -> Iterator[Obligation]:
     return (replace(obligation, name=f"{prefix}: {obligation.name}") for obligation in found)
 
 
-# Any arguments.
+# Symbolic arguments.
 
 
 def any_situation(semantics: Semantics, length: Number) -> Situation:
-    """Any arguments of resolve, with so many slots."""
+    """Return symbolic arguments of resolve with ``length`` slots."""
     return Situation(
         semantics,
         length,
@@ -216,19 +215,19 @@ def any_situation(semantics: Semantics, length: Number) -> Situation:
 
 
 def possible(given: Situation) -> list[Truth]:
-    """What is taken for granted: neither the slots nor the masters of the PFS are fewer than none."""
+    """Return the assumptions that the number of slots and pfs_nmasters are not negative."""
     nmasters = optional(given.pfs_nmasters)
     at_least: Any = nmasters.value
     return [given.length >= 0, disjunction(nmasters.none, at_least >= 0)]
 
 
 def any_quorum(name: str) -> Quorum:
-    """Any result of pass 1."""
+    """Return a symbolic result of pass 1."""
     return Quorum._make([*z3.Ints(f"{name}.tid {name}.nmasters {name}.ttlmasters"), z3.Bool(f"{name}.reached")])
 
 
 def any_verdict(name: str) -> Verdict:
-    """Any result."""
+    """Return a symbolic verdict."""
     focus = Optional(z3.Bool(f"{name}.no_focus"), z3.Int(f"{name}.focus"))
     flags = Bits({k: z3.Bool(f"{name}.flag{k}") for k in range(FLAG_BITS)})
     return Verdict._make([z3.Int(f"{name}.outcome"), focus, z3.Int(f"{name}.error"), flags])

@@ -1,4 +1,4 @@
-"""What holds before each round of the loops of resolve, written by hand: each part is checked, none is trusted."""
+"""Explicit loop invariants for resolve. The solvers check every part, so none is trusted."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -26,7 +26,7 @@ from hammer2_spec.vocabulary import ClusterFlag, PfsType
 
 
 class Shape(Enum):
-    """What a variable holds that a loop changes."""
+    """The type of a variable that a loop changes."""
 
     NUMBER = "a number"
     NUMBER_OR_NONE = "a number or None"
@@ -44,15 +44,15 @@ class Loop:
     """A loop over all slots."""
 
     changes: Mapping[str, Shape]
-    """The variables that it changes and that live on after the round."""
+    """The variables that it carries between iterations."""
     invariant: Invariant
-    """Given how many slots have been seen, and the variables: what holds, each part under a name."""
+    """Maps the number of slots seen and the variables to the invariant's named parts."""
     counts: Sequence[Count] = ()
-    """The counts that the invariant speaks of."""
+    """The counts that the invariant uses."""
 
 
 def in_votes_for(situation: Situation, tid: Value) -> Loop:
-    """The loop of votes_for."""
+    """Return the invariant of the loop in votes_for."""
 
     def invariant(seen: Number, now: Variables) -> Fields:
         return {"nmasters": equal(now["nmasters"], situation.votes.before(seen, tid))}
@@ -61,7 +61,7 @@ def in_votes_for(situation: Situation, tid: Value) -> Loop:
 
 
 def in_quorum(situation: Situation) -> Loop:
-    """The loop of quorum."""
+    """Return the invariant of the loop in quorum."""
     votes, masters = situation.votes, situation.masters
     master = situation.a(PfsType.MASTER)
 
@@ -74,7 +74,7 @@ def in_quorum(situation: Situation) -> Loop:
         )
 
     def highest_so_far(seen: Number, now: Variables) -> Fields:
-        """The highest tid of a master, and the votes for it; there are none for any higher one."""
+        """State that quorum_tid is the highest master's tid so far, with its votes, and none above it."""
         quorum_tid, nmasters = now["quorum_tid"], now["nmasters"]
         any_master = some(seen, master)
         highest = conjunction(
@@ -92,7 +92,7 @@ def in_quorum(situation: Situation) -> Loop:
         }
 
     def highest_believed_so_far(seen: Number, now: Variables) -> Fields:
-        """The highest tid of a master that enough of all masters hold, and how many do."""
+        """State that quorum_tid is the highest tid so far that has a quorum, with its votes."""
         quorum_tid, nmasters = now["quorum_tid"], now["nmasters"]
         any_believed = some(seen, situation.believed)
         highest = conjunction(
@@ -113,7 +113,7 @@ def in_quorum(situation: Situation) -> Loop:
 
 
 def in_choose(situation: Situation, quorum: Quorum) -> tuple[Loop, Loop]:
-    """The two loops of choose: the rest of pass 1, and pass 2."""
+    """Return the invariants of the two loops in choose: the rest of pass 1, and pass 2."""
     n = situation.length
     slave, good_slave = situation.a(PfsType.SLAVE), good(situation, PfsType.SLAVE, quorum)
     root, good_master = situation.a(PfsType.SUPROOT), good(situation, PfsType.MASTER, quorum)
@@ -127,7 +127,7 @@ def in_choose(situation: Situation, quorum: Quorum) -> tuple[Loop, Loop]:
         }
 
     def held_as(pfs_type: PfsType, now: Variables) -> Truth:
-        """The focus was chosen as a member of this type; what will be compared with later ones is its own."""
+        """State that the focus was chosen as this type, and that focus_tid and error are its own."""
         focus = index(now["focus"])
         return conjunction(
             negation(values.optional(now["focus"]).none),

@@ -1,14 +1,13 @@
-"""The rule of induction: what must be shown of a function whose loops run over any number of slots.
+"""The induction rule for functions that loop over any number of slots.
 
-For each loop, and each part of its invariant:
+For each loop and each part of its invariant, the obligations are:
 
-    base      it holds before the first round, of what the lifted statements before the loop leave behind;
-    step      where the whole invariant holds before round i, the part holds after it, by the lifted body;
-    return    where a round returns, each field of the result is right.
+    base      the part holds after the statements before the loop;
+    step      if the whole invariant holds before iteration i, the part holds after it;
+    return    if an iteration returns, each field of the result is correct.
 
-Then, where the invariants hold after the last rounds, each field of what the lifted statements behind the loops return
-is right. Besides, nothing raises, and what is called is given what its own proof is about. That an invariant which
-holds before round 0 and is kept by every round holds in the end is the one thing that no solver is asked.
+Given the invariants at the end, the statements after the loops must return a correct result. Nothing may raise, and
+callees must get the arguments that their own proofs cover. Only the induction principle itself is not put to a solver.
 """
 
 import ast
@@ -34,16 +33,16 @@ from hammer2_proofs.smt.values import Bits, Number, Optional, Truth, Value, conj
 
 @dataclass(frozen=True, eq=False)
 class Contract:
-    """What takes the place of a function that is called: a value of which its own proof tells."""
+    """A stub for a callee, which returns the value that the callee's own proof describes."""
 
     given: Mapping[str, Any]
-    """The arguments that its proof is about; of those that are not named here it is about all."""
+    """The arguments that its proof assumes. Unlisted ones are arbitrary."""
     returns: Callable[[Mapping[str, Any]], Value]
     kept: list[Truth] = field(default_factory=list)
-    """For each call: whether these are the arguments."""
+    """For each argument of each call, the condition that it is the assumed one."""
 
     def __call__(self, **arguments: Value) -> Value:
-        """Take the place of one call."""
+        """Record the argument conditions of one call, and return its value."""
         for name, expected in self.given.items():
             x = arguments[name]
             self.kept.append(x is expected or (not isinstance(expected, Slots) and values.equal(x, expected)))
@@ -52,7 +51,7 @@ class Contract:
 
 @dataclass(frozen=True, eq=False)
 class Claim:
-    """That a function is right: for all arguments for which ``given`` holds, each field of its result is."""
+    """A correctness claim: under the assumptions ``given``, each field of the function's result is correct."""
 
     function: Callable[..., object]
     situation: Situation
@@ -60,17 +59,17 @@ class Claim:
     is_right: Callable[[Any], Fields]
     given: Sequence[Truth] = ()
     loops: Sequence[Loop] = ()
-    """The loops at the top level of its body, in order."""
+    """The invariants of its top-level loops, in order."""
     contracts: Mapping[Callable[..., object], Contract] = field(default_factory=dict)
 
 
 def by_induction(claim: Claim) -> Iterator[Obligation]:
-    """All that must be shown for any number of slots. Raises Refused for what is outside the dialect."""
+    """Yield the obligations for any number of slots. Raises Refused outside the dialect."""
     return _Walk(claim).obligations()
 
 
 def written_out(claim: Claim) -> Iterator[Obligation]:
-    """All that must be shown for the number of slots that the claim's situation has, loops and sets written out."""
+    """Yield the obligations for the claim's fixed number of slots, with loops and sets unrolled."""
     lifter = Lifter(claim.contracts)
     result = lifter.lift(claim.function, **claim.arguments)
     known = tuple(claim.given)
@@ -83,14 +82,14 @@ def written_out(claim: Claim) -> Iterator[Obligation]:
 
 
 def lemma(name: str, holds: Callable[[Number], Truth], instance: Callable[[Truth], Truth]) -> Iterator[Obligation]:
-    """That something about the first i slots holds for every i, by induction."""
+    """Yield the base and step obligations for a statement about the first i slots."""
     i = z3.Int("i")
     yield Obligation(f"{name}: base", (), holds(0), None, SOLVERS, instance)
     yield Obligation(f"{name}: step", (i >= 0, holds(i)), holds(i + 1), None, SOLVERS, instance)
 
 
 def _called(claim: Claim) -> dict[str, Truth]:
-    """What is called is given the arguments that its own proof is about."""
+    """Return the goals that each callee gets the arguments that its proof assumes."""
     return {
         f"{function.__name__} is called with the arguments of its proof": conjunction(*contract.kept)
         for function, contract in claim.contracts.items()
@@ -98,7 +97,7 @@ def _called(claim: Claim) -> dict[str, Truth]:
 
 
 class _Walk:
-    """The way through a function's body, from loop to loop."""
+    """A traversal of a function's body, loop by loop."""
 
     def __init__(self, claim: Claim) -> None:
         self.claim = claim
@@ -148,7 +147,7 @@ class _Walk:
                 yield self._obligation(f"{which}: {name}", [*more, when], right)
 
     def _straight(self, block: Sequence[ast.stmt]) -> Iterator[Obligation]:
-        """Statements before, between and behind the loops."""
+        """Yield the obligations of the statements before, between or after the loops."""
         flow, demanded = self._lifted(block, self.names)
         yield from self._defined("", [], demanded)
         yield from self._returned("return", [], flow.returns)
@@ -184,7 +183,7 @@ class _Walk:
         self.names = {**kept, **behind}
 
     def _length(self, node: ast.For) -> Number:
-        """How many rounds a loop takes: its iterable must be the slots, or they enumerated."""
+        """Return a loop's number of iterations. It must run over the slots, optionally enumerated."""
         match node.iter:
             case ast.Name(id=name) | ast.Call(func=ast.Name(id="enumerate"), args=[ast.Name(id=name)], keywords=[]):
                 slots: object = self.names.get(name)
@@ -193,7 +192,7 @@ class _Walk:
         raise self.source.refuse(node.iter, "a loop over something else than the slots")
 
     def _parts(self, loop: Loop, seen: Number, names: Names, node: ast.For) -> Fields:
-        """The parts of a loop's invariant, and that each variable is of its shape."""
+        """Return the parts of a loop's invariant, including that each variable has its shape."""
         parts: dict[str, Truth] = {}
         found: dict[str, Value] = {}
         for name, shape in loop.changes.items():
@@ -217,7 +216,7 @@ def _fits(x: Value, shape: Shape) -> bool:
 
 
 def _any(name: str, shape: Shape) -> Value:
-    """A value of which only the shape is known."""
+    """Return a symbolic value of a shape."""
     match shape:
         case Shape.NUMBER:
             number: Value = z3.Int(name)
@@ -229,7 +228,7 @@ def _any(name: str, shape: Shape) -> Value:
 
 
 def _blocks(body: Sequence[ast.stmt]) -> Iterator[ast.For | list[ast.stmt]]:
-    """A body cut into its loops and the statements between them."""
+    """Split a body into its loops and the statements between them."""
     for looping, group in groupby(body, lambda node: isinstance(node, ast.For)):
         if looping:
             yield from (node for node in group if isinstance(node, ast.For))

@@ -1,7 +1,7 @@
-"""The specification of the decision with quantifiers: what hammer2_spec.resolve says of sets, said of all indices.
+"""The decision's specification with quantifiers over indices instead of sets.
 
-It computes no result but says of one, field by field, whether it is right. That these are the same demands is proved
-for every number of slots up to MAXCLUSTER, and that they leave no choice for any number of slots (``obligations``).
+It computes no result, but states field by field whether a result is correct. ``same_specification`` proves that it
+agrees with hammer2_spec.resolve up to MAXCLUSTER slots, and that it determines the result for any number.
 """
 
 from collections.abc import Callable, Mapping
@@ -29,7 +29,7 @@ from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
 
 Fields: TypeAlias = Mapping[str, Truth]
-"""What is demanded of a result, by the name of the field that it speaks of."""
+"""The requirements on a result, by field name."""
 
 FLAG_BITS: Final = 32
 """Bits of a flag word."""
@@ -38,12 +38,12 @@ _LIFTER: Final = Lifter()
 
 
 def unneeded(condition: Truth, otherwise: str) -> None:
-    """A demand that is dropped: the value is a number by its shape."""
+    """Ignore a precondition, because the value's shape makes it a number."""
 
 
 @dataclass(frozen=True, eq=False)
 class Situation:
-    """What resolve is given. The slots themselves are the functions of hammer2_proofs.decision.induction.slots."""
+    """The arguments of resolve. The slots are the function symbols of ``slots``."""
 
     semantics: Semantics
     length: Number
@@ -51,10 +51,10 @@ class Situation:
     prior: Value
     flags: Bits
     opaque_votes: bool = False
-    """Whether votes are any function of the tid."""
+    """Whether the vote count is an uninterpreted function of the tid."""
 
     def a(self, pfs_type: PfsType) -> Kind:
-        """The present members of one type."""
+        """Return the predicate for present members of one type."""
         return lambda i: conjunction(slot(i).present, equal(self._member_type(i), int(pfs_type)))
 
     @cached_property
@@ -62,7 +62,7 @@ class Situation:
         return lru_cache(maxsize=None)(lambda i: _LIFTER.lift(declared.member_type, slot(i), self.pfs_nmasters))
 
     def voter(self, i: Number) -> Truth:
-        """A master that counts towards a quorum."""
+        """State that slot i is a master that counts towards a quorum."""
         return conjunction(self.a(PfsType.MASTER)(i), implies(self.semantics.sound_votes, slot(i).error == 0))
 
     @property
@@ -77,25 +77,25 @@ class Situation:
 
     @property
     def nquorum(self) -> Number:
-        """How many votes make a quorum."""
+        """The number of votes in a quorum."""
         return values.number(_LIFTER.lift(declared.majority, self.pfs_nmasters), unneeded)
 
     @property
     def held(self) -> Value:
-        """The focus that is left from before."""
+        """The previous focus, if resolve keeps it."""
         return None if self.semantics.fresh_focus else self.prior
 
     def believed(self, i: Number) -> Truth:
-        """A master whose tid may be the one that the masters agree on."""
+        """State that slot i is a master whose tid is a candidate for the quorum's."""
         enough = values.less_or_equal(self.nquorum, self.votes.before(self.length, slot(i).tid), unneeded)
         return conjunction(self.a(PfsType.MASTER)(i), implies(self.semantics.majority_tid, enough))
 
 
-# What the masters agree on.
+# The quorum.
 
 
 def agreed(situation: Situation, quorum: Quorum) -> Fields:
-    """hammer2_spec.resolve.quorum."""
+    """State the requirements of hammer2_spec.resolve.quorum."""
     n, votes = situation.length, situation.votes
     any_believed = some(n, situation.believed)
     highest = conjunction(
@@ -110,11 +110,11 @@ def agreed(situation: Situation, quorum: Quorum) -> Fields:
     }
 
 
-# Which member is chosen.
+# The focus.
 
 
 def good(situation: Situation, pfs_type: PfsType, quorum: Quorum) -> Kind:
-    """The members of a type that may be believed: without error, at the tid of a quorum."""
+    """Return the predicate for trusted members of a type: without error, and at the quorum's tid."""
     return lambda i: conjunction(
         situation.a(pfs_type)(i), quorum.reached, slot(i).error == 0, slot(i).tid == quorum.tid
     )
@@ -122,12 +122,12 @@ def good(situation: Situation, pfs_type: PfsType, quorum: Quorum) -> Kind:
 
 @cache
 def outranks(i: Number, j: Number) -> Truth:
-    """Whether the slot at i is the better focus of two members of one type."""
+    """State that slot i is a better focus than slot j of the same type."""
     return values.truth(_LIFTER.lift(declared.outranks, slot(i), slot(j)))
 
 
 def first_best(bound: Number, kind: Kind, i: Number) -> Truth:
-    """Whether i is the first of those of a kind that no other one outranks."""
+    """State that i is the first slot of a kind that no other one outranks."""
 
     def is_preferred(i: Number) -> Truth:
         return conjunction(
@@ -139,7 +139,7 @@ def first_best(bound: Number, kind: Kind, i: Number) -> Truth:
 
 
 def soft_slaves_clash(situation: Situation, bound: Number) -> Truth:
-    """Whether a second soft slave comes before any soft master (L520)."""
+    """State that a second soft slave comes before any soft master (L520)."""
     soft_slave, soft_master = situation.a(PfsType.SOFT_SLAVE), situation.a(PfsType.SOFT_MASTER)
     return some(
         bound,
@@ -152,43 +152,43 @@ def soft_slaves_clash(situation: Situation, bound: Number) -> Truth:
 
 
 def soft_masters_clash(situation: Situation, bound: Number) -> Truth:
-    """Whether there is a second soft master (L510)."""
+    """State that there is a second soft master (L510)."""
     soft_master = situation.a(PfsType.SOFT_MASTER)
     return some(bound, lambda i: conjunction(soft_master(i), some(bound, lambda j: conjunction(j < i, soft_master(j)))))
 
 
 def index(focus: Value) -> Number:
-    """The slot that a focus is, if it is one."""
+    """Return a focus's slot index, or -1 for a constant None."""
     found = values.optional(focus).value
     return -1 if found is None else values.number(found, unneeded)
 
 
 def error_of(bound: Number, focus: Value, error: Value) -> Truth:
-    """Whether the error is that of the focus, a slot before the bound."""
+    """State that the error is that of the focus, which is a slot below the bound."""
     return at(bound, index(focus), lambda i: equal(error, slot(i).error))
 
 
 def best_of_roots(situation: Situation, bound: Number, focus: Value) -> Truth:
-    """Whether the focus is the super-root to be preferred among those before the bound."""
+    """State that the focus is the preferred super-root below the bound."""
     pick = first_best if situation.semantics.ranked_roots else last
     return conjunction(negation(values.optional(focus).none), pick(bound, situation.a(PfsType.SUPROOT), index(focus)))
 
 
 def best_of_soft(situation: Situation, bound: Number, pfs_type: PfsType, focus: Value) -> Truth:
-    """Whether the focus is the soft master or soft slave to be preferred among those before the bound."""
+    """State that the focus is the preferred soft master or soft slave below the bound."""
     pick = first_best if situation.semantics.ranked_soft else first
     return conjunction(negation(values.optional(focus).none), pick(bound, situation.a(pfs_type), index(focus)))
 
 
 def first_good(situation: Situation, bound: Number, pfs_type: PfsType, quorum: Quorum, focus: Value) -> Truth:
-    """Whether the focus is the first believed member of a type before the bound."""
+    """State that the focus is the first trusted member of a type below the bound."""
     return conjunction(
         negation(values.optional(focus).none), first(bound, good(situation, pfs_type, quorum), index(focus))
     )
 
 
 def by_rank(*cases: tuple[Truth, Truth], otherwise: Truth) -> Truth:
-    """What is demanded in the first case whose condition holds."""
+    """Return the requirement of the first case whose condition holds."""
     demanded = otherwise
     for condition, demand in reversed(cases):
         demanded = choose_truth(condition, demand, demanded)
@@ -196,7 +196,7 @@ def by_rank(*cases: tuple[Truth, Truth], otherwise: Truth) -> Truth:
 
 
 def focus_is_right(situation: Situation, bound: Number, quorum: Quorum, focus: Value) -> Truth:
-    """Whether the focus is the one to be preferred, if only slots before the bound are seen, and all super-roots."""
+    """State that the focus is correct, considering all super-roots and the other slots below the bound."""
     n, held = situation.length, situation.held
     return by_rank(
         (
@@ -222,7 +222,7 @@ def focus_is_right(situation: Situation, bound: Number, quorum: Quorum, focus: V
 
 
 def error_is_right(situation: Situation, bound: Number, focus: Value, error: Value, no_focus_error: int) -> Truth:
-    """Whether the error is that of the focus; a focus left from before has none."""
+    """State that the error is that of the focus. A previous focus contributes none."""
     singled_out = disjunction(
         some(bound, situation.a(PfsType.SOFT_MASTER)),
         some(bound, situation.a(PfsType.SOFT_SLAVE)),
@@ -236,7 +236,7 @@ def error_is_right(situation: Situation, bound: Number, focus: Value, error: Val
 
 
 def bit(flags: Value, flag: int) -> Truth:
-    """Whether one flag is set in a flag word."""
+    """Return the condition that a flag is set in a flag word."""
     found = values.bits(flags)
     if found is None:
         raise TypeError(f"{flags!r} is no flag word")
@@ -244,7 +244,7 @@ def bit(flags: Value, flag: int) -> Truth:
 
 
 def flags_are_right(situation: Situation, quorum: Quorum, verdict: Verdict) -> dict[ClusterFlag, Truth]:
-    """When each of the flags that resolve sets or clears is set."""
+    """Return the condition under which resolve sets each of its flags."""
     n = situation.length
     roots = some(n, situation.a(PfsType.SUPROOT))
     soft_masters = some(n, situation.a(PfsType.SOFT_MASTER))
@@ -282,7 +282,7 @@ def verdict_is(
     error: Truth,
     flags: Mapping[ClusterFlag, Truth] | None = None,
 ) -> Fields:
-    """What is demanded of each field of a verdict; flags that are not mentioned are to be as before."""
+    """Return the requirements on each field of a verdict. Unlisted flags must be unchanged."""
     result = {"outcome": equal(verdict.outcome, int(outcome)), "focus": focus, "error": error}
     known = [flag for flag in ClusterFlag if flag & CLUSTER_ZFLAGS]
     for flag in known:
@@ -297,7 +297,7 @@ def verdict_is(
 
 
 def chosen(situation: Situation, quorum: Quorum, verdict: Verdict) -> Fields:
-    """hammer2_spec.resolve.choose."""
+    """State the requirements of hammer2_spec.resolve.choose."""
     n, focus, error = situation.length, verdict.focus, verdict.error
     incomplete = int(Error.INCOMPLETE) if situation.semantics.no_focus_error else 0
     well = verdict_is(
@@ -330,7 +330,7 @@ def chosen(situation: Situation, quorum: Quorum, verdict: Verdict) -> Fields:
 
 
 def decided(situation: Situation, quorum: Quorum, verdict: Verdict) -> Fields:
-    """hammer2_spec.resolve.resolve, where ``quorum`` is what the masters agree on."""
+    """State the requirements of hammer2_spec.resolve.resolve, given the masters' quorum."""
     well = chosen(situation, quorum, verdict)
     if situation.semantics.no_pfs_root:
         return well
