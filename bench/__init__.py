@@ -1,4 +1,4 @@
-"""Figures: how fast and how big. `make bench` runs every module here that has `figures()`."""
+"""Benchmarks. `make bench` runs `figures()` of every module here."""
 
 import os
 import resource
@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parent.parent
 
 
 class Figure(NamedTuple):
-    """One measured value and, where the project promises one, the bound that it keeps."""
+    """One measured value, with its target if it has one."""
 
     name: str
     value: float
@@ -22,24 +22,24 @@ class Figure(NamedTuple):
 
     @property
     def kept(self) -> bool:
-        """Whether the bound is kept; without one there is nothing to break."""
+        """Whether the value meets its target, if any."""
         return (self.at_most is None or self.value <= self.at_most) and (
             self.at_least is None or self.value >= self.at_least
         )
 
 
 class Cost(NamedTuple):
-    """What a command took, in seconds; CPU time includes that of its children."""
+    """A command's wall and CPU seconds, including its children's."""
 
     seconds: float
     cpu_seconds: float
 
 
 def cost_of(command: Sequence[str | os.PathLike[str]], runs: int = 5) -> Cost:
-    """Run a command at the root of the project several times; return the least that it took.
+    """Run a command in the project root several times, and return the minimum times.
 
     Raises:
-        subprocess.CalledProcessError: the command failed, and its time means nothing.
+        subprocess.CalledProcessError: the command failed.
     """
     costs = []
     for _ in range(runs):

@@ -1,4 +1,4 @@
-"""Measure and print: `python -m bench [MODULE...] [--json FILE]`."""
+"""Run the benchmarks: `python -m bench [MODULE...] [--json FILE]`."""
 
 import importlib
 import json
@@ -17,7 +17,7 @@ from bench import Figure
 
 
 def bound(figure: Figure) -> str:
-    """Write the promised bound of a figure, nothing where there is none."""
+    """Format a figure's target, if it has one."""
     limits = ((figure.at_most, "at most"), (figure.at_least, "at least"))
     return ", ".join(f"{word} {limit:,g}" for limit, word in limits if limit is not None)
 
@@ -40,12 +40,12 @@ def modules() -> list[str]:
 
 
 def figures_of(name: str) -> list[Figure]:
-    """Measure: return the figures of one benchmark."""
+    """Run one benchmark."""
     return list(importlib.import_module(f"bench.{name}").figures())
 
 
 def said(error: subprocess.CalledProcessError) -> str:
-    """What the command that failed wrote on standard error, if that was kept."""
+    """Return a failed command's standard error, if it was captured."""
     kept: bytes | str | None = error.stderr
     return kept.decode(errors="replace") if isinstance(kept, bytes) else kept or ""
 
@@ -63,7 +63,7 @@ def measure(names: Sequence[str]) -> list[Figure]:
 @click.argument("names", metavar="[MODULE]...", nargs=-1)
 @click.option("--json", "report", type=click.File("w", lazy=False), help="Write the figures there.")
 def main(names: Sequence[str], report: TextIO | None) -> None:
-    """Print the figures of every module in bench/, or of the named ones; status 1 if a promised bound is broken."""
+    """Run the named benchmarks, or all. Exit with 1 if a figure misses its target."""
     known = modules()
     for name in names:
         if name not in known:

@@ -1,4 +1,4 @@
-"""The command line as a user meets it: how soon it answers, how fast it judges the recorded calls."""
+"""The command line's start-up time, and the time to check the recorded calls."""
 
 import sys
 from collections.abc import Iterator

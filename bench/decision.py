@@ -1,4 +1,4 @@
-"""The decision's readers beside each other, in one run: CPython and machine code, check and a bare JSON parser."""
+"""The decision in CPython and in machine code, and `check` against a bare JSON parser."""
 
 import lzma
 import sys
@@ -25,7 +25,7 @@ KINDS_OF_FIRST_SLOT = 20
 
 
 def cpu_seconds(function: Callable[[], object], runs: int = 3) -> float:
-    """The least CPU time that a call took."""
+    """Return the minimum CPU time of a call."""
     times = []
     for _ in range(runs):
         started = time.process_time()
@@ -35,7 +35,7 @@ def cpu_seconds(function: Callable[[], object], runs: int = 3) -> float:
 
 
 def count_of_search(semantics: Semantics) -> int:
-    """Search a part of the configurations of four slots; how many they were."""
+    """Enumerate part of the four-slot configurations, and return their number."""
     found = islice(compare(4, (0, 1), semantics), KINDS_OF_FIRST_SLOT)
     return sum(count for count in found if isinstance(count, int))
 
@@ -66,5 +66,5 @@ def figures() -> Iterator[Figure]:
         search = partial(count_of_search, semantics)
         count = search()
         rate = 2 * count / cpu_seconds(search, runs=2)
-        yield Figure(f"exhaustive search, decision and twin, {name}", rate, "calls/CPU-s")
+        yield Figure(f"exhaustive search, decision and naive reference, {name}", rate, "calls/CPU-s")
         yield Figure("the same, beside CPython", rate / interpreted, "x")

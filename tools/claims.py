@@ -1,6 +1,6 @@
-"""Writes docs/reference/claims.md, what checks each claim of the original: ``python tools/claims.py``.
+"""Write docs/reference/claims.md, the list of claims and their checks.
 
-With ``--check`` it writes nothing: every claim must have a check, and the page must be current.
+With ``--check``, write nothing, and fail unless every claim has a check and the page is current.
 """
 
 import sys
@@ -41,7 +41,7 @@ WORDS: Final = {
 
 
 def page() -> str:
-    """The whole page."""
+    """Return the text of the page."""
     return "\n".join([HEAD, *_claims()]) + "\n"
 
 
@@ -73,7 +73,7 @@ def _line(check: Check, records: Mapping[str, Record]) -> str:
 
 
 def wrong() -> Iterator[str]:
-    """What is wrong with the ledger as a whole."""
+    """Yield the claims without a check, and whether the page is out of date."""
     yield from (f"{claim}: nothing checks it" for claim, its in checks().items() if not its)
     if PAGE.read_text() != page():
         yield f"docs/reference/{PAGE.name} is out of date: .venv/bin/python tools/claims.py"

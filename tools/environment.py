@@ -1,8 +1,7 @@
-"""Make `.venv` from the lock file, or bring it up to date; nothing happens when it is current.
+"""Create or update `.venv` from the lock file. The Makefile runs this before every target.
 
-The Makefile calls this before every target. `.venv` is current while its stamp names this Python, this
-directory, and the content of the lock file and of `pyproject.toml`. Another Python or directory means a new
-`.venv`; other contents mean an installation into the one that is there.
+A stamp in `.venv` records the Python version, the directory, and a hash of the lock file and `pyproject.toml`. A
+different Python or directory recreates `.venv`. A different hash installs into the existing one.
 """
 
 import contextlib
@@ -22,7 +21,7 @@ LOCK_FILE = ROOT / "requirements-dev.lock"
 
 
 def interpreter() -> str:
-    """Return the first line of the stamp: what `.venv` cannot change without being made anew."""
+    """Return the first line of the stamp. If it changes, `.venv` must be recreated."""
     version = ".".join(str(part) for part in sys.version_info[:3])
     return f"Python {version} for {ROOT}"
 
@@ -34,20 +33,20 @@ def contents() -> str:
 
 
 def stamped() -> list[str]:
-    """Return the lines of the stamp, none when there is no finished `.venv`."""
+    """Return the lines of the stamp, or none if `.venv` is missing or unfinished."""
     return STAMP.read_text().splitlines() if STAMP.exists() else []
 
 
 @contextlib.contextmanager
 def alone() -> Iterator[None]:
-    """Let a second make that starts meanwhile wait for the first."""
+    """Serialize concurrent runs of make."""
     with (ROOT / "pyproject.toml").open("rb") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield
 
 
 def pip_install(*arguments: str) -> None:
-    """Run pip in `.venv`; it stays silent unless something goes wrong."""
+    """Run pip in `.venv`, printing only errors."""
     command = [str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install", *arguments]
     subprocess.run(command, cwd=ROOT, check=True)
 

@@ -1,7 +1,7 @@
-"""Writes docs/reference/findings, a page for each finding: ``python tools/findings.py``.
+"""Write a page for each finding to docs/reference/findings.
 
-With ``--measure`` each is found again first, by the command on its page, and data/findings/effort.json keeps what that
-found and how long it took. Which properties fail without a repair is in data/findings/needs.json: ``tools/needs.py``.
+With ``--measure``, first search for each finding again, and store the result and its CPU time in
+data/findings/effort.json. ``tools/needs.py`` computes which properties fail without each repair.
 """
 
 import json
@@ -84,7 +84,7 @@ TAIL: Final = """
 
 
 def wrapped(text: str) -> Iterator[str]:
-    """A paragraph, or an item of a list."""
+    """Wrap a paragraph or list item."""
     yield from textwrap.wrap(
         text,
         WIDTH,
@@ -95,14 +95,14 @@ def wrapped(text: str) -> Iterator[str]:
 
 
 def block(lines: Iterator[str] | list[str]) -> Iterator[str]:
-    """Lines as they stand, for a shell at the root of the project."""
+    """Yield a code block, with the program's path replaced by its name."""
     yield "```text"
     yield from (line.replace(program(), NAME).rstrip() for line in lines)
     yield "```"
 
 
 def introduction(finding: Finding | LiteralFinding) -> Iterator[str]:
-    """The beginning of each page: what the original promises, and what it does instead."""
+    """Yield the sections on the claims and the defect."""
     yield "## Claims\n"
     for name in finding.claims:
         claim = CLAIMS[name]
@@ -114,18 +114,18 @@ def introduction(finding: Finding | LiteralFinding) -> Iterator[str]:
 
 
 def repair_section(finding: Finding, kind: str) -> Iterator[str]:
-    """What mends it."""
+    """Yield the section on the repair."""
     yield "\n## Repair\n"
     yield from wrapped(f"{finding.mended} This is the {kind} `{finding.repair}`.")
 
 
 def links(numbers: Collection[str]) -> str:
-    """Findings, each with its page."""
+    """Format links to findings."""
     return ", ".join(f"[{number}]({number}.md)" for number in numbers)
 
 
 def effort(number: str, how: str, *search: str) -> Iterator[str]:
-    """The end of each page: how it is found again, and how long that takes; and a command that shows the search."""
+    """Yield the section on reproducing a finding, with optional commands that run the search directly."""
     kept = efforts()[number]
     yield "\n## Reproduce\n"
     shows = " The second command runs the search directly." if search else ""
@@ -138,18 +138,18 @@ def effort(number: str, how: str, *search: str) -> Iterator[str]:
 
 @cache
 def needs() -> Mapping[str, Needs]:
-    """What fails without each repair of the operations and the protocol."""
+    """Return the properties that fail without each repair of the operations and the protocol."""
     kept: dict[str, Needs] = json.loads(NEEDS.read_text(encoding="utf-8"))
     return kept
 
 
 def who_needs(name: str) -> list[str]:
-    """The findings whose repairs a sentence needs."""
+    """Return the findings whose repairs a property needs."""
     return [number for number, kept in needs().items() if name in kept["fail"]]
 
 
 def needing(number: str, meanings: Mapping[str, str]) -> Iterator[str]:
-    """Which sentences fail without the repair, and which other repairs each of them needs."""
+    """Yield the section on the properties that fail without a repair, and the other repairs that they need."""
     kept = needs()[number]
     yield "\n## Affected properties\n"
     yield from [*wrapped(f"With only this repair missing, these properties fail ({kept['seen']}):"), ""]
@@ -164,7 +164,7 @@ def needing(number: str, meanings: Mapping[str, str]) -> Iterator[str]:
 
 
 def of_the_decision(number: str, finding: Finding) -> Iterator[str]:
-    """A mistake of resolve."""
+    """Yield the page of a defect in resolve."""
     stored = findings_report.current_matrix()
     yield from introduction(finding)
     if in_the_seed := findings_report.broken_in_the_seed(stored, finding):
@@ -195,7 +195,7 @@ def _example(title: str, shown: Shown) -> Iterator[str]:
 
 
 def of_the_operations(number: str, finding: Finding) -> Iterator[str]:
-    """A mistake of an operation."""
+    """Yield the page of a defect in an operation."""
     yield from introduction(finding)
     yield "\n## Counterexample without this repair\n"
     yield from block(findings_report.stored_trace(finding.repair))
@@ -212,7 +212,7 @@ def of_the_operations(number: str, finding: Finding) -> Iterator[str]:
 
 
 def of_the_protocol(number: str, row: Row) -> Iterator[str]:
-    """What the protocol needs, or what the original's comments break."""
+    """Yield the page of a P or V finding."""
     finding = protocol_report.finding_of(number, row)
     yield from introduction(finding)
     yield f"\n## Counterexample ({row['situation']})\n"
@@ -233,7 +233,7 @@ def of_the_protocol(number: str, row: Row) -> Iterator[str]:
 
 
 def literally(row: Row) -> Iterator[str]:
-    """What the original's comments have of the protocol."""
+    """List the protocol mechanisms that the original's comments describe."""
     yield "The comments, read literally, describe only these mechanisms:\n"
     for name in protocol_report.the_seed_has(row):
         yield from wrapped(f"- {protocol_report.ingredients()[name]} (`{name}`)")
@@ -241,7 +241,7 @@ def literally(row: Row) -> Iterator[str]:
 
 
 def invariant_meanings(row: Row) -> Mapping[str, str]:
-    """What each sentence of a row's model means."""
+    """Return the description of each invariant of a row's model."""
     model = protocol_findings.model_of(row)
     functions: list[Callable[..., object]] = [*model.invariants, *(step.holds for step in model.step_invariants)]
     functions += [model.goal] if model.goal else []
@@ -249,12 +249,12 @@ def invariant_meanings(row: Row) -> Mapping[str, str]:
 
 
 def first_paragraph(doc: str | None) -> str:
-    """Of a docstring, in one line."""
+    """Return a docstring's first paragraph on one line."""
     return " ".join((doc or "").partition("\n\n")[0].split())
 
 
 def steps_in_words(row: Row) -> Iterator[str]:
-    """What each kind of step in a counterexample is, in the order in which they come."""
+    """Explain each action of a counterexample, in order of first use."""
     actions = {action.name: action for action in protocol_findings.model_of(row).actions}
     ways = protocol_findings.ways({"also": [], **row})
     yield "\nIn the repaired protocol, these actions mean:\n"
@@ -265,7 +265,7 @@ def steps_in_words(row: Row) -> Iterator[str]:
 
 
 def needed_repairs(row: Row) -> Iterator[str]:
-    """The repairs that a sentence needs which the original's comments break."""
+    """Yield the section on the repairs that a V finding's invariant needs."""
     yield "\n## Repair\n"
     needed = who_needs(row["sentence"])
     enough = [number for number in needed if closes(row, PROTOCOL_FINDINGS[number].repair)]
@@ -278,35 +278,35 @@ def needed_repairs(row: Row) -> Iterator[str]:
 
 
 def closes(row: Row, ingredient: str) -> bool:
-    """Whether the original with this ingredient cannot take the same steps, or does not break the sentence by them."""
+    """Return whether adding this mechanism to the original blocks the trace, or makes it harmless."""
     switches = [switch for switch in row["switches"] if switch != f"without-{ingredient}"]
     with_it = {**row, "switches": switches}
     possible = {action.name for action in protocol_findings.model_of(with_it).actions}
     return any(name not in possible for name, _ in row["steps"]) or any(protocol_findings.objections(with_it))
 
 
-# ---------------------------------------------------------------- all of them
+# ---------------------------------------------------------------- all pages
 
 
 @cache
 def protocol_rows() -> dict[str, Row]:
-    """The counterexamples of the protocol by their numbers."""
+    """Return the protocol's counterexamples by finding number."""
     return protocol_report.by_number(protocol_findings.load())
 
 
 @cache
 def everything() -> dict[str, Finding | LiteralFinding]:
-    """All findings by their numbers."""
+    """Return all findings by number."""
     return {**FINDINGS, **{number: protocol_report.finding_of(number, row) for number, row in protocol_rows().items()}}
 
 
 def titles() -> dict[str, str]:
-    """What each is called."""
+    """Return each finding's title."""
     return {number: finding.title for number, finding in everything().items()}
 
 
 def page(number: str) -> str:
-    """One page."""
+    """Return the text of one page."""
     if number not in FINDINGS:
         body = of_the_protocol(number, protocol_rows()[number])
     elif FINDINGS[number].repair in RESOLVE_REPAIRS:
@@ -318,12 +318,12 @@ def page(number: str) -> str:
 
 
 def pages() -> dict[str, str]:
-    """All pages by their files' names."""
+    """Return all pages by file name."""
     return {"README.md": overview(), **{f"{number}.md": page(number) for number in titles()}}
 
 
 def overview() -> str:
-    """The page that leads to the others."""
+    """Return the index page."""
     kept, lines = efforts(), [HEAD]
     for number, finding in everything().items():
         claims = ", ".join(finding.claims)
@@ -333,7 +333,7 @@ def overview() -> str:
 
 
 def measured(number: str) -> dict[str, Any]:
-    """What the command on a page finds, and the CPU seconds that it takes."""
+    """Run the command on a finding's page, and return its result and CPU time."""
     command = [str(Path(sys.executable).with_name(NAME)), "findings", number, "--again", "--json"]
     before = getrusage(RUSAGE_CHILDREN)
     found: dict[str, Any] = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)["again"]
@@ -345,7 +345,7 @@ def measured(number: str) -> dict[str, Any]:
 
 
 @click.command()
-@click.option("--measure", is_flag=True, help="Find each again, and keep how long that takes.")
+@click.option("--measure", is_flag=True, help="Search for each finding again, and store the time taken.")
 def main(*, measure: bool) -> None:
     """Write the pages of the findings."""
     if wanted := [number for number in titles() if measure or number not in efforts()]:

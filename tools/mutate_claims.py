@@ -1,7 +1,7 @@
-"""Takes away what each claim on the front end, failures and resynchronization promises: a test of it has to fail.
+"""Break each claim about the front end, failures and resynchronization, and check that its test fails.
 
-The mutants are in data/claim_mutants.toml. The exit status is 1 if one survives, 2 if one cannot be made any more or
-the tests fail without any.
+The mutants are in data/claim_mutants.toml. The exit status is 1 if one survives, and 2 if one no longer applies or a
+test fails without any mutation.
 """
 
 import sys
@@ -21,7 +21,7 @@ FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
 
 
 class Removal(NamedTuple):
-    """An entry of the file."""
+    """A mutant that breaks one claim, and the test that must kill it."""
 
     claim: str
     without: str
@@ -32,11 +32,11 @@ class Removal(NamedTuple):
 
     @property
     def check(self) -> str:
-        """The name of its test, as the ledger has it."""
+        """The test's name in the list of claims."""
         return function_of(self.test)
 
     def mutant(self) -> Mutant:
-        """Raises click.UsageError unless the old text stands there exactly once."""
+        """Build the mutant. Raises click.UsageError unless the old text occurs exactly once."""
         original, description = unchanged(self.module), f"{self.claim} without {self.without}"
         if (count := original.text.count(self.old)) != 1:
             raise click.UsageError(f"{description}: {self.module} has {self.old!r} {count} times, and not once")
@@ -46,7 +46,7 @@ class Removal(NamedTuple):
 
 
 def removals(file: Path = FILE) -> list[Removal]:
-    """All of a file, in its order."""
+    """Read the mutants from a file."""
     return [Removal(**entry) for entry in tomllib.loads(file.read_text(encoding="utf-8"))["mutant"]]
 
 
@@ -54,7 +54,7 @@ def removals(file: Path = FILE) -> list[Removal]:
 @click.argument("claims", metavar="[CLAIM]...", nargs=-1)
 @click.option("--file", type=click.Path(exists=True, path_type=Path), default=FILE, help="Where the mutants are.")
 def main(claims: Sequence[str], file: Path) -> None:
-    """Try those of all claims, or of the named ones."""
+    """Run the mutants of the named claims, or of all."""
     chosen = {it: it.mutant() for it in removals(file) if not claims or it.claim in claims}
     tried = {it.claim for it in chosen}
     if unknown := sorted({*claims} - tried):

@@ -1,11 +1,10 @@
-"""Do the contracts that CrossHair confirms say anything? Small changes of each confirmed function, and what it says.
+"""Mutation testing of the contracts that CrossHair confirms.
 
-A mutant is refuted, or left undecided (which fails `make verify` too, but proves nothing), or still confirmed: then the
-contracts do not notice the change, or there is nothing to notice. Each is judged in a process of its own that has so
-much CPU time and no more: one that loops where CrossHair does not look ends there, undecided.
+A mutant is refuted, undecided, or still confirmed. Each runs in its own process with a CPU limit, so one that loops
+forever ends as undecided.
 
-Contracts say what matters, not everything, so many mutants keep them. But a function that promises something, and of
-which no mutant at all is refuted, promises nothing: then the exit status is 1.
+Contracts are partial specifications, so many mutants satisfy them. But if a function has postconditions and none of its
+mutants is refuted, they are vacuous, and the exit status is 1.
 """
 
 import ast
@@ -35,11 +34,11 @@ from hammer2_proofs.support.isolation import Died, apart
 
 SECONDS = CONFIRM_SECONDS / 3
 LIMIT_SECONDS = 60
-"""CPU time of one mutant, all its contracts together. CrossHair keeps to its own limits unless the mutant loops."""
+"""The CPU limit for all contracts of one mutant. CrossHair stays below it unless the mutant loops."""
 
 
 def first_line_of_body(mutant: Mutant) -> int:
-    """Where the decorators and the signature of the function end."""
+    """Return the first line after the function's decorators and signature."""
     for node in ast.walk(ast.parse(mutant.text)):
         if isinstance(node, ast.FunctionDef) and node.name == mutant.function.rpartition(".")[2]:
             return node.body[0].lineno
@@ -50,14 +49,14 @@ mutation_of = cache(mutate)
 
 
 def mutants_of(name: str, found: Target) -> list[Mutant]:
-    """Those of the body of a confirmed function."""
+    """Return the mutants of a confirmed function's body."""
     module = import_module(found.function.__module__)
     inside = name.removeprefix(module.__name__.removeprefix(f"{PACKAGE}.")).removeprefix(".")
     return [x for x in mutation_of(module).mutants if x.function == inside and x.line >= first_line_of_body(x)]
 
 
 def judged(mutant: Mutant) -> Finding:
-    """What CrossHair says of a mutant."""
+    """Run CrossHair on a mutant."""
     owner, _, method = mutant.function.rpartition(".")
     module = load(mutant)
     found = vars(module)[owner] if owner else None
@@ -68,7 +67,7 @@ def judged(mutant: Mutant) -> Finding:
 
 
 def within(seconds: int, work: Callable[[], Finding]) -> Finding:
-    """What the work finds in a process that may take so many CPU seconds; out of time if it is stopped before that."""
+    """Run the work in a subprocess with a CPU limit, and report OUT_OF_TIME if that process dies."""
     try:
         return apart(work, seconds)
     except Died as died:
@@ -84,7 +83,7 @@ def _judge(job: tuple[str, Mutant]) -> tuple[str, Mutant, Finding]:
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--most", type=click.IntRange(1), help="So many of each function, drawn at random but always the same.")
 def main(functions: Sequence[str], most: int | None) -> None:
-    """Mutate what is on the list as confirmed, or only some of it, and list what CrossHair refutes and what not."""
+    """Mutate the named functions, or all confirmed ones, and list which mutants CrossHair refutes."""
     found = targets_of(PACKAGE)
     confirmed = [name for name, entry in read_list(LIST).items() if not entry.checked_by]
     mutants = [

@@ -1,14 +1,13 @@
-"""Whether the judges of the operations have teeth: how many mutants, and which branches, each notices alone.
+"""Measure the mutation score and branch coverage of the two checks of the operations.
 
     python tools/mutate_operations.py [replay|properties]... [--sample N] [--seed S] [--keep]
 
-The replay of the recorded traces judges the operations as the seed has them, on the straight runner; the rules, on the
-model, as they are repaired, with members that are late too. Each judge answers for the code that is left under its
-semantics and its runners: a mutant that does not change that code, or a branch that is not in it, cannot be noticed and
-is not counted. Contracts are not mutated;
-the decision, which the operations call, has teeth of its own (`hammer2-cluster prove --teeth`). No mutant is called
-equivalent: what is noticed by nobody counts against the score.
-`--keep` adds the survivors to those that hunt_survivors.py plants in the running code.
+`replay` runs the recorded traces against the original's semantics on the sequential runner. `properties` checks the
+rules on the model with all repairs, including late members. Only mutants and branches in the code that is live for a
+check count towards its score. Every survivor counts against it, even an equivalent one. Contracts are not mutated, and
+the decision has its own run (`hammer2-cluster prove --mutation`).
+
+`--keep` adds the survivors to those that hunt_survivors.py injects into the running store.
 """
 
 import lzma
@@ -31,14 +30,14 @@ from hammer2_proofs.mutation.runner import draw_sample, print_result, run_mutant
 from hammer2_proofs.mutation.survivors import KEPT, keep
 from hammer2_proofs.operations.mutation import (
     Coverage,
-    Fate,
     Judge,
+    MutantResult,
     Outcome,
     belongs_to,
     code_of,
     coverage_of,
-    fates_of,
     mutants,
+    run_all,
     ways_through,
 )
 from hammer2_proofs.operations.probes import STATEMENT_KIND, Place, modules
@@ -48,12 +47,12 @@ from hammer2_spec.semantics import REPAIRED_2, SEED, describe
 
 GOLDEN: Final = Path(__file__).parents[1] / "data" / "golden" / "traces-public.jsonl.xz"
 FLOOR: Final = 95
-"""Per cent of the mutants that must be killed, and of the branches that must be taken."""
+"""The required percentage of killed mutants and of covered branches."""
 LEAST_MUTANTS: Final = 150
 
 
 class Replay(Replayed):
-    """The recorded traces, the shortest first, then those that nobody recorded."""
+    """The recorded traces, shortest first, followed by the scripted ones."""
 
     name = "replay"
 
@@ -65,7 +64,7 @@ class Replay(Replayed):
         super().__init__(recorded + read, SEED)
 
     def parts(self) -> Mapping[str, int]:
-        """Those that were recorded, then those that follow from the text of the seed."""
+        """Return the index at which the recorded and the scripted traces end."""
         return self._parts
 
 
@@ -73,7 +72,7 @@ JUDGES: Final = {"replay": Replay, "properties": Properties}
 
 
 def report_branches(judge: Judge, coverage: Coverage) -> float:
-    """Print which branches a judge never takes; the share of those taken, in per cent."""
+    """Print the branches that a judge never takes, and return the percentage taken."""
     ways = ways_through(code_of(judge.semantics, list(OPERATIONS), straight=judge.straight))
     missed = sorted(ways - coverage.ways)
     for where, way in missed:
@@ -84,12 +83,12 @@ def report_branches(judge: Judge, coverage: Coverage) -> float:
 
 
 def described(where: Place) -> str:
-    """A place for people."""
+    """Format a location."""
     return f"{where.module}.py:{where.line}:{where.column + 1} {where.kind}"
 
 
 def drawn_for(judge: Judge, sample: int | None, seed: int) -> list[Mutant]:
-    """So many of the mutants that a judge answers for, or all."""
+    """Return a sample, or all, of the mutants in a judge's live code."""
     code = code_of(judge.semantics, list(OPERATIONS), straight=judge.straight)
     every = mutants()
     concerned = [mutant for mutant in every if belongs_to(mutant, code)]
@@ -98,36 +97,38 @@ def drawn_for(judge: Judge, sample: int | None, seed: int) -> list[Mutant]:
 
 
 def check_of(operation: str) -> str:
-    """What the ledger of claims calls the check of an operation, after its module, or nothing."""
+    """Return the name of an operation's check in the list of claims, or ""."""
     homes = (name for name, module in modules().items() if is_defined_in(module, operation))
     return next((f"{name}.{operation}" for name in homes), "")
 
 
 def is_defined_in(module: ModuleType, name: str) -> bool:
-    """Whether a function of that name is the module's own."""
+    """Return whether the module itself defines a function of this name."""
     return getattr(vars(module).get(name), "__module__", "") == module.__name__
 
 
-def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], processes: int) -> list[Fate]:
-    """Print which mutants a judge notices by what, which not, and how many; the fate of each that was judged."""
-    fates = run_mutants(fates_of(judge, coverage, chosen, processes), len(chosen))
-    for fate in sorted(fates, key=lambda fate: fate.mutant.description):
-        if judge.semantics == REPAIRED_2 and (check := check_of(fate.operation)):
-            print_result(check, fate.mutant.description)
-        elif fate.outcome is not Outcome.KILLED:
-            print(f"  {fate.outcome.value}: {fate.mutant.description} ({fate.mutant.function}; {fate.tried} cases)")
-    counts = Counter(fate.outcome for fate in fates)
-    share = 100 * counts[Outcome.KILLED] / max(1, len(fates))
+def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], processes: int) -> list[MutantResult]:
+    """Run the mutants, print the kills, survivors and score, and return the results."""
+    results = run_mutants(run_all(judge, coverage, chosen, processes), len(chosen))
+    for result in sorted(results, key=lambda result: result.mutant.description):
+        if judge.semantics == REPAIRED_2 and (check := check_of(result.operation)):
+            print_result(check, result.mutant.description)
+        elif result.outcome is not Outcome.KILLED:
+            print(
+                f"  {result.outcome.value}: {result.mutant.description} ({result.mutant.function}; {result.tried} cases)"
+            )
+    counts = Counter(result.outcome for result in results)
+    share = 100 * counts[Outcome.KILLED] / max(1, len(results))
     begins = 0
     for part, end in judge.parts().items():
-        killed = sum(fate.case is not None and begins <= fate.case < end for fate in fates)
+        killed = sum(result.case is not None and begins <= result.case < end for result in results)
         print(f"  {killed} killed by {end - begins} {part}{' alone' if begins else ''}")
         begins = end
     print(
-        f"{judge.name} ({describe(judge.semantics)}): {counts[Outcome.KILLED]} of {len(fates)} mutants killed "
+        f"{judge.name} ({describe(judge.semantics)}): {counts[Outcome.KILLED]} of {len(results)} mutants killed "
         f"({share:.1f} %), {counts[Outcome.ALIVE]} survived, {counts[Outcome.STOPPED]} stopped for their time"
     )
-    return fates
+    return results
 
 
 @click.command()
@@ -135,24 +136,24 @@ def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], p
 @sample_option(LEAST_MUTANTS)
 @seed_option()
 @click.option("--processes", type=click.IntRange(1), default=os.cpu_count(), show_default=True)
-@click.option("--keep", "is_kept", is_flag=True, help="Add survivors to those that hunt_survivors.py plants.")
+@click.option("--keep", "is_kept", is_flag=True, help="Add survivors to those that hunt_survivors.py injects.")
 def main(judges: Sequence[str], sample: int | None, seed: int, processes: int, is_kept: bool) -> None:
-    """Judge the judges; exit status 1 if a score is below 95 in a hundred."""
+    """Measure each check's mutation score and branch coverage. Exit with 1 if one is below 95%."""
     good = True
     for name in judges or sorted(JUDGES, reverse=True):
         judge = JUDGES[name]()
         coverage = coverage_of(judge)
         statements = sum(where.kind == STATEMENT_KIND for where, _ in coverage.ways)
-        print(f"{name}: {judge.count()} cases come by {statements} statements", flush=True)
+        print(f"{name}: {judge.count()} cases cover {statements} statements", flush=True)
         good &= report_branches(judge, coverage) >= FLOOR
         chosen = drawn_for(judge, sample, seed)
-        fates = report_mutants(judge, coverage, chosen, processes)
-        unnoticed = [fate.mutant for fate in fates if fate.outcome is not Outcome.KILLED]
+        results = report_mutants(judge, coverage, chosen, processes)
+        unnoticed = [result.mutant for result in results if result.outcome is not Outcome.KILLED]
         if is_kept:
             keep(unnoticed, KEPT)
-        if len(fates) < len(chosen):
+        if len(results) < len(chosen):
             sys.exit(3)
-        good &= 100 * len(unnoticed) <= (100 - FLOOR) * len(fates)
+        good &= 100 * len(unnoticed) <= (100 - FLOOR) * len(results)
     if not good:
         drawn = "" if sample is None else f" --sample {sample} --seed {seed}"
         print(f"Reproduce with: .venv/bin/python tools/mutate_operations.py {' '.join(judges)}{drawn}")

@@ -1,8 +1,7 @@
-"""Searches which sentences fail without each repair of the operations and of the protocol: ``python tools/needs.py``.
+"""Find all properties that fail without each repair of the operations and of the protocol.
 
-It goes on where the search for one counterexample stops, for some CPU-minutes; data/findings/needs.json keeps what it
-finds, or with --check is compared with that. The stored matrix has the same for the decision.
-With numbers of findings, such as P24, it searches for these alone.
+The search continues past the first counterexample, and takes a few CPU-minutes. It writes data/findings/needs.json or,
+with --check, compares with it. Arguments such as P24 select findings. The stored matrix covers the decision.
 """
 
 import json
@@ -30,34 +29,34 @@ from hammer2_spec.semantics import (
 
 STORED: Final = Path(__file__).parent.parent / "data" / "findings" / "needs.json"
 MEMORY: Final = 64 * 1024 * 1024
-"""Bytes for the states of one exploration."""
+"""The memory limit of one exploration, in bytes."""
 
 
 class Needs(TypedDict):
-    """What fails without a repair, with all others in force."""
+    """The failures when only one repair is missing."""
 
     fail: list[str]
-    """Sentences."""
+    """The violated properties."""
     seen: str
-    """What was gone through."""
+    """The extent of the search."""
     sources: NotRequired[str]
     """A hash of the protocol that was explored."""
 
 
 def numbers() -> list[str]:
-    """The findings that this is about."""
+    """Return the findings of the operations and of the protocol."""
     return [number for number, it in FINDINGS.items() if it.repair not in RESOLVE_REPAIRS] + [*PROTOCOL_FINDINGS]
 
 
 def search_needs(number: str) -> Needs:
-    """Search what fails without the repair of a finding."""
+    """Search for the properties that fail without a finding's repair."""
     if number in FINDINGS:
         return _of_the_operations(FINDINGS[number].repair)
     return _of_the_protocol(protocol_report.by_number(protocol_findings.load())[number])
 
 
 def _of_the_operations(repair: str) -> Needs:
-    """All programs on a good day; or, if that shows nothing, the one that does, with as many bad answers."""
+    """Run all programs without faults or, if the defect needs faults, its program with that many."""
     found = evidence(repair)
     if found is None:
         raise click.ClickException(f"{repair} is not needed any more")
@@ -71,7 +70,7 @@ def _of_the_operations(repair: str) -> Needs:
 
 
 def _of_the_protocol(row: Mapping[str, Any]) -> Needs:
-    """All sentences that break in the situation of the shortest counterexample."""
+    """Find all invariants that fail within the bounds of the shortest counterexample."""
     sources = protocol_findings.digest()
     if row["standing"] == protocol_findings.STUCK:
         goal = row["sentence"].rpartition(": ")[2]

@@ -1,4 +1,4 @@
-"""Searches the smallest counterexample for each repair of the operations again, and stores them as traces."""
+"""Search for the smallest counterexample without each repair of the operations, and store them as traces."""
 
 import msgspec
 

@@ -1,8 +1,8 @@
-"""Traces that nobody recorded: calls that the public traces leave out, with what the text of the seed says of them.
+"""Scripted traces for calls that the recordings do not cover.
 
-The replay of the public traces cannot judge code that none of them comes by. For some of it the outcome can be read off
-the C, since it calls nothing below: a NULL that is followed, a KKASSERT at the top of a function, a panic. Each is
-written down here by hand, with the line that decides it, in the form of recorded traces (data/golden/FORMAT.md).
+These calls end before they reach the chain layer, in a NULL dereference, a KKASSERT or a panic, so their outcome
+follows
+from the original's source. They were not recorded. They use the format of data/golden/FORMAT.md.
 """
 
 import json
@@ -14,9 +14,9 @@ from hammer2_oracle.operations.record import Trace
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, PfsType
 
 Row = tuple[str, str, dict[str, Any], str | int, Mapping[str, Any], Mapping[str, Any]]
-"""What it shows, the operation, its arguments, the outcome, what is special of cluster 0, and of both chains.
+"""A description, the operation, its arguments, the outcome, and overrides for cluster 0 and for both chains.
 
-The outcome is a number where that is returned. What is special of the second chain alone stands under ``second``.
+A numeric outcome is a return value. Overrides for only the second chain are under ``second``.
 """
 
 LOCKED: Final = {"flags": ClusterFlag.LOCKED, "focus": 0}
@@ -24,7 +24,7 @@ NOTHING: Final[Mapping[str, Any]] = {}
 
 
 def rows() -> Iterator[Row]:
-    """Each trace, in short."""
+    """Yield a row for each trace."""
     top: dict[str, Any] = {"cluster": 0}
     for what in ("setflush", "wait", "resolve", "modsync", "load_async", "rdata", "type", "bref", "modified"):
         yield f"{what} of NULL", what, {"cluster": None}, "fault", NOTHING, NOTHING
@@ -71,7 +71,7 @@ def _cluster(special: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def traces() -> list[Trace]:
-    """All of them."""
+    """Build the traces."""
     pfs = {"types": [PfsType.MASTER, PfsType.MASTER, 0, 0, 0, 0, 0, 0], "nmasters": 2}
     made = []
     for what, op, args, outcome, cluster, chain in rows():

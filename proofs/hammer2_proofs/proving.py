@@ -11,6 +11,8 @@ from hammer2_proofs.protocol import induction as protocol_induction
 from hammer2_proofs.smt.obligations import Obligation, Result, Solver, Status, Wanted, discharge
 from hammer2_spec.semantics import REPAIRED, Semantics
 
+__all__ = ["FAMILIES", "LEAST", "NOT_PROVED", "Question", "Tally", "obligations", "questions"]
+
 FAMILIES: Final[Mapping[str, Callable[[Semantics, Wanted], Iterator[Obligation]]]] = {
     "equivalence": lambda *_: equivalence.obligations(),
     "induction": lambda *_: induction.obligations(),

@@ -27,7 +27,7 @@ from hammer2_proofs.protocol.mutation import EXPLORATIONS, TREES
 from hammer2_proofs.proving import FAMILIES
 from hammer2_proofs.schedules.scenarios import COMPLETE
 from hammer2_proofs.smt.obligations import SOLVERS, Obligation, Wanted
-from hammer2_spec.properties import PROPERTIES
+from hammer2_spec.properties import PROPERTIES, hypothesis_of
 from hammer2_spec.protocol.inductive import CONSEQUENCES, INDUCTIVE
 from hammer2_spec.protocol.model import (
     ACTIONS,
@@ -142,9 +142,9 @@ def test_every_step_of_verify_is_there_and_is_documented() -> None:
         "failures-mutation",
     }
     assert {step.name for step in NIGHTLY_STEPS} >= {
-        "days",
+        "stateful",
         "failures-all-mutants",
-        "hostile-day",
+        "stress",
         "operations-mutation",
         "schedules-complete",
         "schedules-deep",
@@ -275,7 +275,8 @@ def test_every_property_is_proved_for_eight_slots() -> None:
             return False
 
         by_exchange = list(property_proofs.obligations(prop, REPAIRED, note))
-        assert names == {"0 slots", "8 slots"} or len(by_exchange) > 10, prop.name
+        needs_a_slot = names == {"8 slots"} and hypothesis_of(prop)
+        assert names == {"0 slots", "8 slots"} or needs_a_slot or len(by_exchange) > 10, prop.name
 
 
 def test_the_second_decision_shares_nothing_with_the_first_but_words() -> None:

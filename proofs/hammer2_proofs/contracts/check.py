@@ -192,6 +192,8 @@ def examine(one: Target, seconds: float) -> Finding:
         took = time.process_time() - began
         longest = max(longest, took)
         for message in messages:
+            if message.state == MessageType.PRE_UNSAT:  # CrossHair built no valid argument: that refutes nothing
+                return Finding(Verdict.NOT_CONFIRMED, f"{message.state.value}: {message.message}", longest)
             if message.state == MessageType.CANNOT_CONFIRM:
                 worst = (
                     Verdict.OUT_OF_TIME if took >= seconds or worst is Verdict.OUT_OF_TIME else Verdict.NOT_CONFIRMED
@@ -281,7 +283,10 @@ def judged(name: str, confirmed: bool, finding: Finding) -> tuple[Status, str]:
     if finding.verdict is Verdict.REFUTED:
         return REFUTED, f"{name}: refuted: {finding.message}"
     if confirmed and finding.verdict is Verdict.NOT_CONFIRMED:
-        return REFUTED, f"{name}: no longer confirmed: CrossHair cannot follow every path to its end"
+        return (
+            REFUTED,
+            f"{name}: no longer confirmed: {finding.message or 'CrossHair cannot follow every path to its end'}",
+        )
     if confirmed and finding.verdict is Verdict.OUT_OF_TIME:
         return UNDECIDED, f"{name}: undecided: not confirmed within {CONFIRM_SECONDS} CPU seconds"
     return HOLDS, ""

@@ -23,7 +23,7 @@ from hammer2_cluster.decision.resolve import resolve
 from hammer2_proofs.decision.comparisons import leaks
 from hammer2_proofs.decision.compiled import compiled
 from hammer2_proofs.decision.kernel import NO_PFS, SLOT, focus_number, focus_of
-from hammer2_proofs.decision.naive import decide as twin
+from hammer2_proofs.decision.naive import decide as naive
 from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.configuration import ABSENT, Configuration, Slot, Verdict
 from hammer2_spec.notation import arguments, draw
@@ -105,7 +105,7 @@ def compare_with(
                     flags = 0xFFFFFFFF if count & 1 else 0
                     count += 1
                     one = decide(slots, pfs_nmasters, prior, flags, semantics)  # type: ignore[arg-type]  # numba reads records as Slots
-                    other = twin(slots, pfs_nmasters, prior, flags, semantics)  # type: ignore[arg-type]  # the same
+                    other = naive(slots, pfs_nmasters, prior, flags, semantics)  # type: ignore[arg-type]  # the same
                     same = one.outcome == other.outcome and one.error == other.error and one.flags == other.flags
                     if not same or focus_number(one.focus) != focus_number(other.focus):
                         differing[0] = nmasters
@@ -221,14 +221,14 @@ def show(difference: Difference) -> None:
     configuration, semantics = difference
     verdicts: dict[str, Verdict] = {
         "decision": resolve(*configuration, semantics),
-        "twin": twin(*configuration, semantics),
+        "naive": naive(*configuration, semantics),
     }
     marks = {"prior": configuration.prior} | {name: verdict.focus for name, verdict in verdicts.items()}
     for line in draw(configuration.slots, marks):
         print(f"    {line}")
     for name, verdict in verdicts.items():
         print(f"    CPython, {name}: {verdict}")
-    if verdicts["decision"] == verdicts["twin"]:
+    if verdicts["decision"] == verdicts["naive"]:
         print("    CPython decides both alike: the compiler is wrong")
     options = ["--semantics", describe(semantics)] if semantics != SEED else []
     print("Reproduce with: " + pasted("resolve", *options, *arguments(configuration)))
@@ -240,7 +240,7 @@ def main(deep: bool) -> None:
     """Compare the decision with a naive reference on every small configuration."""
     found = [*leaks(resolve, "tid", {0}), *leaks(resolve, "error", {0, Error.INCOMPLETE})]
     for leak in found:
-        print(f"bulk: more than the order of tids and of errors decides: {leak}")
+        print(f"enumeration: more than the order of tids and of errors decides: {leak}")
     if found:
         sys.exit(1)
     total = 0
@@ -250,19 +250,19 @@ def main(deep: bool) -> None:
         try:
             run(campaign, tally)
         except KeyboardInterrupt:
-            print(f"bulk: stopped; {total + tally.configurations:,} configurations decided alike by then")
+            print(f"enumeration: stopped; {total + tally.configurations:,} configurations decided alike by then")
             sys.exit(3)
         total += tally.configurations
         rate = f"{time.process_time() - started:.1f} CPU-s"
         print(f"{campaign.name}: {tally.configurations:,} configurations, {rate}", flush=True)
         if tally.difference:
             show(tally.difference)
-            print(f"bulk: decision and twin differ, after {total:,} configurations")
+            print(f"enumeration: decision and reference differ, after {total:,} configurations")
             sys.exit(1)
         if tally.configurations != campaign.configurations:
-            print(f"bulk: expected {campaign.configurations:,} configurations of {campaign.name}")
+            print(f"enumeration: expected {campaign.configurations:,} configurations of {campaign.name}")
             sys.exit(1)
-    print(f"bulk: {total:,} configurations, each decided alike by decision and twin")
+    print(f"enumeration: {total:,} configurations, each decided alike by decision and reference")
 
 
 if __name__ == "__main__":

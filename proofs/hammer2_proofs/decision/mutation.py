@@ -43,7 +43,7 @@ class Outcome(Enum):
     UNDECIDED = "undecided"
 
 
-class Fate(NamedTuple):
+class MutantResult(NamedTuple):
     """The result for one mutant."""
 
     mutant: Mutant
@@ -81,7 +81,7 @@ class Z3:
 
 
 @dataclass
-class Teeth:
+class MutationTester:
     """Classifies mutants with a bank of concrete calls and a prover. Calls that z3 finds join the bank."""
 
     calls: Bank = field(default_factory=lambda: bank(SEED_OF_CALLS))
@@ -90,12 +90,12 @@ class Teeth:
     """The prover's results on the sample of refuted mutants."""
     refuted: int = 0
 
-    def judge(self, mutants: Iterable[Mutant]) -> Iterator[Fate]:
+    def judge(self, mutants: Iterable[Mutant]) -> Iterator[MutantResult]:
         """Yield each mutant's result, in order."""
         for mutant in mutants:
             start = time.process_time()
             outcome, obligation, kill = self._judge(mutant)
-            yield Fate(mutant, outcome, obligation, kill, broken_by(kill), time.process_time() - start)
+            yield MutantResult(mutant, outcome, obligation, kill, broken_by(kill), time.process_time() - start)
 
     def _judge(self, mutant: Mutant) -> tuple[Outcome, str, Kill | None]:
         module = load(mutant)
@@ -168,29 +168,29 @@ class Summary:
     """The results of a mutation run."""
 
     mutation: Mutation
-    fates: tuple[Fate, ...]
+    fates: tuple[MutantResult, ...]
     asked_too: Counter[str]
     least: int = LEAST_MUTANTS
 
     @property
     def counts(self) -> Counter[Outcome]:
         """The number of mutants with each outcome."""
-        return Counter(fate.outcome for fate in self.fates)
+        return Counter(result.outcome for result in self.fates)
 
     @property
     def by_obligation(self) -> Counter[str]:
         """The number of refuted mutants by obligation, with all mixed semantics in one group."""
         found: Counter[str] = Counter()
-        for fate in self.fates:
-            if fate.outcome is Outcome.REFUTED:
-                semantics, _, component = fate.obligation.partition(": ")
+        for result in self.fates:
+            if result.outcome is Outcome.REFUTED:
+                semantics, _, component = result.obligation.partition(": ")
                 found[f"{semantics if semantics in ('seed', 'repaired') else 'in between'}: {component}"] += 1
         return found
 
     @property
-    def undecided(self) -> tuple[Fate, ...]:
+    def undecided(self) -> tuple[MutantResult, ...]:
         """The mutants that survived and were not proved equivalent."""
-        return tuple(fate for fate in self.fates if fate.outcome is Outcome.UNDECIDED)
+        return tuple(result for result in self.fates if result.outcome is Outcome.UNDECIDED)
 
     @property
     def complete(self) -> bool:
@@ -215,3 +215,8 @@ class Summary:
 def mutants_of_resolve() -> Mutation:
     """Return the mutants of the resolve module."""
     return mutate(original)
+
+
+# Released names
+Teeth = MutationTester
+Fate = MutantResult

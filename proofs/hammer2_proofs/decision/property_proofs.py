@@ -91,7 +91,7 @@ def question(prop: AnyProperty, semantics: Semantics, count: int, case: int, cou
     if counts:
         known += [*counts.facts(), *_defined(deciding)]
         if other:
-            to_show.append(_truth(saying.lift(a_past_of_these_members, *case_of)))  # the second configuration must be valid too
+            to_show.append(_truth(saying.lift(a_past_of_these_members, *case_of)))  # the second must be valid too
     else:
         to_show += _defined(deciding)
     return Question(inputs, other, (*known, given), conjunction(*to_show, *_defined(saying)))

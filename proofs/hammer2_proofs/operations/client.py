@@ -57,7 +57,7 @@ class Client(Reader):
         for chain, (fields, content) in write.others.items():
             now, content_now = _state(chain)
             same = now == fields and content_now in (None, content)  # it may have left and been unlocked
-            self.demand(same, "What may not be written is left alone", f"chain {chain.id} of node {chain.hmp}")
+            self.demand(same, "Unwritable members are unchanged", f"chain {chain.id} of node {chain.hmp}")
 
     def _judge_enough(self, write: Write, done: int, rule: str) -> None:
         self.demand(done >= self.needed(write.decides), rule, f"{done} nodes")
@@ -74,7 +74,7 @@ class Client(Reader):
         self.obeys(rules.can_be_written, cluster)
         self.obeys(rules.the_focus_is_modified if flags & Modify.OPTDATA else rules.the_focus_can_be_written, cluster)
         modified = sum(bool(c.flags & ChainFlag.MODIFIED) for _, c in self.deciding(cluster, write.decides))
-        self._judge_enough(write, modified, "What may be edited is modified on a quorum")
+        self._judge_enough(write, modified, "A successful modify reaches a quorum")
         self.judge_resolved(cluster, follows)
         return True
 
@@ -89,7 +89,9 @@ class Client(Reader):
         marked = inode.flags == InodeFlag.MTIME | InodeFlag.MODIFIED
         self.demand(marked, "modify_ip marks the inode modified, and nothing else")
         if chain is None:
-            self.demand(not self.noted("repoint") and not self.noted("dirty"), "What was not modified is not dirty")
+            self.demand(
+                not self.noted("repoint") and not self.noted("dirty"), "A failed modify_ip does not dirty the inode"
+            )
             self.judge_refused(cluster, cluster.error or Error.INCOMPLETE, write)
             return False
         self.demand(self.noted("repoint") == [(inode, cluster)], "modify_ip repoints the inode to the cluster")
@@ -123,18 +125,18 @@ class Client(Reader):
         carried = self.deciding(cluster, write.decides)
         for _, chain in carried:
             self._judge_carried(chain, focus, edited, before)
-        self._judge_enough(write, len(carried), "What was edited is on a quorum")
+        self._judge_enough(write, len(carried), "A successful modsync reaches a quorum")
         self.judge_usable(cluster)
         return True
 
     def _judge_carried(self, chain: Chain, focus: Chain, edited: bytes, before: dict[Chain, bytes]) -> None:
-        rule = "What was edited in the focus is in every other chain that counts"
+        rule = "Every deciding member has the focus's edit"
         self.demand(chain.data is not None, rule)
         assert chain.data is not None  # noqa: S101 - just demanded
         if chain is focus:
-            self.demand(chain.data == edited, "What was edited in the focus stays as it is")
+            self.demand(chain.data == edited, "modsync leaves the focus unchanged")
             return
-        self.demand(chain.flags & ChainFlag.MODIFIED, "Only what is MODIFIED is written to")
+        self.demand(chain.flags & ChainFlag.MODIFIED, "Only MODIFIED chains are written")
         self.demand((chain.bytes, chain.bref.type) == (focus.bytes, focus.bref.type), rule)
         own, expected = before[chain], bytearray(edited)
         if chain.bref.type == BrefType.INODE and not edited[0x051] & 1:
@@ -174,8 +176,8 @@ class Client(Reader):
         self.obeys(rules.the_focus_is_modified, cluster)
         self.judge_resolved(cluster, follows)
         sizes = [chain.bytes for _, chain in self.deciding(cluster, write.decides)]
-        self.demand(all(size == 2**nradix for size in sizes), "Every chain that counts has the new size")
-        self._judge_enough(write, len(sizes), "What was resized is on a quorum")
+        self.demand(all(size == 2**nradix for size in sizes), "Every deciding member has the new size")
+        self._judge_enough(write, len(sizes), "A successful resize reaches a quorum")
         return True
 
     def create(
@@ -204,9 +206,9 @@ class Client(Reader):
             stuck = {chain for (chain,) in self.noted("not deleted")}
             self.demand(stuck or not self.anywhere(key), "A creation that fails leaves nothing behind")
             gone = all(c.flags & ChainFlag.DESTROY or c in stuck for c in new)
-            self.demand(gone, "What is taken back for good is destroyed")
+            self.demand(gone, "A new chain that is rolled back is destroyed")
             kept = not any(chain.flags & ChainFlag.DESTROY for chain in attached)
-            self.demand(kept, "What was supplied is only detached again")
+            self.demand(kept, "A supplied chain that is rolled back is only detached")
             self.judge_usable(parent)
             shown = supplied if supplied is not None and rules.can_be_written(parent) else parent
             self.judge_refused(shown, error, write)
@@ -214,14 +216,14 @@ class Client(Reader):
         self.demand(cluster is not None, "A creation that succeeds returns a cluster")
         assert cluster is not None  # noqa: S101 - just demanded
         self.demand(cluster.pmp is parent.pmp, "A new element belongs to its parent's PFS")
-        self._judge_enough(write, self.holders(key, write.decides), "What was created is on a quorum")
+        self._judge_enough(write, self.holders(key, write.decides), "A successful create reaches a quorum")
         for chain in new:
             asked = (chain.bref.type, chain.bytes) == (type, INODE_BYTES)
-            self.demand(asked, "What was created is as it was asked for")
+            self.demand(asked, "A new element has the requested type and size")
             self.demand(chain.pmp is parent.pmp, "A new element belongs to its parent's PFS")
         for _, chain in cluster.members():
             asked = (chain.bref.key, chain.bref.keybits) == (key, KEYBITS) or chain not in self.may_be_written(cluster)
-            self.demand(asked, "What was created has the key that was asked for")
+            self.demand(asked, "A new element has the requested key")
         for i, chain in cluster.members():
             right = chain.parent is parent.array[i].chain or chain not in self.may_be_written(cluster)
             self.demand(right, "A new element is under its parent", f"member {i}")
@@ -269,7 +271,7 @@ class Client(Reader):
         kept = {chain for chain, above in parents.items() if above is not None and above.error}
         decide = [chain for _, chain in self.deciding(cluster, write.decides)]
         gone = sum(bool(chain.flags & ChainFlag.DELETED) and chain not in kept for chain in decide)
-        self._judge_enough(write, gone, "What was deleted is gone from a quorum")
+        self._judge_enough(write, gone, "A successful delete reaches a quorum")
         self.judge_resolved(cluster, follows)
         return True
 
@@ -287,9 +289,9 @@ class Client(Reader):
             self.judge_refused(cluster, error, write)
             return False
         wanted = next(iter(before.values())).key if key is None else key
-        self._judge_enough(write, self.holders(wanted, write.decides), "What was renamed is on a quorum")
+        self._judge_enough(write, self.holders(wanted, write.decides), "A successful rename reaches a quorum")
         for _, chain in self.deciding(cluster, write.decides):
-            self.demand(chain.bref.key == wanted, "What was renamed has the key that was asked for")
+            self.demand(chain.bref.key == wanted, "A renamed element has the requested key")
         self.judge_resolved(parent, follows_above)
         self.judge_resolved(cluster, follows)
         return True
@@ -317,7 +319,9 @@ class Client(Reader):
             stuck = self.model.given["delete", "not done"] > 0
             gone = not error or write == "rename" or done == 0 or stuck
             self.demand(gone, "A creation that fails leaves nothing behind")
-        self.demand(error or done >= needed, "What was written is on a quorum, whoever is late", f"{done} nodes")
+        self.demand(
+            error or done >= needed, "A successful write reaches a quorum, even with a late node", f"{done} nodes"
+        )
 
     def _write_under(self, parent: Cluster, write: str, cluster: Cluster) -> int:
         error: int
@@ -354,7 +358,7 @@ class Client(Reader):
         made = [(n, set(n.elements(n.super_root)) - old[n.number]) for n in self.model.nodes]
         created = self.model.given["inode_create", "done"] - created
         stuck = {chain for (chain,) in self.noted("not deleted")}
-        self.demand(len(unlocked) == created, "What was made is unlocked once")
+        self.demand(len(unlocked) == created, "Each new directory is unlocked once")
         if error:
             self.judge_refused(cluster, error, write._replace(able=min(able, write.able)))
             left = [n.number for n, chains in made if chains - stuck and not n.super_root.error]
@@ -362,7 +366,7 @@ class Client(Reader):
             taken = [chain for chain in self.model.chains[known:] if chain.flags & ChainFlag.DELETED]
             kept = [chain for chain in taken if not chain.flags & ChainFlag.DESTROY]
             by_others = self.model.given["wait for a lock", "deleted"]
-            self.demand(len(kept) <= by_others, "What is taken back for good is destroyed")
+            self.demand(len(kept) <= by_others, "A new chain that is rolled back is destroyed")
             return False
         ids = set()
         holders = set()
@@ -388,7 +392,7 @@ class Client(Reader):
         self.demand(marked, "A snapshot is the root of a PFS, beside what a directory is")
         self.demand(made[TABLE] == source, "A snapshot has its own node's block table")
         frozen = self.model.node_of(chain).root
-        self.demand(chain.bref.mirror_tid == frozen.bref.mirror_tid, "A snapshot is as old as what was frozen")
+        self.demand(chain.bref.mirror_tid == frozen.bref.mirror_tid, "A snapshot has the tid of its source")
         self.demand((chain,) in self.noted("flush"), "A snapshot is flushed")
         self.demand(made[FSID] != made[CLID] and any(made[FSID]) and any(made[CLID]), "A snapshot has ids of its own")
         return made[FSID], made[CLID]

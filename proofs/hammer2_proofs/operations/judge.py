@@ -30,7 +30,7 @@ class Violation(AssertionError):
     """A rule was violated. It names the rule and the operation."""
 
     def __init__(self, rule: str, operation: str, detail: str = "") -> None:
-        super().__init__(f"{rule} - but not after {operation}{': ' if detail else ''}{detail}")
+        super().__init__(f"{rule}; violated after {operation}{': ' if detail else ''}{detail}")
         self.rule = rule
         self.operation = operation
 
@@ -178,7 +178,9 @@ class Judge:
         for i, was in enumerate(before):
             if was is not None and cluster.array[i].chain is None:
                 reported = {chain.hmp for (chain,) in self.noted("left") if isinstance(chain, Chain)}
-                self.demand(was.hmp in reported, "Who leaves a cluster is reported, to be resynchronized", f"{i}")
+                self.demand(
+                    was.hmp in reported, "A member that leaves a cluster is reported for resynchronization", f"{i}"
+                )
 
     def do(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
         """Run one operation, and check only that it ends normally."""
@@ -197,12 +199,12 @@ class Judge:
         except Fatal as end:
             raise self._failed("No operation faults, asserts or panics", end) from end
         except Misuse as end:
-            raise self._failed("The layer below is used as it allows", end) from end
+            raise self._failed("The chain layer's preconditions are met", end) from end
         except ViolationError as end:
             raise self._failed("Every contract is kept", end) from end
         self.observer.ends(result)
         if self.model.misuses:
-            raise Violation("The layer below is used as it allows", self.doing, self.model.misuses[0])
+            raise Violation("The chain layer's preconditions are met", self.doing, self.model.misuses[0])
         return result
 
     def _failed(self, rule: str, end: Exception) -> Violation:
@@ -239,7 +241,7 @@ class Judge:
         """Check that the last operation passed the caller's arguments on to all calls of one kind."""
         noted = self.noted(what)
         self.demand(
-            all(each == arguments for each in noted), "What the caller asks for is passed on", f"{what}: {noted}"
+            all(each == arguments for each in noted), "The caller's arguments are passed on", f"{what}: {noted}"
         )
 
     @property
@@ -406,7 +408,7 @@ class Judge:
         )
         if cluster.error:
             could = Judge.verdict_on(self, cluster).error == 0
-            self.demand(not could, "Nobody is given up who would only have been late")
+            self.demand(not could, "A cluster does not fail because a member is merely late")
         else:
             self.obeys(rules.without_an_error_there_is_a_focus_without_error, cluster)
             slot, chosen = cluster.slot_of(cluster.focus), verdict.focus

@@ -88,7 +88,7 @@ class LateClient(Client):
         sim.start(ME, operation)
         while not sim.has_ended(ME):
             if not sim.events():
-                self.demand(not self._can_be_spared(), "Nobody waits for a node that the others can do without")
+                self.demand(not self._can_be_spared(), "No operation waits for a node that the quorum does not need")
                 sim.stalled.clear()
             sim.happen(last)
         if not self._is_behind:

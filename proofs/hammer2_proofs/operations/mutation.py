@@ -32,7 +32,7 @@ from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.isolation import Died, apart
 from hammer2_spec.semantics import Semantics
 
-PATIENCE_SECONDS: Final = 60
+MUTANT_SECONDS: Final = 60
 """CPU time after which the remaining cases are skipped, and the mutant is reported as stopped."""
 CASE_SECONDS: Final = 5
 """CPU time after which one case kills the mutant. Normal cases take milliseconds."""
@@ -68,7 +68,7 @@ class Outcome(Enum):
     STOPPED = "stopped for its time"
 
 
-class Fate(NamedTuple):
+class MutantResult(NamedTuple):
     """The result for one mutant, and the case that killed it."""
 
     mutant: Mutant
@@ -176,10 +176,10 @@ def cases_for(mutant: Mutant, coverage: Coverage) -> Sequence[int]:
 # ---------------------------------------------------------------- running mutants
 
 
-def fate_of(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Fate:
+def run_mutant(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> MutantResult:
     """Run the cases in a subprocess in which the mutant replaces the original."""
 
-    def work() -> Fate:
+    def work() -> MutantResult:
         resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
         modules_ = modules()
         replace(modules_[mutant.module.rpartition(".")[2]], vars(load(mutant)), outermost(mutant.function))
@@ -191,18 +191,25 @@ def fate_of(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Fate:
             except (Exception, StoppedError):  # noqa: BLE001 - a mutant may raise anything, or hang
                 operation = ""
             if operation is not None:
-                return Fate(mutant, Outcome.KILLED, case, tried, operation)
-            if resource.getrusage(resource.RUSAGE_SELF).ru_utime - began > PATIENCE_SECONDS:
-                return Fate(mutant, Outcome.STOPPED, None, tried)
-        return Fate(mutant, Outcome.ALIVE, None, len(cases))
+                return MutantResult(mutant, Outcome.KILLED, case, tried, operation)
+            if resource.getrusage(resource.RUSAGE_SELF).ru_utime - began > MUTANT_SECONDS:
+                return MutantResult(mutant, Outcome.STOPPED, None, tried)
+        return MutantResult(mutant, Outcome.ALIVE, None, len(cases))
 
     try:
         return apart(work)
     except Died:  # out of memory, or a crash
-        return Fate(mutant, Outcome.KILLED, None, 0)
+        return MutantResult(mutant, Outcome.KILLED, None, 0)
 
 
-def fates_of(judge: Judge, coverage: Coverage, chosen: Iterable[Mutant], processes: int) -> Iterator[Fate]:
+def run_all(judge: Judge, coverage: Coverage, chosen: Iterable[Mutant], processes: int) -> Iterator[MutantResult]:
     """Yield the result of each mutant, in order."""
     jobs = ((mutant, cases_for(mutant, coverage)) for mutant in chosen)
-    return in_workers(lambda job: fate_of(judge, *job), list(jobs), processes)
+    return in_workers(lambda job: run_mutant(judge, *job), list(jobs), processes)
+
+
+# Released names
+Fate = MutantResult
+fate_of = run_mutant
+fates_of = run_all
+PATIENCE_SECONDS: Final = MUTANT_SECONDS

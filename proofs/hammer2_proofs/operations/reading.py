@@ -185,7 +185,7 @@ class Reader(Judge):
             self.judge_resolved(found, follows)
         if parent.error and self.verdict_on(parent).error == 0:
             self.demand(parent.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
-            self.demand(self.bad or not is_agreed, "What a quorum agrees on, nothing there included, is the answer")
+            self.demand(self.bad or not is_agreed, "A lookup returns the quorum's answer, even if that is empty")
         if found is None:
             self.demand(
                 parent.error or (is_agreed and expected is None),
@@ -193,12 +193,12 @@ class Reader(Judge):
                 f"expected key {expected.bref.key if expected else None}",
             )
             return
-        self.demand(is_agreed and expected is not None, "What is found is what a quorum has")
+        self.demand(is_agreed and expected is not None, "A lookup returns the quorum's element")
         assert expected is not None  # noqa: S101 - just demanded
         for _, chain in found.members():
             same = lookups.element(chain) == lookups.element(expected)
             where = f"key {chain.bref.key}, expected {expected.bref.key}"
-            self.demand(same, "What is found is what a quorum has", where)
+            self.demand(same, "A lookup returns the quorum's element", where)
 
     def _before(self, parent: Cluster, beg: int, end: int, found: Cluster | None = None) -> Before:
         """Record the state before a search. For next, only members that hold the current element are asked."""
@@ -235,15 +235,15 @@ class Reader(Judge):
                 # An ascending search reloads unreadable members, and may then have asked them.
                 is_tried_again = i in unread and self.noted("lock")
                 stays = now is not None or is_tried_again or (self.unread_leave and was.error)
-                self.demand(stays, "Who may not be read is not asked, and stays a member", f"member {i}")
+                self.demand(stays, "An unreadable member is not asked, and stays", f"member {i}")
             if now is not None and i in there and not self.was_late(i):
                 has = found is not None and found.array[i].chain is not None
-                self.demand(has or there[i] in holds, "Who is outvoted leaves the parent", f"member {i}")
+                self.demand(has or there[i] in holds, "An outvoted member leaves the parent", f"member {i}")
             if found is not None and found.array[i].chain is not None:
-                self.demand(now is not None, "Who has found what holds stays a member of the parent", f"member {i}")
+                self.demand(now is not None, "A member in the result stays in the parent", f"member {i}")
             if now is None and was is not None:
                 gone = found is None or found.array[i].chain is None
-                self.demand(gone, "Who leaves the parent leaves the result", f"member {i}")
+                self.demand(gone, "A member that leaves the parent leaves the result", f"member {i}")
 
     def lookup(
         self, parent: Cluster, beg: int, end: int, flags: int = 0, key_next: int | None = None
@@ -282,7 +282,7 @@ class Reader(Judge):
             self.obeys(rules.members_agree_on_what_they_found, found)
         if parent is not None and agreed and self.bad_answers() == bad:
             keys = {chain.bref.key for chain in rules.chains_of(found)} if found else set()
-            self.demand(keys == ({expected.bref.key} if expected else set()), "What is found is what a quorum has")
+            self.demand(keys == ({expected.bref.key} if expected else set()), "A lookup returns the quorum's element")
         return found
 
     def _unless_unread(
@@ -299,29 +299,29 @@ class Reader(Judge):
     def _judge_way_up(self, parent: Cluster, found: Cluster | None, before: Before, flags: int) -> None:
         """Check that a search ascends only if needed, and then holds no lock that could cause a deadlock."""
         locks = [how for (how,) in self.noted("lock") if isinstance(how, int)]
-        self.demand(not (locks and before.is_above), "A search that nobody has to go up for locks nothing above")
+        self.demand(not (locks and before.is_above), "A search that need not ascend locks no ancestor")
         as_asked = all(bool(how & Resolve.SHARED) == bool(flags & Lookup.SHARED) for how in locks)
-        self.demand(as_asked, "What the caller asks for is passed on", f"lock: {locks}")
+        self.demand(as_asked, "The caller's arguments are passed on", f"lock: {locks}")
         directories = {self.inode_of(chain) for chain in before.members if chain is not None}
         elsewhere = [cluster for cluster in self.model.clusters.values() if cluster not in (parent, found)]
         callers = {chain for cluster in elsewhere for chain in self.model.members_of(cluster)}
         for waits_for, *held in self.noted("waits") if self.slot_by_slot else ():
             is_safe = waits_for not in directories or (directories | callers).issuperset(held)
-            self.demand(is_safe, "Who goes up in a search holds nothing that who comes down may wait for")
+            self.demand(is_safe, "An ascending search holds no lock that a descending client needs")
         # On nodes asked earlier, nothing below the directory may be held. On later ones, nothing at all.
         for was, *held in self.noted("goes up") if self.slot_by_slot else ():
             assert isinstance(was, Chain)  # noqa: S101 - the model logs a chain
             others = [c for c in held if isinstance(c, Chain) and c.hmp != was.hmp]
             waited_for = [c for c in others if deref(c.hmp) > deref(was.hmp) or c.bref.type == BrefType.INDIRECT]
-            self.demand(not waited_for, "Who goes up in a search holds nothing that who comes down may wait for")
+            self.demand(not waited_for, "An ascending search holds no lock that a descending client needs")
 
     def _judge_key_next(self, parent: Cluster, found: Cluster | None, after: int) -> None:
         nowhere = found is not None or parent.error or after == 0
-        self.demand(nowhere, "Where nothing is found there is nowhere to go on")
+        self.demand(nowhere, "key_next is 0 if nothing is found")
         if found is None or found.focus is None or found.focus is parent.focus:
             return
         key, end = found.focus.bref.key, found.focus.bref.key + 2**found.focus.bref.keybits
-        self.demand(after == 0 or after > key, "The next key lies behind what was found", f"{after:#x}")
+        self.demand(after == 0 or after > key, "key_next is after the element found", f"{after:#x}")
         for node, chain in self.deciding(parent):
             inode = self.inode_of(chain)
             held = [c for c in node.elements(inode) if c.bref.key >= end]
@@ -403,7 +403,7 @@ class Reader(Judge):
         follows, before = cluster.slot_of(cluster.focus), dict(cluster.members())
         above: Cluster = self.perform(lookups.parent, cluster)
         open_to_others = {child for _, *held in self.noted("waits") for child in held if self.slot_by_slot}
-        rule = "Who waits on the way up holds no child whose parent others may have"
+        rule = "parent() holds no child while it waits for a parent"
         self.demand(open_to_others.isdisjoint(before.values()), rule)
         self.demand(rules.is_locked(above) and rules.is_locked(cluster), "Parent and child are locked")
         self.judge_new(above, cluster, is_above=True)
@@ -414,7 +414,7 @@ class Reader(Judge):
             same = held is chain.parent or (left and may_leave)
             self.demand(same, "The parent holds the parent of each member")
         self.passes_on("lock", Resolve.ALWAYS)
-        self.demand(above.ddflag == 0, "The flag ddflag speaks of what was found, and a parent was not")
+        self.demand(above.ddflag == 0, "parent() clears ddflag")
         if self._judge_directories(before, cluster, above, follows):
             self.judge_resolved(above, follows)
         self.judge_resolved(cluster, follows)
@@ -438,11 +438,11 @@ class Reader(Judge):
             may_leave = self.unread_leave and before[i].error  # reloading it may fail
             stays = above.array[i].chain is not None and (cluster.array[i].chain is not None or may_leave)
             gone = above.array[i].chain is None and cluster.array[i].chain is None
-            self.demand(what not in agreed or stays, "Who is in the directory of a quorum stays", f"member {i}")
-            self.demand(what in agreed or gone, "Who is in another directory leaves child and parent", f"member {i}")
+            self.demand(what not in agreed or stays, "A member in the quorum's directory stays", f"member {i}")
+            self.demand(what in agreed or gone, "A member in another directory leaves child and parent", f"member {i}")
         if agreed or self.verdict_on(above).error:
             return True
-        self.demand(self.bad or self.model.moves, "A quorum is in one directory where nobody moves anything")
+        self.demand(self.bad or self.model.moves, "Without concurrent moves, a quorum has one parent")
         self.demand(above.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
         self.obeys(rules.an_error_grants_no_access, above)
         return False
@@ -469,16 +469,16 @@ class Reader(Judge):
         self.demand(same, "The callback gets the cluster's control block with the caller's pointer")
         if chain is not None:
             self.demand(cluster.array[iocb.lbase].chain is chain, "The control block says which member it was")
-            self.demand(iocb.error == 0, "What is delivered has no error")
+            self.demand(iocb.error == 0, "Delivered data has no error")
             written = cluster.focus is None or None in (cluster.focus.data, chain.data)
             written = written or deref(chain.data)[EDITED] == deref(deref(cluster.focus).data)[EDITED]
-            self.demand(written, "What is delivered is what was written last")
+            self.demand(written, "Delivered data includes the last write")
         if ready:
             self.demand(chain in ready and not reads, "Data already resolved is preferred, with no I/O, if it is valid")
             zeroes = None if chain not in blank else bytes(chain.bytes)
-            self.demand(iocb.dio == zeroes, "What was never written is delivered as zeroes")
+            self.demand(iocb.dio == zeroes, "An unwritten block is delivered as zeros")
         elif self.model.given["getblk", "data"] + self.model.given["getblk", "data, later"] > good:
-            self.demand(chain in sound, "What is delivered is valid data")
+            self.demand(chain in sound, "Delivered data is valid")
         else:
             why = Error.IO if reads else cluster.error or Error.INCOMPLETE
             self.demand(chain is None and iocb.error == why, "Without valid data the callback says so")

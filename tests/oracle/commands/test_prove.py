@@ -242,7 +242,7 @@ def test_two_obligations_of_one_name_are_refused(monkeypatch: pytest.MonkeyPatch
 
 
 def test_every_obligation_has_a_solver_that_must_prove_it() -> None:
-    with pytest.raises(ValueError, match="nobody must prove: nothing"):
+    with pytest.raises(ValueError, match="no solver is assigned to: nothing"):
         Obligation("nothing", (), X > 0, solvers=())
 
 

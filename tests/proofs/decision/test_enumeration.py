@@ -31,7 +31,7 @@ from hammer2_proofs.decision.enumeration import (
     run,
 )
 from hammer2_proofs.decision.kernel import SLOT
-from hammer2_proofs.decision.naive import decide as twin
+from hammer2_proofs.decision.naive import decide as naive
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_spec.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
@@ -87,7 +87,7 @@ def search(nslots: int, decide: Decide, semantics: Semantics, types: Sequence[in
     def plainly(decide: Decide) -> Callable[..., Verdict]:
         return lambda slots, *rest: decide(tuple([Slot(*slot) for slot in slots.tolist()]), *rest)
 
-    names = vars(enumeration) | {"twin": plainly(twin)}
+    names = vars(enumeration) | {"naive": plainly(naive)}
     searcher = FunctionType(cast("FunctionType", compare_with).__code__, names)
     slots = np.zeros(nslots, SLOT).view(np.recarray)
     errors = (0, 1)
@@ -234,7 +234,7 @@ def test_an_interrupt_says_how_far_it_came(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(enumeration, "run", interrupted)
     result = CliRunner().invoke(enumeration.main)
     assert result.exit_code == 3
-    assert result.stdout == "bulk: stopped; 1,234 configurations decided alike by then\n"
+    assert result.stdout == "enumeration: stopped; 1,234 configurations decided alike by then\n"
 
 
 def test_the_module_is_a_command() -> None:
@@ -244,4 +244,4 @@ def test_the_module_is_a_command() -> None:
         text=True,
         check=True,
     )
-    assert "dumb twin" in finished.stdout
+    assert "naive reference" in finished.stdout

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from hammer2_cluster.decision.registry import DECISIONS, Decision
 from hammer2_oracle.testing import configurations
 from hammer2_proofs.decision.kernel import decide_all, rank_tids, verdict_of
-from hammer2_proofs.decision.naive import decide as twin
+from hammer2_proofs.decision.naive import decide as naive
 from hammer2_spec.configuration import Configuration
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import TID_MAX
@@ -32,8 +32,8 @@ def test_machine_code_and_cpython_decide_the_same(
 @pytest.mark.slow
 @settings(max_examples=1000)
 @given(configurations(), ANY_SEMANTICS)
-def test_the_dumb_twin_decides_the_same(configuration: Configuration, semantics: Semantics) -> None:
-    assert twin(*configuration, semantics) == DECISIONS["resolve"].implementation(*configuration, semantics)
+def test_the_naive_reference_decides_the_same(configuration: Configuration, semantics: Semantics) -> None:
+    assert naive(*configuration, semantics) == DECISIONS["resolve"].implementation(*configuration, semantics)
 
 
 TIDS = st.one_of(st.integers(0, 3), st.sampled_from([2**63 - 1, 2**63, 2**63 + 1, TID_MAX]), st.integers(0, TID_MAX))

@@ -19,8 +19,8 @@ from hammer2_proofs.operations.mutation import (
     cases_for,
     code_of,
     coverage_of,
-    fate_of,
     mutants,
+    run_mutant,
     ways_through,
 )
 from hammer2_proofs.operations.probes import modules, run_instead
@@ -87,9 +87,9 @@ def test_a_wrong_version_is_killed_by_a_case_that_comes_by_and_the_original_stay
     wrong = mutant("`cluster.refs += 1` became `cluster.refs -= 1`")
     cases = cases_for(wrong, coverage)
     assert 0 < len(cases) < judge.count()
-    fate = fate_of(judge, wrong, cases)
-    assert (fate.outcome, fate.operation) == (Outcome.KILLED, "ref")
-    assert fate_of(judge, wrong, []).outcome is Outcome.ALIVE
+    result = run_mutant(judge, wrong, cases)
+    assert (result.outcome, result.operation) == (Outcome.KILLED, "ref")
+    assert run_mutant(judge, wrong, []).outcome is Outcome.ALIVE
     assert all(judge.wrong_in(case) is None for case in cases)
 
 
