@@ -23,7 +23,7 @@ from hammer2_oracle.claims import evidence, ledger
 
 
 class Examples(DirectoryBasedExampleDatabase):
-    """The examples that failed, which Hypothesis tries first; and whether one was drawn again just as it had been."""
+    """The database of failing examples. It also detects whether a saved example was replayed exactly."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(path)
@@ -32,14 +32,14 @@ class Examples(DirectoryBasedExampleDatabase):
         self.replayed = False
         self.interrupted = False
         self.failing = False
-        """Whether the test that runs has failed."""
+        """Whether the running test has failed."""
         self.reproducing = ""
-        """How to repeat it."""
+        """The command that reproduces it."""
 
     def interrupt(self, number: int, frame: FrameType | None) -> None:
-        """Take note of Ctrl-C: whatever a test raises on its way out of the middle of a step is no failure.
+        """Record Ctrl-C, so that an exception raised while a step unwinds does not count as a failure.
 
-        `make fuzz` is told of a test that had failed before, and will not come to report it.
+        If the test had already failed, tell `make fuzz` now, because the test will not get to report it.
         """
         if self.failing and not self.interrupted and (found := os.environ.get("FUZZ_FOUND")):
             with Path(found).open("a") as file:
@@ -48,20 +48,20 @@ class Examples(DirectoryBasedExampleDatabase):
         signal.default_int_handler(number, frame)
 
     def save(self, key: bytes, value: bytes) -> None:
-        """Keep what failed."""
+        """Save a failing example."""
         if self.interrupted:
             raise KeyboardInterrupt
         super().save(key, value)
         self.failing = True
 
     def delete(self, key: bytes, value: bytes) -> None:
-        """Forget what does not fail any more, if it came to its end."""
+        """Delete an example that no longer fails, if it ran to completion."""
         if self.interrupted:
             raise KeyboardInterrupt
         super().delete(key, value)
 
     def fetch(self, key: bytes) -> list[bytes]:
-        """Return what is saved of a test, and watch what the test draws from it."""
+        """Return a test's saved examples, and observe what the test draws from them."""
         found = [*super().fetch(key)]
         if found:
             self.saved += tuple(found)
@@ -70,7 +70,7 @@ class Examples(DirectoryBasedExampleDatabase):
         return found
 
     def watch(self, case: observability.Observation) -> None:
-        """Compare, once all are tried: what was saved is no beginning of what a strategy that has changed draws."""
+        """Compare the draws with the saved examples, which no longer fit once a strategy has changed."""
         if isinstance(case, observability.TestCaseObservation) and case.metadata.phase == "reuse":
             self.drawn.append(choices_to_bytes([node.value for node in case.metadata.choice_nodes or ()]))
         else:
@@ -78,13 +78,13 @@ class Examples(DirectoryBasedExampleDatabase):
             observability.remove_observability_callback(self.watch)
 
 
-# What a test draws is told to the above; which lines it reaches would take long to find out.
+# Observe draws, but not line coverage, which is slow.
 observability.OBSERVABILITY_CHOICES = True
 observability.OBSERVABILITY_COLLECT_COVERAGE = False
 EXAMPLES = Examples(Path(__file__).parent.parent / ".hypothesis" / "examples")
 
-# Time says more about the machine than about the code: no deadlines, no health check that reads the clock.
-# Where CI is set, Hypothesis would draw the same examples whatever the seed.
+# No deadlines or timing health checks, because they measure the machine.
+# With CI set, Hypothesis would also ignore the seed.
 settings.register_profile(
     "test", derandomize=False, database=None, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
@@ -99,7 +99,7 @@ settings.register_profile(
 settings.register_profile("nightly", settings.get_profile("fuzz"), max_examples=10_000, stateful_step_count=200)
 settings.load_profile("test")
 
-# A shell that starts the tests in the background lets them, and all that they start, ignore Ctrl-C.
+# A shell starts background jobs with SIGINT ignored, and their children inherit that.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -107,7 +107,7 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 STARTED = time.time()
 OUTCOMES: dict[str, str] = {}
 REPLAYED = "An example that had failed was drawn again."
-"""Read by `make fuzz`, which takes a failure for mended only then."""
+"""`make fuzz` counts a failure as fixed only if it sees this line."""
 
 
 def seed_of(config: pytest.Config) -> str:
@@ -117,13 +117,13 @@ def seed_of(config: pytest.Config) -> str:
 
 @pytest.fixture
 def run_seed(request: pytest.FixtureRequest) -> str:
-    """As seed_of. Not to be imported from here: that would load the profile ``test`` again, whatever was asked for."""
+    """The run's seed. Importing seed_of instead would load the profile ``test`` again."""
     return seed_of(request.config)
 
 
 @pytest.fixture(scope="session")
 def quick_vectors(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A quick set of vectors of the original, made once for all processes of a run. Not to be changed."""
+    """A quick set of vectors of the original, shared by all processes of a run. Do not modify it."""
     mine = tmp_path_factory.getbasetemp()
     directory = (mine.parent if "PYTEST_XDIST_WORKER" in os.environ else mine) / "quick-vectors"
     with directory.with_suffix(".lock").open("w") as lock:
@@ -138,7 +138,7 @@ def quick_vectors(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.hookimpl(trylast=True)
 def pytest_configure() -> None:
-    """Give Hypothesis the seed as if it had drawn it itself: it keeps no examples where it knows of an option."""
+    """Set Hypothesis's seed directly, because passing it as an option disables the example database."""
     if settings().database:
         signal.signal(signal.SIGINT, EXAMPLES.interrupt)
         drawn = SimpleNamespace(getrandbits=lambda _, seed=core.global_force_seed: seed)
@@ -151,9 +151,9 @@ def pytest_report_header(config: pytest.Config) -> str:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Let the reports of tests that check claims be told from others, in whatever process they run.
+    """Tag the reports of tests that check claims, so that any process can recognize them.
 
-    `make fuzz` may have no time for all: with another order for each seed, every test gets its turn.
+    Under `make fuzz`, shuffle the tests by seed, because there may not be time for all.
     """
     if settings().database:
         random.Random(seed_of(config)).shuffle(items)
@@ -163,13 +163,13 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish() -> None:
-    """Spare the garbage collector what is there before the first test, all of which stays."""
+    """Freeze the objects that exist before the first test, to speed up garbage collection."""
     gc.freeze()
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
-    """Let Ctrl-C in the middle of a step be no failure, whatever is raised on the way out of there."""
+    """Report an exception caused by Ctrl-C as an interrupt, not as a failure."""
     EXAMPLES.failing, EXAMPLES.reproducing = False, reproducing(item.config, item.nodeid)
     try:
         yield
@@ -180,7 +180,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
 
 
 def comes_of_an_interrupt(error: BaseException | None) -> bool:
-    """Whether somebody had pressed Ctrl-C before an error was raised."""
+    """Return whether an error was raised while handling Ctrl-C."""
     while error is not None and not isinstance(error, KeyboardInterrupt):
         error = error.__cause__ or error.__context__
     return error is not None
@@ -202,12 +202,12 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 
 
 def is_worker(config: pytest.Config) -> bool:
-    """Whether this is a process that runs tests for another one, which is told of all."""
+    """Return whether this is an xdist worker."""
     return hasattr(config, "workerinput")
 
 
 def reproducing(config: pytest.Config, test: str) -> str:
-    """Return the line that says how to repeat a test."""
+    """Return the line with the command that reproduces a test."""
     options = [f"--hypothesis-seed={seed_of(config)}"]
     if profile := config.getoption("--hypothesis-profile"):
         options.append(f"--hypothesis-profile={profile}")

@@ -114,9 +114,8 @@ def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], p
         if judge.semantics == REPAIRED_2 and (check := check_of(result.operation)):
             print_result(check, result.mutant.description)
         elif result.outcome is not Outcome.KILLED:
-            print(
-                f"  {result.outcome.value}: {result.mutant.description} ({result.mutant.function}; {result.tried} cases)"
-            )
+            mutant = result.mutant
+            print(f"  {result.outcome.value}: {mutant.description} ({mutant.function}; {result.tried} cases)")
     counts = Counter(result.outcome for result in results)
     share = 100 * counts[Outcome.KILLED] / max(1, len(results))
     begins = 0

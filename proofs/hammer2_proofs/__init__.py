@@ -1,7 +1,7 @@
 """Verification: the lifter, the proofs, the model checkers and mutation testing.
 
-The package exports nothing itself. Its entry points are ``proving`` (all proof obligations), ``smt.lift`` (Python to
-z3), ``smt.obligations`` (the solvers) and ``explorer`` (the model checker).
+The public modules are ``proving`` (all proof obligations), ``smt`` (the lifter and the solvers) and ``explorer`` (the
+model checker). They are not imported here, because they are slow to load.
 """
 
 from hammer2_cluster._compat import install_aliases
@@ -9,4 +9,4 @@ from hammer2_proofs._aliases import MOVED
 
 install_aliases(__name__, MOVED)
 
-__all__: list[str] = []
+__all__ = ["explorer", "proving", "smt"]

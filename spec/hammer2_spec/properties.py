@@ -460,7 +460,7 @@ def where_there_is_no_focus_the_error_says_so(configuration: Configuration, verd
 
 
 def another_view(first: Configuration, verdict: Verdict, other: Configuration, case: int) -> Configuration:
-    """The same PFS seen by somebody else: other members present, with other tids and errors."""
+    """Return another client's view of the same PFS, with other members present and other tids and errors."""
     return Configuration(
         tuple(
             Slot(there.present, here.type, there.tid, there.error)

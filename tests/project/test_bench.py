@@ -1,4 +1,4 @@
-"""`make bench`: a figure beyond its promised bound is no success, nor is one of a command that failed."""
+"""`make bench` fails if a figure misses its target or a measured command fails."""
 
 import importlib
 import json

@@ -1,4 +1,4 @@
-"""Lists that decide what is checked do not get shorter unnoticed: what must be on them stands here once more."""
+"""A second copy of the lists of checks, so that none is dropped unnoticed."""
 
 import ast
 import re
@@ -173,7 +173,7 @@ def test_every_step_of_verify_is_there_and_is_documented() -> None:
     assert {*re.findall(r"`([a-z-]+)`", page)} >= {step.name for step in STEPS}
 
 
-def test_every_sentence_of_the_protocol_is_there_and_every_exploration_that_judges_its_mutants() -> None:
+def test_every_invariant_of_the_protocol_is_there_and_every_exploration_that_judges_its_mutants() -> None:
     assert (len(INVARIANTS), len(INDUCTIVE), len(CONSEQUENCES)) == (7, 20, 5)
     assert len(EXPLORATIONS) - len(TREES) >= 20
     [step] = [step for step in DEEP_STEPS if step.name == "protocol-mutation"]
@@ -198,7 +198,7 @@ def test_every_action_of_the_protocol_is_judged_by_its_proofs() -> None:
     ]
 
 
-def test_every_exploration_is_there_and_verify_checks_every_sentence() -> None:
+def test_every_exploration_is_there_and_verify_checks_every_invariant() -> None:
     assert [run.name for run in verification.STANDARD] == EXPLORED
     assert len(verification.DEEP) == 19
     assert [run.name for run in verification.STANDARD if run.live] == [
@@ -245,7 +245,7 @@ def test_flags_have_32_bits_wherever_they_are_lifted() -> None:
 
 
 def offered(family: Callable[[Wanted], Iterator[Obligation]]) -> list[str]:
-    """The names of its obligations, without lifting them."""
+    """Return a family's obligation names without lifting them."""
     names: list[str] = []
 
     def note(name: str) -> bool:

@@ -1,4 +1,4 @@
-"""The step of `make verify` that lets CrossHair confirm contracts: what it lists, and what makes it fail."""
+"""The CrossHair step of `make verify`: its list of contracts, and the ways in which it fails."""
 
 import inspect
 import os
@@ -59,7 +59,7 @@ def square(x: int) -> int:
 
 
 @pytest.mark.parametrize("name", OPERATIONS)
-def test_an_operation_has_contracts_and_cites_the_lines_of_the_seed(name: str) -> None:
+def test_an_operation_has_contracts_and_cites_the_lines_of_the_original(name: str) -> None:
     operation = OPERATIONS[name]
     checker = icontract._checkers.find_checker(func=operation)  # noqa: SLF001 - where icontract keeps them
     assert checker is not None
@@ -76,7 +76,7 @@ def listed() -> dict[str, dict[str, list[str]]]:
     return tomllib.loads(LIST.read_text())
 
 
-def test_whoever_else_checks_a_contract_is_there() -> None:
+def test_every_listed_checker_of_a_contract_exists() -> None:
     steps = {step.name for step in verify.STEPS}
     checkers = {checker for entry in listed().values() for checker in entry.get("checked_by", [])}
     assert checkers
@@ -111,7 +111,7 @@ IN_LESS_TIME = "from hammer2_proofs.contracts import check; check.CONFIRM_SECOND
 
 
 def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[str]:
-    """The command, with a directory's packages first."""
+    """Run the command, with a directory first on the import path."""
     paths = os.pathsep.join([str(directory), os.environ.get("PYTHONPATH", "")])
     return subprocess.run(
         [sys.executable, "-c", IN_LESS_TIME, *arguments],
@@ -155,7 +155,7 @@ class Planted:
 
 @pytest.fixture(scope="module")
 def planted_list(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """The list, on which somebody checks what CrossHair does not confirm."""
+    """Return a list in which a step checks the function that CrossHair cannot confirm."""
     made = Planted(tmp_path_factory.mktemp("list"))
     assert made.run("--write")[0] == 0
     status, said = made.run()

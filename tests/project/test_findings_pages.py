@@ -1,4 +1,4 @@
-"""The pages of the findings: they are what the machines stored, and each finding is found again."""
+"""The findings pages match the stored results, and the findings can be reproduced."""
 
 import click
 import pytest
@@ -34,7 +34,7 @@ def test_every_page_has_all_parts() -> None:
         assert f"$ hammer2-cluster findings {number} --again\n" in text
 
 
-def test_every_sentence_that_the_original_breaks_is_told_in_words() -> None:
+def test_every_invariant_that_the_original_breaks_is_told_in_words() -> None:
     broken = {row["sentence"] for number, row in protocol_rows().items() if number not in PROTOCOL_FINDINGS}
     assert broken == {*LITERAL_FINDINGS}
 

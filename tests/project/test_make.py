@@ -1,4 +1,4 @@
-"""The commands of a fresh clone: one clear line without a good Python, and `.venv` made when it has to be."""
+"""make in a fresh clone: a clear error for an unsuitable Python, and `.venv` created when needed."""
 
 import importlib.util
 import os
@@ -45,7 +45,7 @@ def make(directory: Path, *arguments: str, path: Path | None = None) -> subproce
 
 
 def python_that_says(version: str) -> str:
-    """Return a script that is Python but for the version that it claims to be."""
+    """Return a script that runs Python but reports another version."""
     numbers = tuple(int(part) for part in version.split("."))
     pretend = (
         f"import sys, platform; sys.version_info = {numbers}; platform.python_version = lambda: {version!r}; "
@@ -112,7 +112,7 @@ def test_what_a_target_runs_is_there(target: str) -> None:
 
 @pytest.fixture
 def commands(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Let the environment be made in a copy of the project, and return the commands that it takes, none of them run."""
+    """Record the commands that would create the environment in a copy of the project."""
     ran: list[str] = []
 
     def pretend(command: list[str | Path], **_: object) -> None:
@@ -129,7 +129,7 @@ def commands(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 def kinds(commands: list[str]) -> list[str]:
-    """Say in a word each what the commands do."""
+    """Summarize each command in one word."""
     words = {"venv --clear": "make", "--require-hashes": "install", "--editable": "link"}
     return [next(word for part, word in words.items() if part in command) for command in commands]
 

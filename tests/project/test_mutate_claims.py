@@ -1,4 +1,4 @@
-"""Each claim on broken nodes has a mutant that takes it away, and a test of its own that is to notice that."""
+"""Each claim about node failures has a mutant that breaks it, and a test that kills the mutant."""
 
 import json
 import subprocess

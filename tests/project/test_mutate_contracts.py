@@ -1,4 +1,4 @@
-"""The mutation of confirmed contracts comes to its end, whatever a mutant does."""
+"""Mutation testing of contracts terminates, whatever a mutant does."""
 
 import subprocess
 import sys
@@ -38,7 +38,7 @@ def ends():
     ],
 )
 def test_a_mutant_that_loops_or_dies_is_undecided_and_one_that_ends_says_what_it_found(what: str, found: str) -> None:
-    """In a process of its own: where CrossHair is loaded, icontract checks nothing."""
+    """Use a subprocess, because loading CrossHair disables icontract."""
     program = f"{BEGIN}print(repr({what}))"
     ended = subprocess.run([sys.executable, "-c", program], cwd=TOOLS, capture_output=True, text=True, check=True)
     assert ended.stdout.strip() == found

@@ -1,4 +1,4 @@
-"""The house: packages, dependencies, the lock file, and which way imports point."""
+"""Packaging: the wheel, the dependencies, the lock file and the direction of imports."""
 
 import ast
 import hashlib
@@ -163,8 +163,7 @@ def test_the_recorded_data_is_as_it_was_recorded() -> None:
     } == sums
 
 
-# An exception from a rule is a comment in three parts: what is switched off, in brackets or after a colon the code,
-# and after a dash or another # the reason.
+# A suppression comment has three parts: the tool, the rule's code, and the reason after a dash or another #.
 EXCEPTION = re.compile(r"#\s*(?:noqa|type:\s*ignore|pragma:\s*no cover)(?P<rest>.*)", re.IGNORECASE)
 WITH_REASON = re.compile(r"(?:: ?[A-Z]+\d+(?:, ?[A-Z]+\d+)*|\[[a-z, -]+\]|)\s+[-#–]\s*\w.*")
 

@@ -36,7 +36,7 @@ def test_that_holds():
 
 
 def run(command: str, directory: Path) -> str:
-    """Run a command in a directory, as a service that tests every change would, and return what it printed."""
+    """Run a command in a directory with CI set, and return its output."""
     environment = {**os.environ, "CI": "true"}  # with it, Hypothesis changes its own defaults
     return subprocess.run(
         shlex.split(command), cwd=directory, env=environment, capture_output=True, text=True, check=False

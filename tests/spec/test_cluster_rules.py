@@ -1,4 +1,4 @@
-"""Each sentence of the specification about clusters is broken by one change that breaks no other, and is asked."""
+"""Each cluster rule is in use, and can be violated without violating the others."""
 
 import inspect
 import re
@@ -22,7 +22,7 @@ NO_DATA, UNMODIFIED, UNLOCKED, SHARED = {"data": None}, {"flags": 0}, {"locks": 
 
 State = Mapping[str, Any]
 PLANTS: dict[str, tuple[State, State]] = {
-    # What is special of a locked cluster of two chains with one reference, before it is broken and when it is.
+    # Overrides for a locked cluster of two chains with one reference, before and after the violation.
     "is_locked": ({"focus": None}, {"focus": None, "flags": ACCESS}),
     "is_not_locked": (
         {"focus": None, "refs": 2, "each": SHARED, "flags": ACCESS},
@@ -57,7 +57,7 @@ def a_chain(n: int, **special: Any) -> Chain:
 
 
 def a_cluster(state: State) -> Cluster:
-    """A cluster in a state, as the table has it."""
+    """Build the cluster for a state in the table."""
     cluster = Cluster(0, refs=state.get("refs", 1), nchains=2, error=state.get("error", 0))
     cluster.flags = state.get("flags", LOCKED | ACCESS)
     for i, which in enumerate(("first", "second")):

@@ -1,7 +1,6 @@
-"""Each sentence of the models says something: here are states, or steps, that break it, one for each of its parts.
+"""No invariant is vacuous: each of its parts has a state or step that violates it.
 
-A sentence that holds in all states that are reached might hold of anything. These states are not reached: they are
-made by hand, from a cluster, or a target, at rest, of which all sentences hold.
+These states are unreachable. Each is an explicit change to an idle cluster or target in which all invariants hold.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -35,7 +34,7 @@ ONE, TWO = first_of(1), first_of(2)
 
 
 def cluster(nodes: Changes | None = None, clients: Changes | None = None, **rest: Any) -> State:  # fields
-    """Three masters, a slave and the session of client 0, at rest, but for these changes."""
+    """Return an idle cluster of three masters, a slave and client 0's session, with these changes."""
 
     def changed(records: Iterable[Any], changes: Changes | None) -> tuple[Any, ...]:
         return tuple(record._replace(**(changes or {}).get(i, {})) for i, record in enumerate(records))
@@ -45,12 +44,12 @@ def cluster(nodes: Changes | None = None, clients: Changes | None = None, **rest
 
 
 def node(i: int, **changes: Any) -> State:  # fields
-    """One node is otherwise."""
+    """Change one node."""
     return cluster({i: changes})
 
 
 def client(c: int, **changes: Any) -> State:  # fields
-    """One client is otherwise."""
+    """Change one client."""
     return cluster(clients={c: changes})
 
 
@@ -118,7 +117,7 @@ STATES: dict[Sentence, list[State]] = {
         node(0, volatile_content=A),
         node(SLAVE, volatile_content=A),
         node(0, incomplete=True),
-        # Neither a node of the other kind nor one out of reach makes up for it.
+        # A node of the other kind, or an unreachable one, does not compensate.
         cluster({2: {"volatile_content": A}, SLAVE: DISABLED}),
         cluster({0: DISABLED, SLAVE: {"volatile_content": A}}),
         cluster({0: {"volatile_content": A}, 1: AWAY}),
@@ -261,7 +260,7 @@ DATA = {"content": 1, "durable_content": 1}
 
 
 def target(elements: Changes | None = None, **rest: Any) -> Tree:  # fields
-    """A tree at rest, but for these changes."""
+    """Return an idle tree with these changes."""
     return Tree(tuple(Element()._replace(**(elements or {}).get(e, {})) for e in range(TREE.setup.elements)), **rest)
 
 
@@ -303,7 +302,7 @@ STEPS_OF_TREES: dict[Sentence, list[tuple[Tree, Tree]]] = {
 OVER_ALL: Model[Any, Any] = build("calibration", {}, frozenset())
 BEHIND = OVER_ALL.initial[0]._replace(committed=1)
 APART = M._replace(fixed_majority=False)
-"""With it no two views that share no master can both write: what forbids that is taken away here."""
+"""fixed_majority is disabled, because it prevents two disjoint views from both being writable."""
 SPLIT = cluster({0: {"cut": 0b10}, 1: {"cut": 0b01}, 2: {"cut": 0b01}}, {1: {"phase": READY}})
 
 EXAMPLES: dict[Sentence, list[tuple[Any, ...]]] = {
@@ -335,7 +334,7 @@ NOT_YET: dict[Sentence, list[tuple[Any, Any]]] = {
         (TREE.setup, target({LEAF: {"content": 1}})),
     ],
 }
-"""Of each goal: states that are short of it."""
+"""For each goal, states that do not meet it."""
 REGAINED = {"phase": READY, "epoch": 1, "tid": ONE}
 STALLED = {0: {"phase": READY, "tid": 1, "content": A}}
 ALMOST: dict[Sentence, list[State]] = {
@@ -392,7 +391,7 @@ ALMOST: dict[Sentence, list[State]] = {
     ],
     failures.no_quorum_is_connected: [node(0, **AWAY), cluster({0: AWAY, SLAVE: AWAY})],
 }
-"""Of each witness: states that lack one thing, so that reaching them shows nothing."""
+"""For each witness, states that lack one of its conditions."""
 
 
 def models() -> Iterator[Model[Any, Any]]:
@@ -401,7 +400,7 @@ def models() -> Iterator[Model[Any, Any]]:
 
 
 def every_sentence() -> set[Sentence]:
-    """What explorations check, and what is proved."""
+    """Return all explored and proved invariants."""
     steps = (*model.STEP_INVARIANTS, *model.STEPS_IN_PARTS, *model.STEPS_OF_SOFT_MASTERS, *model.STRENGTHENING_STEPS)
     found: set[Sentence] = {*model.INVARIANTS, *model.TWO_CLIENTS, *model.IN_PARTS, *model.ALONE}
     found |= {*inductive.INDUCTIVE, *inductive.CONSEQUENCES, *(step.holds for step in steps)}
@@ -410,7 +409,7 @@ def every_sentence() -> set[Sentence]:
     return found
 
 
-def test_every_sentence_has_an_example_that_breaks_it() -> None:
+def test_every_invariant_has_an_example_that_breaks_it() -> None:
     assert {judged.__name__ for judged in every_sentence()} == {judged.__name__ for judged in EXAMPLES}
     assert {*EXAMPLES} == every_sentence()
     assert all(EXAMPLES.values())

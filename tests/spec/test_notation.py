@@ -1,4 +1,4 @@
-"""Configurations are written as they are read, and drawn as a row of slots."""
+"""Parsing, formatting and drawing configurations."""
 
 import pytest
 from hypothesis import given

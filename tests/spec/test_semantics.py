@@ -1,4 +1,4 @@
-"""Semantics are named by what they add to the seed or take from the repaired."""
+"""Parsing and describing sets of repairs."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""A small cluster in simulation with sessions, failures, and a judge that remembers what was acknowledged."""
+"""A small simulated cluster with sessions, failures, and a record of acknowledged writes."""
 
 from collections.abc import Coroutine, Hashable, Sequence
 from typing import Any, cast
@@ -54,7 +54,7 @@ class Cluster:
         checkpoint_every: int = CHECKPOINT_EVERY,
         limit: int = QUEUE_LIMIT,
     ) -> None:
-        """memories: with a store on them; by default a small one. checkpoint_every, limit: as in Resync, Simulation."""
+        """Start on ``memories``, by default a small store. checkpoint_every and limit go to Resync and Simulation."""
         count = masters + slaves
         self.sim = Simulation(count, limit)
         nodes = self.sim.nodes
@@ -71,7 +71,7 @@ class Cluster:
             self.control, self.sim.shared, self.chains, root, self._inode(), self._spoil, self.devices
         )
         for n, tid in enumerate(tids):
-            if tid is None:  # out of step: to be mounted when it is resynchronized
+            if tid is None:  # out of sync: it is mounted by the resync
                 self.sim.disconnect(n)
         self.ons, self.roots, self.sessions, self.filesystems = [], [], [], []
         self.sim.shared.state = lambda: self.control.now
@@ -85,7 +85,7 @@ class Cluster:
             self.filesystems.append(Filesystem(on, self.chains, LABEL, own_root, []))
         self.tasks = [self.sim.client(f"task {n}", self.chains) for n in range(tasks)]
         self.replaced: list[int] = []
-        """The nodes whose media were."""
+        """The nodes whose media were replaced."""
         self.watchers = [self.watch(n) for n in range(count if watched else 0)]
 
     def _inode(self) -> InodeData:
@@ -104,7 +104,7 @@ class Cluster:
         return read_all(self.filesystems[c], name)
 
     def resync(self, n: int, on: FrontEnd | None = None) -> Resync:
-        """What brings a node into step, as a client of its own."""
+        """Return a node's resync, as a separate client."""
         pmp = self.filesystems[0].pmp
         on = self.tasks[n] if on is None else on
         patience, every = RECOVERIES * GRACE, self._checkpoint_every
@@ -117,7 +117,7 @@ class Cluster:
         return thread
 
     def replace_medium(self, n: int, new: MemoryDevice | None = None) -> None:
-        """A node goes away, and comes back with a new, empty medium."""
+        """Disconnect a node, and bring it back with a new, empty medium."""
         self.failures.disconnected(n)
         header = next(volume.header for volume in self.chains.volumes if volume is not None)
         self.replaced.append(n)
@@ -128,22 +128,22 @@ class Cluster:
         self.failures.returned(n)
 
     def mount_again(self, n: int) -> None:
-        """A node is there again, and takes part as of its media."""
+        """Reconnect a node, and mount it from its media."""
         self.failures.returned(n)
         at_once(self.failures.mount_again(n))
 
     def locked(self) -> list[str]:
-        """The chains that somebody has locked, on nodes that are mounted."""
+        """Return the locked chains of the mounted nodes."""
         mounted = [it for it in self.chains.volumes if it is not None and self.failures.is_mounted(it.hmp)]
         return [chain.name for volume in mounted for chain in volume.vchain.subtree() if chain.locks]
 
     def unaccounted(self) -> list[str]:
-        """Locks and references that clients have left behind, when all nodes take part and nothing happens any more."""
+        """Return the locks and references that clients have leaked, once the cluster is idle."""
         volumes = [volume for volume in self.chains.volumes if volume is not None]
         return [*unaccounted(volumes, [self.failures.root(n) for n in range(len(volumes))], self.roots)]
 
     def media_agree_with_the_control_state(self) -> None:
-        """Each node that is mounted, and not busy, has on its media the version that the control state says."""
+        """Assert that each mounted, idle node has the version on its media that the control state says."""
         for n, node in enumerate(self.control.state.nodes):
             volume = self.chains.volumes[n]
             if volume is not None and node.connected and volume.failed is None and not [*self.sim.nodes[n].waits()]:
@@ -155,14 +155,14 @@ async def nothing() -> None:
 
 
 def equal_nodes(cluster: Cluster, nodes: tuple[int, ...]) -> bool:
-    """When nothing happens any more: whether they have the same. Nobody may have anything locked then."""
+    """Return whether these nodes are equal once the cluster is idle. Nothing may be locked then."""
     cluster.sim.settle()
     assert cluster.locked() == []
     return len({tree_of(volume) for n in nodes if (volume := cluster.chains.volumes[n]) is not None}) == 1
 
 
 def tids_below(root: StoredChain, path: Point = ()) -> list[tuple[Point, int]]:
-    """That of each element, whatever indirect blocks lead to it."""
+    """Return each element's tid, ignoring indirect blocks."""
     found = []
     for key, (what, tid, _) in deref(at_once(elements_at(root, path))).items():
         below = tids_below(root, (*path, key)) if what.type == BrefType.INODE else []

@@ -1,4 +1,4 @@
-"""What the tests of the asynchronous front end share: a small cluster in simulation, on devices in memory."""
+"""A small simulated cluster on memory devices, for the tests of the asynchronous front end."""
 
 import random
 from collections.abc import Callable, Iterator, Sequence
@@ -31,7 +31,7 @@ FILES = {b"a": b"alpha", b"b": b"beta" * 300}
 
 @cache
 def _images(masters: int, slaves: int, files: tuple[tuple[bytes, bytes], ...]) -> list[bytes]:
-    """What so many nodes with these files have on their media."""
+    """Return the images of a cluster with these files."""
     memories = memory(masters + slaves, 1 << 20)
     store = make(memories, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves)
     filesystem = store.mount()
@@ -42,13 +42,13 @@ def _images(masters: int, slaves: int, files: tuple[tuple[bytes, bytes], ...]) -
 
 
 def devices_with(masters: int, files: dict[bytes, bytes] | None = None, slaves: int = 0) -> list[MemoryDevice]:
-    """So many nodes with these files; slaves have none yet."""
+    """Return devices with these files. Slaves start empty."""
     images = _images(masters, slaves, tuple((FILES if files is None else files).items()))
     return [MemoryDevice(len(image), bytearray(image)) for image in images]
 
 
 class BusyDevice(MemoryDevice):
-    """As threads have it, its node does nothing else during a call, and the others may go on meanwhile."""
+    """A device that blocks its node during a call while other nodes continue, as with threads."""
 
     def __init__(self, below: MemoryDevice) -> None:
         super().__init__(below.size, below.content)
@@ -68,7 +68,7 @@ class BusyDevice(MemoryDevice):
 
 
 def others_now_and_then(sim: Simulation, chance: random.Random) -> Callable[[str], None]:
-    """What happens while a device is busy: mostly nothing, and most often something during a sync."""
+    """Return a callback that sometimes runs other events while a device is busy, most often during a sync."""
     often = {"read": 0.03, "write": 0.1, "sync": 0.5}
 
     def happen(call: str) -> None:
@@ -84,7 +84,7 @@ def others_now_and_then(sim: Simulation, chance: random.Random) -> Callable[[str
 
 
 def open_on(devices: Sequence[Device], nodes: Sequence[Node]) -> StoredChains:
-    """The volumes on devices, whatever happens on them waiting as the nodes do; the lock order is checked."""
+    """Open the volumes with the nodes' waiting primitives and lock-order checking."""
     confirmed = confirmed_tid(at_once(generations(device)) for device in devices)
     volumes = [
         at_once(open_volume(device, n, "", node, confirmed))
@@ -131,7 +131,7 @@ class World:
         return self.filesystems[0]
 
     def come_back(self, n: int) -> None:
-        """A node that was disconnected is there again, as of what it has on its medium."""
+        """Reconnect a node, and mount it from its medium."""
         volume = at_once(open_volume(self.devices[n], n, "", self.sim.nodes[n]))
         self.volumes[n] = self.chains.volumes[n] = volume
         root = self.straight.run(find_root(self.straight, self.chains, volume, LABEL))
@@ -143,33 +143,33 @@ class World:
         self.sim.reconnect(n)
 
     def chains_in_memory(self) -> Iterator[StoredChain]:
-        """Every chain of every node."""
+        """Yield every chain of every node."""
         for volume in self.volumes:
             yield from volume.vchain.subtree()
 
     def what_is_held(self, nodes: Sequence[int] | None = None) -> list[str]:
-        """Locks and references that clients have left behind at these nodes, all if None."""
+        """Return the locks and references that clients have leaked on these nodes (default: all)."""
         there = self.volumes if nodes is None else [self.volumes[n] for n in nodes]
         return [*unaccounted(there, [], [self.root, *self.roots])]
 
 
 def by_seed(seed: int) -> Pick:
-    """Choices at random."""
+    """Return a random scheduler."""
     chance = random.Random(seed)
     return chance.choice
 
 
 def others_first(n: int) -> Pick:
-    """Whatever happens at a node, or comes from it, happens when nothing else can."""
+    """Return a scheduler that delays node n's events until nothing else can happen."""
     return lambda events: next((event for event in events if event.what == "client" or event.node != n), events[0])
 
 
 def every_run(
     world: Callable[[], World], run: Callable[[World, Pick], Any], most: int, *, reduced: bool = False
 ) -> Iterator[Any]:
-    """What every single schedule of a run comes to, by re-execution. Fails if there are more than ``most``.
+    """Yield the result of every schedule of a run, by re-execution. Fails if there are more than ``most``.
 
-    reduced: silent steps are taken at once.
+    reduced: take silent steps immediately.
     """
     script: list[int] = []
     for _ in range(most):

@@ -1,4 +1,4 @@
-"""What the tests of hammer2-cluster store share."""
+"""Helpers for the tests of hammer2-cluster store."""
 
 import os
 import sys
@@ -16,14 +16,14 @@ def run(*arguments: str | Path | bytes, stdin: bytes = b"") -> Result:
 
 
 def good(*arguments: str | Path | bytes, stdin: bytes = b"") -> bytes:
-    """Standard output of a command that must work, and say nothing else."""
+    """Run a command that must succeed silently, and return its standard output."""
     result = run(*arguments, stdin=stdin)
     assert (result.exit_code, result.stderr) == (0, ""), result.stderr
     return result.stdout_bytes
 
 
 def refused(*arguments: str | Path | bytes) -> str:
-    """The one line of a command that must not work."""
+    """Run a command that must fail, and return its one-line error."""
     result = run(*arguments)
     assert (result.exit_code, result.stdout_bytes) == (2, b""), result.stderr
     (line,) = result.stderr.splitlines()

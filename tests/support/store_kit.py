@@ -1,4 +1,4 @@
-"""What the tests of the store share: small clusters in memory, and what can be seen of one."""
+"""Small in-memory stores for tests, and helpers to inspect them."""
 
 import itertools
 import random
@@ -20,12 +20,12 @@ from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, PfsType, Resolve
 
 Tree = tuple[tuple[int, int, int, bytes, "Tree"], ...]
-"""Below a block: key, keybits, type, what is in it but its table, and what is below it, without any indirect block."""
+"""A block's children as (key, keybits, type, content without its table, children), ignoring indirect blocks."""
 
 
 Files = dict[bytes, bytes]
 SIZE = 1 << 19
-"""Of the devices of a small cluster, in bytes: the smallest there are."""
+"""The smallest possible device size, in bytes."""
 
 
 class Ids:
@@ -62,7 +62,7 @@ def problems(devices: Sequence[Device]) -> list[Problem]:
 
 
 def content_of(store: Store, filesystem: Filesystem) -> dict[bytes, bytes]:
-    """Every file by name."""
+    """Return every file by name."""
 
     async def read_all() -> dict[bytes, bytes]:
         names = [listed async for listed in filesystem.names()]
@@ -86,7 +86,7 @@ def put(store: Store, filesystem: Filesystem, name: bytes, data: bytes) -> None:
 
 
 def flush_half_way(store: Store, filesystem: Filesystem) -> list[StoredChain]:
-    """All nodes prepare a flush, and none confirms it. Returns the roots of the PFS."""
+    """Prepare a flush on all nodes without confirming it. Return the PFS roots."""
     store.chains.flush_tid = filesystem.tid + 1
     roots = [own(root) for _, root in filesystem._root.members()]  # noqa: SLF001 - what no operation does
     for root in roots:
@@ -96,7 +96,7 @@ def flush_half_way(store: Store, filesystem: Filesystem) -> list[StoredChain]:
 
 
 def tree_of(volume: Volume, label: bytes = LABEL) -> Tree:
-    """The content of a PFS on one node, by key: what must be equal on all nodes, whatever their layout."""
+    """Return the layout-independent content of a PFS on one node."""
     assert volume.super_root is not None
 
     async def below(parent: StoredChain) -> Tree:
@@ -130,7 +130,7 @@ def tree_of(volume: Volume, label: bytes = LABEL) -> Tree:
 
 
 def small_cluster(nodes: int) -> tuple[list[MemoryDevice], Files, Files]:
-    """Devices with a few files of every kind and a snapshot: what is in the filesystem, and in the snapshot."""
+    """Return devices with files of every kind and a snapshot, and the expected live and snapshot files."""
     devices = memory(nodes, SIZE)
     store = make(devices, radixes=[10] * nodes)
     filesystem, chance, files = store.mount(), random.Random(7), Files()

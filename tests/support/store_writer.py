@@ -1,4 +1,4 @@
-"""Processes that work on a store, and say how far they have come: they are there to be killed."""
+"""Processes that work on a store and report their progress, for tests that kill them."""
 
 import itertools
 import os
@@ -17,13 +17,13 @@ NAMES = 12
 
 
 def file_of(run: int, n: int) -> tuple[bytes, bytes]:
-    """What a run puts as its n-th file: name and content."""
+    """Return the name and content of a run's n-th file."""
     chance = random.Random(f"{run} {n}")
     return b"f%d" % chance.randrange(NAMES), chance.randbytes(chance.choice([0, 100, 600, 5000, 70_000]))
 
 
 def write_files(directory: Path, run: int, tell: "Connection[int, None]") -> None:
-    """Put files for ever; tell before and after each how many were begun or done: 0, 1, 1, 2, 2, ..."""
+    """Put files forever, reporting the count before and after each: 0, 1, 1, 2, 2, ..."""
     store = reopen([FileDevice(directory / f"{n}.img") for n in range(3)])
     filesystem = store.mount()
     for n in itertools.count():
@@ -35,7 +35,7 @@ def write_files(directory: Path, run: int, tell: "Connection[int, None]") -> Non
 
 
 def resynchronize(directory: Path, tell: "Connection[int, None]") -> None:
-    """Bring all nodes into step; tell again and again how many blocks the last one was given, and -1 at the end."""
+    """Resync all nodes, reporting the blocks copied to the last one, and finally -1."""
     service = Service([FileDevice(directory / f"{n}.img") for n in range(3)])
     service.run(0, service.clients[0].session.open, Patience(again=False, ticks=20 * service.grace))
     service.wait_for_nodes(60, lambda: tell.send(service.watchers[2].progress.copied))
@@ -45,7 +45,7 @@ def resynchronize(directory: Path, tell: "Connection[int, None]") -> None:
 
 
 def run_until_killed(arguments, calls_left, tell) -> None:
-    """Run a store command, and die of SIGKILL after so many writes, syncs and renames."""
+    """Run a store command, and die of SIGKILL after ``calls_left`` writes, syncs and renames."""
     calls = itertools.count()
 
     def counted(call):

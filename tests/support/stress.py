@@ -1,4 +1,4 @@
-"""A hostile day: nodes on files, real threads, clients that never rest, and somebody who breaks whatever there is."""
+"""A fault-injection stress test with nodes on files, real threads and busy clients."""
 
 import os
 import random
@@ -29,20 +29,20 @@ NODES = MASTERS + SLAVES
 GRACE = 30
 PATIENCE_SECONDS = 10.0
 STUCK_SECONDS = 30.0
-"""An operation that takes longer than its client's patience by that much is stuck."""
+"""An operation that exceeds its timeout by this much is stuck."""
 REST_SECONDS = 0.03
-"""Between operations: the day is to be long, not to heat the room."""
+"""The pause between operations, which limits CPU load."""
 MORE_MEMORY = 48 << 20
 PASSING = (Kind.WRITE_ERROR, Kind.READ_ERROR, Kind.FULL, Kind.HANG, Kind.SLOW)
 
 
 def memory_in_use() -> int:
-    """Bytes of this process that are in memory."""
+    """Return this process's resident memory in bytes."""
     return int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
 class HostileDay:
-    """One day, from a seed: what happens is drawn from it; when it happens is up to the machine."""
+    """One stress run. The seed determines the events, and the OS scheduler their timing."""
 
     def __init__(self, directory: Path, seconds: float, seed: int) -> None:
         self.seed, self.seconds = seed, seconds
@@ -52,7 +52,7 @@ class HostileDay:
         Store.make(images, [PfsType.MASTER] * MASTERS + [PfsType.SLAVE] * SLAVES, ids)
         self.service = Service(images, clients=CLIENTS, grace=GRACE)
         self.may_be: dict[bytes, set[bytes | None]] = {}
-        """What each file may contain: what was acknowledged, and what was written since and may have been lost."""
+        """Each file's possible contents: the acknowledged one, and later writes with unknown outcomes."""
         self.done: Counter[str] = Counter()
         self.longest = 0.0
         self.wrong: list[str] = []
@@ -137,7 +137,7 @@ class HostileDay:
             elif chance.random() < 0.5:
                 self.service.failures.disconnected(n)
             else:
-                device.connected = False  # nobody says so
+                device.connected = False  # a silent disconnect
             if chance.random() < 0.6:
                 self.mend(chance.randrange(NODES))
 
@@ -151,7 +151,7 @@ class HostileDay:
     # ---- the day
 
     def run(self) -> None:
-        """All of it. Raises AssertionError."""
+        """Run the test. Raises AssertionError."""
         threads = [threading.Thread(target=self.work, args=(c,), daemon=True) for c in range(CLIENTS)]
         threads.append(threading.Thread(target=self.break_things, daemon=True))
         for thread in threads:
@@ -175,7 +175,7 @@ class HostileDay:
         assert more < MORE_MEMORY, f"{more >> 20} MiB more than after a third of the day"
 
     def judge(self) -> None:
-        """When failures have stopped: all nodes are in step and equal, and everything acknowledged is there."""
+        """Assert that, after the failures end, all nodes are in sync and have every acknowledged write."""
         for n in range(NODES):
             self.mend(n)
         behind = list(range(NODES))

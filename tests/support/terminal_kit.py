@@ -1,4 +1,4 @@
-"""Commands that have a terminal to show something on."""
+"""Running commands on a pseudo-terminal."""
 
 import os
 import pty
@@ -7,9 +7,9 @@ from collections.abc import Sequence
 
 
 def shown_on_a_terminal(command: Sequence[str]) -> tuple[str, str]:
-    """Run a command whose standard error is a terminal: what it shows there, and what it prints on standard output.
+    """Run a command with standard error on a terminal. Return the terminal's text and standard output.
 
-    The terminal is read all the while: nobody knows how much a slow machine draws.
+    The terminal is read continuously, because a slow machine can draw any amount of progress output.
     """
     ours, theirs = pty.openpty()
     with os.fdopen(theirs, "wb") as terminal:
@@ -18,7 +18,7 @@ def shown_on_a_terminal(command: Sequence[str]) -> tuple[str, str]:
     try:
         while chunk := os.read(ours, 4096):
             shown += chunk
-    except OSError:  # the end, on Linux
+    except OSError:  # end of file, on Linux
         pass
     os.close(ours)
     printed, _ = process.communicate()

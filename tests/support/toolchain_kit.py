@@ -1,4 +1,4 @@
-"""What is not Python's: a test that needs it is skipped where it is missing, or fails where it must be there."""
+"""External tools. A test that needs a missing one is skipped, or fails where the tools are required."""
 
 import os
 import shutil
@@ -14,7 +14,7 @@ PACKAGES: Final = {
     "chromium": "chromium",
     "etcd": "etcd-server",
 }
-"""What is needed, and the packages of Debian that bring it; .ci/run installs them."""
+"""Each tool and its Debian packages, which .ci/run installs."""
 
 
 def _works(*command: str) -> bool:
@@ -25,7 +25,7 @@ def _works(*command: str) -> bool:
 
 
 def here(what: str) -> bool:
-    """Whether it is on this machine."""
+    """Return whether a tool is installed."""
     match what:
         case "a C compiler with json-c":
             return _works("cc", "--version") and _works("pkg-config", "--exists", "json-c >= 0.14")
@@ -39,7 +39,7 @@ def here(what: str) -> bool:
 
 
 def needs(what: str) -> None:
-    """Skip the test where something is missing, and say what brings it; in CI fail instead."""
+    """Skip the test if a tool is missing, or fail if it is required."""
     if here(what):
         return
     message = f"{what} is missing: apt-get install {PACKAGES[what]}"

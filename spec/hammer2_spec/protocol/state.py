@@ -151,7 +151,7 @@ class Setup(NamedTuple):
     """The bounds, and the protocol mechanisms. Each mechanism can be disabled to show that it is needed.
 
     Attributes:
-        masters: how many; a majority is of these, whoever is present (L409).
+        masters: the number of masters. A quorum is a majority of these, present or not (L409).
         views: for each client the nodes that it reaches, one bit each: a partition.
         writes: how many writes there may be.
         elections: how many elections, or UNLIMITED.

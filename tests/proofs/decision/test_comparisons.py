@@ -1,4 +1,4 @@
-"""A decision only compares tids and errors; a decision that does anything else with them is found out."""
+"""The dataflow check accepts a decision that only compares tids and errors, and rejects any other use."""
 
 from collections.abc import Callable, Sequence
 
@@ -211,7 +211,7 @@ def test_a_function_that_cannot_be_followed_is_refused() -> None:
 
 
 def in_order(numbers: Sequence[int], fixed: Sequence[int], images: Sequence[int]) -> dict[int, int]:
-    """A map of numbers that keeps their order, and keeps where they are: ``images`` are ever larger steps."""
+    """Return an order-preserving map that keeps ``fixed`` in place, with ``images`` as its step sizes."""
     image = {number: number for number in fixed}
     last = 0
     for number, step in zip(sorted(set(numbers) - set(fixed)), images, strict=False):

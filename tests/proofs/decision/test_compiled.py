@@ -1,4 +1,4 @@
-"""Compiled code is what the source text says now: kept on disk, found again, and never stale."""
+"""The cache of compiled code is reused, and is never stale."""
 
 import os
 import subprocess
@@ -43,7 +43,7 @@ print(result, len(compilations.buffer))
 
 
 def count_in_a_new_process(directory: Path) -> tuple[int, bool]:
-    """What the function counts, and whether anything was compiled for it."""
+    """Return the function's result in a new process, and whether anything was compiled."""
     environment = os.environ | {"HAMMER2_CACHE": str(directory / "cache"), "PYTHONPATH": str(directory)}
     environment |= {"PYTHONDONTWRITEBYTECODE": "1"}
     finished = subprocess.run(

@@ -1,4 +1,4 @@
-"""The exhaustive comparison leaves nothing out, and notices what is wrong."""
+"""The exhaustive comparison is complete, and detects bugs."""
 
 import subprocess
 import sys
@@ -40,17 +40,17 @@ from hammer2_spec.vocabulary import Error, PfsType
 
 @cache
 def orders(count: int) -> int:
-    """In how many orders so many things can stand, ties allowed (Fubini numbers)."""
+    """Count the orderings with ties (Fubini numbers)."""
     return 1 if count == 0 else sum(comb(count, ties) * orders(count - ties) for ties in range(1, count + 1))
 
 
 def ranks(count: int) -> int:
-    """How many ways there are to rank so many tids, some of them 0."""
+    """Count the rankings of tids, some of which may be 0."""
     return sum(comb(count, zeros) * orders(count - zeros) for zeros in range(count + 1))
 
 
 def configurations(nslots: int, nerrors: int) -> int:
-    """How many configurations there are: present slots, their types, errors and ranks; prior focus; pfs_nmasters."""
+    """Count the configurations independently of the enumeration."""
     return sum(
         comb(nslots, present) * (len(TYPES) * nerrors) ** present * ranks(present) * (2 + present) * 8
         for present in range(nslots + 1)
@@ -138,7 +138,7 @@ def mutants() -> Sequence[Mutant]:
 
 
 def wrong(old: str, new: str) -> Decide:
-    """The decision with one mechanical mistake."""
+    """Return a mutant of the decision."""
     mutant = next(one for one in mutants() if f"`{old}` became `{new}`" in one.description)
     function: Decide = load(mutant).resolve
     return function

@@ -1,4 +1,4 @@
-"""resolve is proved to be its specification, and every bug that is planted in it is refuted by what it breaks."""
+"""resolve is proved equal to its specification, and each injected bug is refuted by the right obligation."""
 
 import random
 import types
@@ -30,9 +30,9 @@ def planted(old: str, new: str) -> types.ModuleType:
 
 
 def refuted(program: types.ModuleType, count: int, about: str = "") -> dict[str, str]:
-    """The obligations that are refuted, of those about a function, and their counterexamples.
+    """Return the refuted obligations about a function, with their counterexamples.
 
-    Where a field always differs, "the fields before it agree" is what no configuration does for the ones after it.
+    If one field always differs, the obligations for later fields are vacuous.
     """
     asked = [it for it in equivalence.obligations(program, [count]) if it.name.startswith(about)]
     results = [discharge(obligation) for obligation in asked]
@@ -129,7 +129,7 @@ BUGS = {
 
 
 @pytest.mark.parametrize("bug", BUGS)
-def test_a_planted_bug_is_refuted_by_an_obligation_that_names_what_is_wrong(bug: str) -> None:
+def test_an_injected_bug_is_refuted_by_an_obligation_that_names_what_is_wrong(bug: str) -> None:
     old, new, count, name = BUGS[bug]
     found = refuted(planted(old, new), count)
     culprits = [detail for obligation, detail in found.items() if obligation.startswith(name)]

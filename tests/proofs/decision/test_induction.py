@@ -1,4 +1,4 @@
-"""The proof for any number of slots: it goes through, and it does not where something is wrong."""
+"""The proof for any number of slots succeeds, and fails if anything in it is wrong."""
 
 import importlib.util
 from collections.abc import Callable, Iterable
@@ -44,7 +44,7 @@ def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluste
     return claim
 
 
-# What is proved. The complete run, in both solvers, is that of `hammer2-cluster prove`.
+# Successful proofs. `hammer2-cluster prove` runs all of them in both solvers.
 
 
 @pytest.mark.slow
@@ -69,7 +69,7 @@ def test_the_specification_leaves_no_choice(semantics: Semantics) -> None:
     assert not_proved([*no_choice_is_left(semantics), *a_best_one_exists()]) == {}
 
 
-# Seen to fail: the program.
+# Bugs in the program.
 
 
 def changed(path: Path, before: str, after: str) -> ModuleType:
@@ -135,7 +135,7 @@ def changed(path: Path, before: str, after: str) -> ModuleType:
         pytest.param(SEED, "KKASSERT_L408, prior, 0", "KKASSERT_L408, prior, 1", "resolve: return 1: error", id="L408"),
     ],
 )
-def test_a_planted_bug_is_refuted(tmp_path: Path, semantics: Semantics, before: str, after: str, fails: str) -> None:
+def test_an_injected_bug_is_refuted(tmp_path: Path, semantics: Semantics, before: str, after: str, fails: str) -> None:
     function, _, name = fails.partition(": ")
     claim = of(function, semantics, changed(tmp_path / "planted.py", before, after))
     assert not_proved(x for x in by_induction(claim) if x.name == name) == {name: Status.REFUTED}
@@ -149,7 +149,7 @@ def test_none_used_as_a_number_is_refuted(tmp_path: Path) -> None:
     assert any(name.startswith("never None where a number is needed") for name in not_proved(by_induction(claim)))
 
 
-# Seen to fail: the invariants.
+# Weakened invariants.
 
 
 @pytest.mark.slow
@@ -184,7 +184,7 @@ def test_a_loop_needs_an_invariant() -> None:
         list(by_induction(replace(claim, loops=[*claim.loops, *claim.loops])))
 
 
-# Seen to fail: the specification.
+# Bugs in the specification.
 
 
 @pytest.mark.parametrize(

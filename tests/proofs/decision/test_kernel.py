@@ -1,4 +1,4 @@
-"""Machine code decides what CPython decides, and ranks stand for tids."""
+"""The compiled decision agrees with CPython, and ranks can replace tids."""
 
 import numpy as np
 import pytest

@@ -1,4 +1,4 @@
-"""The teeth: every mutant is refuted or proved equivalent, a survivor is noticed, and the properties bite too."""
+"""Every mutant of resolve is refuted or proved equivalent, survivors are reported, and the properties kill mutants."""
 
 import json
 from collections import Counter
@@ -13,9 +13,9 @@ from hammer2_cluster.decision import resolve
 from hammer2_oracle.reports.mutation import prove_teeth, status_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import mutant_proof
-from hammer2_proofs.decision import mutation as teeth_module
+from hammer2_proofs.decision import mutation as mutation_module
 from hammer2_proofs.decision.killers import Bank, asked, bank
-from hammer2_proofs.decision.mutation import LEAST_MUTANTS, SEED_OF_CALLS, Outcome, Summary, Teeth
+from hammer2_proofs.decision.mutation import LEAST_MUTANTS, SEED_OF_CALLS, MutationTester, Outcome, Summary
 from hammer2_proofs.mutation.mutants import Mutant, Mutation, load, mutate
 from hammer2_proofs.smt.lift import Refused
 from hammer2_spec.configuration import Configuration, Verdict, validate
@@ -34,7 +34,7 @@ def calls() -> Bank:
 
 
 def chosen(mutation: Mutation, *changes: str) -> list[Mutant]:
-    """Mutants by their descriptions, behind file and line."""
+    """Select mutants by their descriptions."""
     found = [m for m in mutation.mutants if any(m.description.endswith(f": {change}") for change in changes)]
     assert len(found) == len(changes)
     return found
@@ -55,7 +55,7 @@ class GivesUp:
 
 
 class Imagines(GivesUp):
-    """A prover whose counterexamples are none to CPython."""
+    """A prover whose counterexamples CPython does not reproduce."""
 
     def difference(self, module: ModuleType) -> tuple[Configuration, Semantics] | None:  # noqa: ARG002 - the same
         return Configuration((), None, None, 0), REPAIRED
@@ -72,10 +72,10 @@ def test_there_are_many_mutants_of_every_function(mutation: Mutation) -> None:
 def test_a_condition_forced_to_be_true_or_false_is_refuted_by_a_call_that_cpython_answers_differently(
     monkeypatch: pytest.MonkeyPatch, mutation: Mutation, calls: Bank
 ) -> None:
-    monkeypatch.setattr(teeth_module, "SAMPLE", len(mutation.mutants))  # the prover is not asked
+    monkeypatch.setattr(mutation_module, "SAMPLE", len(mutation.mutants))  # the prover is not asked
     forced = [mutant for mutant in mutation.mutants if mutant.operator == "forced condition"]
     assert len(forced) > 40
-    for fate in Teeth(calls, GivesUp()).judge(forced):
+    for fate in MutationTester(calls, GivesUp()).judge(forced):
         assert fate.outcome is Outcome.REFUTED, fate.mutant.description
         assert fate.kill is not None
         configuration, semantics, expected = fate.kill.call
@@ -86,7 +86,7 @@ def test_a_condition_forced_to_be_true_or_false_is_refuted_by_a_call_that_cpytho
 
 def test_a_mutant_that_is_wrong_under_one_repair_alone_is_refuted_there(mutation: Mutation, calls: Bank) -> None:
     wrong_between = "`semantics.no_focus_error` became `semantics.honest_access`"
-    [fate] = Teeth(calls, GivesUp()).judge(chosen(mutation, wrong_between))
+    [fate] = MutationTester(calls, GivesUp()).judge(chosen(mutation, wrong_between))
     assert fate.outcome is Outcome.REFUTED
     assert fate.kill is not None
     assert fate.kill.call.semantics not in (SEED, REPAIRED)
@@ -94,12 +94,12 @@ def test_a_mutant_that_is_wrong_under_one_repair_alone_is_refuted_there(mutation
 
 @pytest.mark.slow
 def test_z3_finds_the_call_that_refutes_and_the_next_mutant_is_tried_with_it(mutation: Mutation) -> None:
-    teeth = Teeth(nothing_known())
+    teeth = MutationTester(nothing_known())
     [first, second] = chosen(mutation, "`slot.tid > tid` became `slot.tid < tid`", "`slot.tid > tid` became `False`")
     [fate] = teeth.judge([first])
     assert fate.outcome is Outcome.REFUTED
     assert len(teeth.calls.calls) == 1
-    [fate] = Teeth(teeth.calls, GivesUp()).judge([second])
+    [fate] = MutationTester(teeth.calls, GivesUp()).judge([second])
     assert fate.outcome is Outcome.REFUTED
 
 
@@ -110,7 +110,7 @@ def test_equivalent_mutants_are_proved_equivalent(mutation: Mutation) -> None:
         "`len(slots) > 0` became `len(slots) != 0`",
         "`flags & ~CLUSTER_ZFLAGS | nflags` became `flags & ~CLUSTER_ZFLAGS ^ nflags`",
     )
-    for fate in Teeth(nothing_known()).judge(chosen(mutation, *equivalent)):
+    for fate in MutationTester(nothing_known()).judge(chosen(mutation, *equivalent)):
         assert fate.outcome is Outcome.EQUIVALENT, fate
 
 
@@ -120,7 +120,7 @@ def test_a_mutant_that_survives_makes_the_command_fail(
 ) -> None:
     survivor = chosen(mutation, "`slot.tid > tid` became `slot.tid < tid`")
     planted = mutation._replace(mutants=tuple(survivor))
-    assert prove_teeth(False, planted, Teeth(nothing_known(), prover)) is Status.UNDECIDED
+    assert prove_teeth(False, planted, MutationTester(nothing_known(), prover)) is Status.UNDECIDED
     printed = capsys.readouterr().out
     assert "undecided  resolve.py:" in printed
     assert "`slot.tid > tid` became `slot.tid < tid`" in printed
@@ -129,17 +129,17 @@ def test_a_mutant_that_survives_makes_the_command_fail(
 
 def test_calls_that_cannot_tell_are_noticed_because_the_proof_fails(mutation: Mutation) -> None:
     asleep = Bank([asked(Configuration((), 1, None, 0), REPAIRED)])
-    [fate] = Teeth(asleep).judge(chosen(mutation, "`focus is None or error != 0` became `focus is None`"))
+    [fate] = MutationTester(asleep).judge(chosen(mutation, "`focus is None or error != 0` became `focus is None`"))
     assert fate.outcome is Outcome.REFUTED
     assert len(asleep.calls) == 2
 
 
 def test_a_mutant_that_leaves_the_dialect_needs_a_call_that_refutes_it(mutation: Mutation, calls: Bank) -> None:
     [leaving] = chosen(mutation, "`nquorum = 0` deleted")
-    assert [fate.outcome for fate in Teeth(calls).judge([leaving])] == [Outcome.REFUTED]
+    assert [fate.outcome for fate in MutationTester(calls).judge([leaving])] == [Outcome.REFUTED]
     text = leaving.text.replace("nmasters >= nquorum)", "nmasters >= int(str(pfs_nmasters // 2 + 1)))")
     assert text != leaving.text
-    [fate] = Teeth(nothing_known()).judge([replace(leaving, text=text)])
+    [fate] = MutationTester(nothing_known()).judge([replace(leaving, text=text)])
     assert fate.outcome is Outcome.UNDECIDED
     assert "resolve" in fate.obligation
 
@@ -157,7 +157,7 @@ def test_a_prover_that_finds_too_few_by_itself_fails(mutation: Mutation) -> None
 
 def test_json_says_the_same(mutation: Mutation, calls: Bank, capsys: pytest.CaptureFixture[str]) -> None:
     planted = mutation._replace(mutants=mutation.mutants[:3])
-    prove_teeth(True, planted, Teeth(calls, GivesUp()))
+    prove_teeth(True, planted, MutationTester(calls, GivesUp()))
     printed = json.loads(capsys.readouterr().out)
     assert printed["mutants"] == printed["refuted"] == 3
     assert not printed["passed"], "three are too few"
@@ -210,7 +210,7 @@ def two_at_the_most(result: int) -> bool:
 
 
 def judged(wanted: AnyProperty, semantics: Semantics, calls: Bank) -> Iterator[tuple[bool, bool]]:
-    """Over the known configurations: whether the hypothesis is true there, and whether the sentence is."""
+    """Evaluate a property's hypothesis and conclusion on the known configurations."""
     configurations = dict.fromkeys(call.configuration for call in calls.calls)
     seen = [(c, resolve.resolve(*c, semantics)) for c in configurations]
     if isinstance(wanted, Property):
@@ -226,13 +226,13 @@ def judged(wanted: AnyProperty, semantics: Semantics, calls: Bank) -> Iterator[t
             try:
                 validate(second)
             except ValueError:
-                continue  # no configuration: the hypotheses of the proofs exclude it too
+                continue  # invalid, so the proofs' hypotheses exclude it too
             then = resolve.resolve(*second, semantics)
             yield wanted.given(first, verdict, second, then), wanted.holds(first, verdict, second, then)
 
 
 def saying(wanted: AnyProperty, sentence: Callable[..., bool]) -> AnyProperty:
-    """The property with another sentence."""
+    """Return the property with another conclusion."""
     if isinstance(wanted, Property):
         return replace(wanted, holds=sentence)
     return replace(wanted, holds=sentence)
@@ -262,11 +262,11 @@ def test_no_property_is_refuted_in_the_repaired(wanted: AnyProperty, calls: Bank
 def test_the_prover_is_asked_about_a_sample_of_what_calls_refute(
     monkeypatch: pytest.MonkeyPatch, mutation: Mutation, calls: Bank
 ) -> None:
-    monkeypatch.setattr(teeth_module, "SAMPLE", 1)
+    monkeypatch.setattr(mutation_module, "SAMPLE", 1)
     [wrong] = chosen(mutation, "`nmasters >= nquorum` became `nmasters > nquorum`")
-    judge = Teeth(calls)
+    judge = MutationTester(calls)
     assert [fate.outcome for fate in judge.judge([wrong])] == [Outcome.REFUTED]
     assert judge.asked_too == {"refuted": 1}
-    [fate] = Teeth(calls, GivesUp()).judge([wrong])
+    [fate] = MutationTester(calls, GivesUp()).judge([wrong])
     assert fate.outcome is Outcome.UNDECIDED
     assert fate.obligation.endswith("the prover does not")

@@ -1,4 +1,4 @@
-"""Properties of the decision are proved, or refuted by the smallest example; nothing is proved from nothing."""
+"""The decision's properties are proved non-vacuously, or refuted by the smallest example."""
 
 import dataclasses
 import itertools
@@ -67,7 +67,7 @@ def test_a_loop_that_may_end_in_an_assertion_is_no_fold() -> None:
         ("what_cannot_be_read_is_an_error", ""),
     ],
 )
-def test_the_seed_is_refuted_by_the_smallest_example(name: str, smallest: str) -> None:
+def test_the_original_is_refuted_by_the_smallest_example(name: str, smallest: str) -> None:
     from hammer2_spec.notation import format_slot
 
     example = Search(NAMED[name], SEED).smallest()
@@ -346,7 +346,7 @@ def test_the_page_of_properties_is_current() -> None:
 
 
 @pytest.mark.parametrize("prop", PROPERTIES, ids=lambda prop: prop.name)
-def test_a_wrong_verdict_breaks_the_sentence(prop: AnyProperty) -> None:
+def test_a_wrong_verdict_violates_the_property(prop: AnyProperty) -> None:
     lifter = Lifter()
     inputs, other = any_configuration(2), any_configuration(2, "other_")
     verdict, then = any_verdict("one_"), any_verdict("then_")

@@ -1,4 +1,4 @@
-"""The mutator: what it does to a program, and that it does it once, in order, and to a copy."""
+"""The mutator generates each mutant once, in order, and leaves the original unchanged."""
 
 import ast
 import inspect
@@ -27,7 +27,7 @@ def of_resolve() -> Mutation:
 
 @pytest.fixture
 def mutated(tmp_path: Path) -> Callable[[str], Mutation]:
-    """Mutates a text as if it were a module that has imported the vocabulary of the decision."""
+    """Return a function that mutates a text as a module with the decision's imports."""
 
     def of(text: str) -> Mutation:
         file = tmp_path / "program.py"
@@ -41,7 +41,7 @@ def mutated(tmp_path: Path) -> Callable[[str], Mutation]:
 
 
 def described(mutation: Mutation, change: str) -> Mutant:
-    """The mutant with this description, behind file and line."""
+    """Return the mutant with this description."""
     [found] = [mutant for mutant in mutation.mutants if mutant.description.endswith(f": {change}")]
     return found
 

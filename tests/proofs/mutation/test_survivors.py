@@ -1,4 +1,4 @@
-"""Mutants that survived once: each is known again after unrelated edits, planted in the running code, and found."""
+"""Stored survivors are recognized after unrelated edits, injected into the running code, and killed."""
 
 import json
 from pathlib import Path
@@ -21,7 +21,7 @@ def mutants() -> tuple[Mutant, ...]:
 
 @pytest.fixture
 def file(mutants: tuple[Mutant, ...], tmp_path: Path) -> Path:
-    """With one survivor: a new medium is not recorded."""
+    """A file with one survivor, which fails to record a new medium."""
     keep([one for one in mutants if "`await unlock(on, await create_inode" in one.description], tmp_path / "kept")
     return tmp_path / "kept"
 
@@ -32,7 +32,7 @@ def change(file: Path, **values: str) -> None:
 
 
 def hunted(file: Path) -> tuple[int, str]:
-    """The exit status, and what was said."""
+    """Return the exit status and the output."""
     result = CliRunner().invoke(hunt_survivors.main, ["--file", str(file)])
     return result.exit_code, result.output
 
@@ -64,7 +64,7 @@ def test_what_the_tests_do_not_notice_is_kept_if_that_is_asked_for(
     assert {mutant.line % 2 for mutant in made_again([*kept(tmp_path / "kept")]).values()} == {1}
 
 
-def test_a_survivor_is_planted_again_and_found_and_one_whose_text_has_changed_is_gone(
+def test_a_survivor_is_injected_again_and_found_and_one_whose_text_has_changed_is_gone(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(hunt_survivors, "SCENARIOS", [EVERY["a-new-medium"]])

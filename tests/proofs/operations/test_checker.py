@@ -1,7 +1,7 @@
-"""Each check of the judge says something: here is a world that it alone objects to.
+"""Each check can fail: for each there is a world that only it rejects.
 
-All of them are one world at rest, with which nothing is wrong: a medium was replaced, that is recorded, and a write was
-acknowledged. Then one thing is spoiled by hand.
+All start from one correct idle world, with a recorded replacement and an acknowledged write, and then corrupt one
+thing.
 """
 
 import ast
@@ -24,7 +24,7 @@ from hammer2_proofs.schedules.world import Scenario, World
 
 
 def at_rest(*program: str) -> World:
-    """After this program; the first medium is replaced when its first operation is over."""
+    """Return the world after this program. The first medium is replaced after the first operation."""
     world = World(Scenario("", (program,), faults=1, kinds=("new-medium",), watched=True))
     while moves := world.moves():
         replaced = (move for move in moves if move.what == "new-medium" and world.judge.outcomes)
@@ -62,7 +62,7 @@ def acknowledge_too_early(world: World) -> None:
     world.control.take("Begin", 0)
     for n in range(2):
         world.control.take("Deliver", 0, n)
-    with pytest.raises(AssertionError):  # whoever hears it may go on
+    with pytest.raises(AssertionError):  # a caller may catch it and continue
         world.control.take("Acknowledge", 0)
 
 
@@ -139,7 +139,7 @@ OBJECTIONS: dict[str, Callable[[World], object]] = {
 
 @cache
 def objection(said: str) -> tuple[str, int]:
-    """What the judge says of a spoiled world, and the line in which it does."""
+    """Return the checker's message for a corrupted world, and the line that raised it."""
     world = at_rest("read", "write")
     try:
         OBJECTIONS[said](world)

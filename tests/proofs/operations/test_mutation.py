@@ -1,4 +1,4 @@
-"""The judges of the operations: which code each answers for, and that a wrong version is noticed."""
+"""Mutation testing of the operations: which code is live for each judge, and that mutants are killed."""
 
 import ast
 import lzma
@@ -42,7 +42,7 @@ def few_traces() -> Replayed:
         return Replayed([decode(line) for line in file.read().splitlines()[::8]], SEED)
 
 
-def test_what_is_left_under_the_seed_replays_as_the_whole_does(seed_code: Code) -> None:
+def test_what_is_left_under_the_original_replays_as_the_whole_does(seed_code: Code) -> None:
     judge = few_traces()
 
     def work() -> list[int]:
@@ -60,7 +60,7 @@ def every_mutant() -> list[Mutant]:
 
 
 @pytest.mark.slow
-def test_code_that_only_a_repair_selects_is_not_left_under_the_seed(seed_code: Code) -> None:
+def test_code_that_only_a_repair_selects_is_not_left_under_the_original(seed_code: Code) -> None:
     repaired = code_of(REPAIRED, list(OPERATIONS))
     assert "believed" in repaired.functions["membership"]
     assert "believed" not in seed_code.functions["membership"]
@@ -71,7 +71,7 @@ def test_code_that_only_a_repair_selects_is_not_left_under_the_seed(seed_code: C
     assert sum(belongs_to(mutant, repaired) for mutant in of_believed) > len(of_believed) * 0.9
 
 
-def test_what_the_text_of_the_seed_says_of_calls_that_nobody_recorded_holds() -> None:
+def test_what_the_text_of_the_original_says_of_unrecorded_calls_holds() -> None:
     traces = traces_by_reading.traces()
     assert len(traces) > 25
     assert [trace.id for trace in traces if check_trace(trace) is not None] == []

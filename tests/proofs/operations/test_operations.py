@@ -36,13 +36,13 @@ from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, a
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
 
 ONLY_A_RESULT = {"reported_delete"}
-"""Repairs whose smallest counterexample shows in a result alone, of an operation whose result traces do not hold."""
+"""Repairs whose smallest counterexample shows only in a result that traces do not record."""
 OPERATION_REPAIRS = [name for name in Semantics._fields if name not in RESOLVE_REPAIRS]
 
 
 @pytest.mark.slow
 def test_repaired_operations_keep_every_rule_whatever_the_layer_below_answers() -> None:
-    """Every seventh case: `make verify` has all, with more such answers, and fails where one is never given."""
+    """Run every seventh case. `make verify` runs all, with more faults."""
     coverage = Coverage()
     assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED, 1, coverage)]
     assert coverage.runs > 2000
@@ -59,7 +59,7 @@ def test_on_one_node_and_on_two_masters_every_single_run_of_a_program_keeps_the_
 
 
 @pytest.mark.slow
-def test_they_keep_every_rule_whoever_is_late() -> None:
+def test_they_keep_every_rule_with_any_late_node() -> None:
     coverage = Coverage()
     assert not [str(broken) for broken in search(late_cases(PROGRAMS, WORLDS)[::3], REPAIRED, 0, coverage)]
     assert coverage.runs > 1000
@@ -150,7 +150,7 @@ def test_a_reference_or_a_lock_too_many_is_noticed(field: str, kind: str) -> Non
         client.judge()
 
 
-def test_a_broken_contract_prints_the_sentence_of_the_specification() -> None:
+def test_a_broken_contract_prints_the_rule_of_the_specification() -> None:
     client, top = locked_top(REPAIRED)
     with pytest.raises(icontract.ViolationError, match="The cluster is not flagged LOCKED"):
         client.run(locking.lock(client.on, top, Resolve.ALWAYS))
@@ -173,7 +173,7 @@ def test_modsync_needs_a_modified_focus_and_a_scan_a_locked_parent() -> None:
         client.run(lookups.lookup(client.on, top, 0, 0, 9, 0))
 
 
-def test_the_seed_is_not_held_to_the_contracts() -> None:
+def test_the_original_is_not_held_to_the_contracts() -> None:
     client, top = locked_top(SEED)
     client.run(locking.lock(client.on, top, Resolve.ALWAYS))
     assert top.refs == 3
@@ -202,10 +202,10 @@ class Counting:
         PERFORMED[operation] += 1
 
     def ends(self, result: object) -> None:
-        """Nothing."""
+        """Do nothing."""
 
     def fails(self, end: Exception) -> None:
-        """Nothing."""
+        """Do nothing."""
 
 
 class Clients(OperationsMachine):
@@ -231,8 +231,8 @@ def test_any_sequence_of_operations_on_clusters_that_share_chains_keeps_the_rule
     assert len(PERFORMED) > len(OPERATIONS) - 5, "hardly any operation"
 
 
-class GoodDays(st.DataObject):
-    """What Hypothesis would draw for days without trouble."""
+class FaultFreeData(st.DataObject):
+    """A stand-in for Hypothesis's data that draws only fault-free answers."""
 
     def __init__(self) -> None:
         """Nothing to draw from."""
@@ -245,7 +245,7 @@ class GoodDays(st.DataObject):
 def test_between_them_the_rules_of_the_state_machine_perform_every_operation() -> None:
     PERFORMED.clear()
     machine = Clients()
-    machine.begin(GoodDays(), "two masters", 0)
+    machine.begin(FaultFreeData(), "two masters", 0)
     machine.open(shared=True)
     machine.lookup(beg=0, nolock=False, stale=None)
     machine.edit(byte=9, grow=False, check=3)

@@ -1,4 +1,4 @@
-"""Each construct of the dialect, lifted, gives what CPython gives: value by value, and raising where CPython raises."""
+"""Each lifted construct of the dialect gives CPython's values, and raises where CPython does."""
 
 # The samples take what each construct needs, and some raise on purpose: they have no types to check.
 # mypy: disallow-untyped-defs=False, check-untyped-defs=False, disallow-untyped-calls=False

@@ -1,4 +1,4 @@
-"""What is outside the dialect is refused, and the refusal says where and what."""
+"""Code outside the dialect is refused with its location and a reason."""
 
 import functools
 import textwrap

@@ -1,4 +1,4 @@
-"""The real resolve and its specification, lifted, give what CPython gives: point by point, on more than 5,000."""
+"""The lifted resolve and its specification agree with CPython on more than 5,000 inputs."""
 
 import random
 from collections import Counter
@@ -18,7 +18,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER, TID_MAX, PfsType
 
 SEED = 20150330
 POINTS = {0: 100, 1: 600, 2: 800, 3: 900, 4: 800, 5: 700, 6: 500, 7: 400, 8: 400}
-"""How many for each number of slots."""
+"""The number of inputs for each number of slots."""
 EXTREME_TIDS = (0, 1, 2**32, 2**63, TID_MAX)
 TYPES = (PfsType.MASTER, PfsType.SLAVE, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT, PfsType.CACHE)
 
@@ -35,7 +35,7 @@ def symbolic(n: int) -> tuple[tuple[Value, ...], Value]:
 
 
 def values(configuration: Configuration, semantics: Semantics) -> dict[str, bool | int]:
-    """What each variable of ``symbolic`` stands for."""
+    """Return the value of each variable of ``symbolic``."""
     slots, nmasters, prior, flags = configuration
     found: dict[str, bool | int] = semantics._asdict()
     for i, slot in enumerate(slots):
@@ -45,7 +45,7 @@ def values(configuration: Configuration, semantics: Semantics) -> dict[str, bool
 
 
 def variables_in(term: z3.ExprRef) -> list[z3.ExprRef]:
-    """Each once; some play no part in the decision."""
+    """Return a term's distinct variables."""
     found, seen, waiting = [], set[int](), [term]
     while waiting:
         one = waiting.pop()
@@ -105,7 +105,7 @@ def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
     lifted = [lifter.lift(decide, *arguments, semantics) for decide in decisions]
     undefined = disjunction(*(demanded.when for demanded in lifter.demanded))
     parts = leaves((*lifted, undefined))
-    # One term of all parts, so that a point is put in once for all of them.
+    # Combine the parts into one term, so that each input is substituted once.
     whole = z3.Function("whole", *(part.sort() for part in parts), z3.BoolSort())(*parts)
     variables = variables_in(whole)
     whole = z3.substitute(whole, *((it, z3.Var(i, it.sort())) for i, it in enumerate(variables)))

@@ -1,4 +1,4 @@
-"""Solvers' answers: proved, refuted, vacuous, undecided; never anything taken for a proof that is none."""
+"""Solver results: proved, refuted, vacuous and undecided. Only a real proof counts as proved."""
 
 import os
 import signal
@@ -22,7 +22,7 @@ def asked(goal: Truth, *hypotheses: Truth) -> Obligation:
 
 
 def a_hard_question() -> Obligation:
-    """A pigeonhole problem that no solver of this kind gets done."""
+    """Return a pigeonhole problem that the solvers cannot finish."""
     holes, pigeons = 11, 12
     sits = [[z3.Bool(f"sits {i} {j}") for j in range(holes)] for i in range(pigeons)]
     somewhere = [z3.Or(*row) for row in sits]
@@ -66,7 +66,7 @@ def test_a_solver_that_gives_up_is_undecided(solver: Solver) -> None:
 
 
 @pytest.mark.parametrize("solver", SOLVERS)
-def test_hypotheses_that_nobody_can_decide_are_undecided(solver: Solver) -> None:
+def test_hypotheses_that_the_solver_cannot_decide_are_undecided(solver: Solver) -> None:
     hard = a_hard_question()
     assert isinstance(hard.goal, z3.BoolRef)
     result = discharge(Obligation("named", (z3.Not(hard.goal),), True), solver, timeout=0.3)
