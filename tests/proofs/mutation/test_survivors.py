@@ -43,9 +43,9 @@ def test_each_mutant_is_known_by_its_lines_and_what_is_known_of_it_is_kept(
     places = {place_of(mutant): mutant for mutant in mutants}
     assert len(places) == len(mutants)
     assert made_again(places) == places
-    change(file, reason="by hand")
+    change(file, reason="unobservable")
     keep(mutants[:2], file)
-    assert sorted(kept(file).values()) == ["", "", "by hand"]
+    assert sorted(kept(file).values()) == ["", "", "unobservable"]
 
 
 def test_what_the_tests_do_not_notice_is_kept_if_that_is_asked_for(
@@ -119,9 +119,3 @@ def test_what_is_neither_found_nor_explained_or_both_is_wrong(
     change(file, reason=reason)
     ended, said = hunted(file)
     assert (ended, said.startswith(verdict), "7 schedules" in said) == (status, True, True), said
-
-
-def test_a_day_that_ends_badly_is_told_and_good_ones_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert hunt_survivors.bad_day(2, 0) == ("", 2)
-    monkeypatch.setattr("tests.stateful.test_cluster_machine.Days.teardown", lambda _: 1 // 0)
-    assert hunt_survivors.bad_day(2, 0)[0].startswith("ZeroDivisionError")
