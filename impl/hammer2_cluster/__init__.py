@@ -21,7 +21,9 @@ __all__ = [
     "StoreError",
     "TimedOutError",
     "UnknownOutcomeError",
+    "attach",
     "create",
+    "detach",
     "open",
     "rescue",
     "status",
@@ -42,7 +44,7 @@ if TYPE_CHECKING:
         UnknownOutcomeError,
     )
     from hammer2_cluster.api.health import Status
-    from hammer2_cluster.api.opening import create, open, rescue, status  # noqa: A004 - like gzip.open
+    from hammer2_cluster.api.opening import attach, create, detach, open, rescue, status  # noqa: A004 - like gzip.open
 else:
 
     def __getattr__(name: str) -> object:

@@ -6,6 +6,7 @@ from typing import Final
 
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault
+from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.replication.engine import GRACE_TICKS, Client, Engine, Result, Served
 from hammer2_cluster.replication.resync import sessions_by_epoch
@@ -30,6 +31,8 @@ class Service(Engine[Threads]):
     ) -> None:
         """Open the devices, as ``Engine`` does."""
         self.threads: Final = Threads(len(devices))
+        if len(devices) > 1:
+            devices = [device and QueuedDevice(device, f"node {n}") for n, device in enumerate(devices)]
         super().__init__(
             self.threads, devices, clients=clients, grace=grace, faults=faults, trouble=trouble, label=label
         )
@@ -42,13 +45,23 @@ class Service(Engine[Threads]):
         end = time.monotonic() + seconds
         while True:
             progress()
+            self.failures.evict_failed_queues()
             behind = [n for n in range(len(self.devices)) if not (self.in_step(n) and self._has_flushed(n))]
             if time.monotonic() >= end or not [n for n in behind if n not in self.failures.away]:
                 return behind
             time.sleep(TICK_SECONDS)
 
+    def close(self) -> None:
+        """Stop, after lagging nodes have written their queues. The devices stay open."""
+        super().close()
+        for queue in self.queues.values():
+            queue.drain()
+            queue.stop()
+
     def _has_flushed(self, n: int) -> bool:
         """Whether the last version is on a node's medium; while somebody writes, that may be the one before."""
+        if n in self.queues and (self.queues[n].backlog or self.queues[n].problem):
+            return False
         state = self.control.state
         latest = [state.clients[c] for c in sessions_by_epoch(self.control)[:1]]
         return all(state.nodes[n].durable_tid in (client.tid, target_tid(client)) for client in latest)

@@ -35,6 +35,7 @@ COMMANDS: Final = {
     "replay": "Ask an implementation again where it once went wrong.",
     "vectors": "Write vectors and traces for an implementation to consume.",
     "store": "Run a real cluster on file-backed nodes.",
+    "node": "Serve one node of a store over the network.",
     "image": "Read, verify and compare real HAMMER2 images.",
 }
 """Each is a function of the same name in a module of the same name under hammer2_oracle.commands."""

@@ -1,15 +1,15 @@
 """A replicated store of named files."""
 
 import math
-import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 from hammer2_cluster.api.connection import Change, Connection
 from hammer2_cluster.api.content import Content, measured
 from hammer2_cluster.api.errors import (
+    DamagedError,
     ExistsError,
     NoSpaceError,
     NotFoundError,
@@ -17,9 +17,11 @@ from hammer2_cluster.api.errors import (
     TimedOutError,
 )
 from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
+from hammer2_cluster.api.line import GROUP_FILE_BYTES, Line, Put
 from hammer2_cluster.api.reader import Name, Reader, encoded
 from hammer2_cluster.api.repair import NodeReport, Repair
 from hammer2_cluster.api.timed_device import deadline
+from hammer2_cluster.device.queued import LATE_SECONDS
 from hammer2_cluster.filesystem.directory import check_name
 from hammer2_cluster.filesystem.file_data import must_fit
 from hammer2_cluster.filesystem.filesystem import Filesystem
@@ -36,8 +38,17 @@ def check_timeout(seconds: float | None) -> None:
         raise ValueError(f"a timeout is a number of seconds from 0 up, or None, not {seconds}")
 
 
+class _Limit(NamedTuple):
+    seconds: float
+    end: float
+
+    def poll(self) -> None:
+        if time.monotonic() >= self.end:
+            raise TimedOutError(f"timed out after {self.seconds:g} s")
+
+
 class Cluster(Reader):
-    """An open store, from ``open`` or ``create``. Threads may share it; their operations run one at a time.
+    """An open store, from ``open`` or ``create``. Threads may share it; small puts that wait are committed together.
 
     A change is durable on a majority of the masters when its method returns. Every ``timeout`` is in seconds, includes
     the wait for other threads, and defaults to the cluster's. All failures of the store are ClusterErrors.
@@ -48,12 +59,12 @@ class Cluster(Reader):
         self._connection: Final = connection
         self._timeout: Final = timeout
         self._auto_resync: Final = auto_resync
-        self._lock: Final = threading.RLock()
+        self._line: Final = Line()
         self._is_busy = self._is_closed = False
 
     def close(self) -> None:
-        """Wait for the running operation, and release the images."""
-        with self._lock:
+        """Wait for the running operation and for lagging nodes, and release the images."""
+        with self._line.turn(math.inf):
             self._is_closed = True
             self._connection.close()
 
@@ -62,43 +73,40 @@ class Cluster(Reader):
         """For each node that the last operation had to do without: the reason."""
         return dict(sorted(self._connection.warnings.copy().items()))
 
-    @contextmanager
-    def _operation(self, timeout: float | None, *, writes: bool = True) -> Iterator[Connection]:
+    def _limit(self, timeout: float | None) -> _Limit:
         check_timeout(timeout)
         seconds = next(it for it in (timeout, self._timeout, math.inf) if it is not None)
-        end, connection = time.monotonic() + seconds, self._connection
-
-        def poll() -> None:
-            if time.monotonic() >= end:
-                raise TimedOutError(f"timed out after {seconds:g} s")
-
-        if not self._lock.acquire(timeout=min(seconds, threading.TIMEOUT_MAX)):
-            raise TimedOutError(f"timed out after {seconds:g} s while another thread used the cluster")
-        try:
-            if self._is_closed or self._is_busy:
-                raise StoreError("the cluster is closed" if self._is_closed else "a callback cannot use its cluster")
-            if writes and connection.read_only:
-                raise StoreError("the cluster was opened read-only")
-            connection.poll = poll
-            with self._busy(end), deadline(end):
-                yield connection
-        finally:
-            self._lock.release()
+        return _Limit(seconds, time.monotonic() + seconds)
 
     @contextmanager
-    def _busy(self, end: float) -> Iterator[None]:
-        self._is_busy, is_clean = True, False
+    def _operation(self, timeout: float | None, *, writes: bool = True) -> Iterator[Connection]:
+        limit = self._limit(timeout)
+        with self._line.turn(limit.seconds), self._busy(limit, writes=writes):
+            yield self._connection
+
+    @contextmanager
+    def _busy(self, limit: _Limit, *, writes: bool = True) -> Iterator[None]:
+        connection = self._connection
+        if self._is_closed:
+            raise StoreError("the cluster is closed")
+        if writes and connection.read_only:
+            raise StoreError("the cluster was opened read-only")
+        self._is_busy, is_clean, connection.poll = True, False, limit.poll
         try:
-            yield
+            with deadline(limit.end), connection.operation():
+                yield
+                if not writes:
+                    connection.require_quorum()
             is_clean = True
-        except (NotFoundError, ExistsError):
-            is_clean = True
+        except (NotFoundError, ExistsError, DamagedError) as error:
+            connection.require_quorum()
+            is_clean = not isinstance(error, DamagedError)
             raise
         finally:
             self._is_busy = False
-            self._connection.take_notes()
-            if not is_clean or time.monotonic() >= end:  # a timeout may have cut a step short
-                self._connection.reset()
+            connection.take_notes()
+            if not is_clean or time.monotonic() >= limit.end:  # a timeout may have cut a step short
+                connection.reset()
 
     @contextmanager
     def _view(self, timeout: float | None) -> Iterator[View]:
@@ -107,6 +115,9 @@ class Cluster(Reader):
 
     def _commit(self, change: Change) -> None:
         self._connection.write(change)
+        self._catch_up()
+
+    def _catch_up(self) -> None:
         if self._auto_resync:
             try:
                 self._connection.engine.runner.catch_up()
@@ -121,18 +132,42 @@ class Cluster(Reader):
         progress: called with the length of each piece written.
         """
         check_name(key := encoded(name))
-        with measured(data, progress) as (size, pieces), self._operation(timeout) as connection:
-            old = None
+        with measured(data, progress) as (size, pieces):
+            put = Put(key, size, pieces, isinstance(data, bytes) and size <= GROUP_FILE_BYTES and progress is None)
+            limit = self._limit(timeout)
+            with self._line.turn(limit.seconds, put) as is_my_turn:
+                if is_my_turn:
+                    with self._busy(limit):
+                        with self._line.group(put) as group:
+                            self._put_group(group)
+                        self._catch_up()
+
+    def _put_group(self, group: list[Put]) -> None:
+        """Commit puts as one version. If one of them is refused, leave the others to their own turns."""
+        try:
+            self._put_all(group)
+        except (NoSpaceError, DamagedError):
+            if len(group) == 1:
+                raise
+            del group[1:]
+            self._connection.reset()
+            self._put_all(group)
+
+    def _put_all(self, group: list[Put]) -> None:
+        view, damaged = self._connection.view(), []
+        for put in group:
             with suppress(NotFoundError):
-                old = leading(connection.view().find(key)).key
-            self._check_room(size)
+                if not view.is_intact(old := view.find(put.name)):
+                    damaged.append(leading(old).key)
+        self._check_room(sum(put.size for put in group))
 
-            async def change(files: Filesystem) -> None:
-                if old is not None:  # by key, because its inode may be damaged
-                    await files.replace_entry(old)
-                await files.put(key, pieces(), size)
+        async def change(files: Filesystem) -> None:
+            for key in damaged:  # a put would have to read the inode to find it
+                await files.replace_entry(key)
+            for put in group:
+                await files.put(put.name, put.pieces(), put.size)
 
-            self._commit(change)
+        self._connection.write(change)
 
     def _check_room(self, size: int) -> None:
         """Refuse a file that is too large before any image is written."""
@@ -168,19 +203,21 @@ class Cluster(Reader):
 
     def status(self) -> Status:
         """Return the health of the store, without waiting for other operations."""
+        if not self._is_busy:
+            self._connection.settle(LATE_SECONDS)
         with observed(self._connection.media, pause=COMMIT_SECONDS * self._is_busy) as (_, status):
             return status
 
     def resync(self, *, timeout: float | None = None, progress: Progress | None = None) -> list[NodeReport]:
         """Bring every node present up to date, check every block, and repair damage."""
-        with self._operation(timeout) as connection:
+        with self._operation(timeout) as connection, connection.writing_through():
             return Repair(connection, progress).resync()
 
     def replace(
         self, node: int, *, size: int | None = None, timeout: float | None = None, progress: Progress | None = None
     ) -> list[NodeReport]:
         """Give a node a new image and fill it. The old image is kept until the new one is complete."""
-        with self._operation(timeout) as connection:
+        with self._operation(timeout) as connection, connection.writing_through():
             repair = Repair(connection, progress)
             repair.swap(node, size)
             return repair.resync()

@@ -1,27 +1,33 @@
 """One client's engine on a store's media. After a failed operation it is discarded and rebuilt, as after a crash."""
 
-from collections.abc import Awaitable, Callable
-from contextlib import ExitStack, suppress
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from concurrent.futures import Future
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Final
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, TimedOutError, UnknownOutcomeError
-from hammer2_cluster.api.media import Media
+from hammer2_cluster.api.media import Media, Opened
+from hammer2_cluster.api.timed_device import ANSWER_SECONDS
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
-from hammer2_cluster.device.device import Device, DeviceError, WriteError
+from hammer2_cluster.device.device import BusyError, Device, DeviceError, DisconnectedError, WriteError
+from hammer2_cluster.device.queued import LATE_SECONDS, QueuedDevice
 from hammer2_cluster.filesystem.directory import UnavailableError, about, with_name
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.view import View
+from hammer2_cluster.network.turns import Turns
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failures import Cause
 from hammer2_cluster.replication.scrub import scrub
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.members import members_of
+from hammer2_cluster.store.members import Members, members_of
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_spec.protocol.reading import quorum_answers
+from hammer2_spec.protocol.state import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 
 Change = Callable[[Filesystem], Awaitable[None]]
@@ -58,41 +64,132 @@ class Connection:
         """For nodes that an operation had to do without: the reason."""
         self._engine: Engine[Inline] | None = None
         self._stack: Final = ExitStack()
+        self._opened: Opened | None = None
+        self._members: Members | None = None
+        self._queues: dict[int, QueuedDevice] = {}
+        self._turns = Turns({})
+        self._probes: Final[dict[int, Future[object]]] = {}
+        self._writes_through = self._needs_all = False
         self.reopen()
 
     def reopen(self) -> None:
         """Open the media again, to find nodes that have returned."""
         self.close()
-        members = self._stack.enter_context(self.media.open())
-        self._trouble = members.trouble
-        self.devices = [None if why else device for device, _, why in zip(*members, strict=True)]
+        self._opened = opened = self._stack.enter_context(self.media.open())
+        self._queues = opened.queues()
+        self._turns = Turns(self._queues)
+        for queue in self._queues.values():
+            queue.writes_through, queue.poll = self._writes_through, lambda: self.poll()  # noqa: PLW0108 - it changes
+        if not self._turns.remote:
+            self._members = opened.members()
 
     def reset(self) -> None:
-        """Drop everything in memory."""
+        """Drop the engine and the cached blocks."""
         if self._engine is not None:
             engine, self._engine = self._engine, None
             engine.close()
+        for queue in self._queues.values():
+            queue.drop_cache()
+
+    def settle(self, seconds: float = ANSWER_SECONDS) -> None:
+        """Let lagging nodes write their queues, as long as no single call takes them so many seconds."""
+        for n, queue in self._queues.items():
+            queue.drain(LATE_SECONDS if n in self._turns.remote or queue.problem else seconds)
 
     def close(self) -> None:
         """Release the media."""
         self.reset()
-        self.devices = []
-        self._stack.close()
+        try:
+            self._turns.release()
+            self.settle()
+        finally:
+            self._opened = self._members = None
+            self._queues, self._turns = {}, Turns({})
+            self._probes.clear()
+            self._stack.close()
+
+    @contextmanager
+    def writing_through(self) -> Iterator[None]:
+        """Bypass the caches and wait for every node, so that a repair judges the media themselves."""
+        self._writes_through = True
+        try:
+            yield
+        finally:
+            self._writes_through = False
+            for queue in self._queues.values():
+                queue.writes_through = False
+
+    @contextmanager
+    def operation(self) -> Iterator[None]:
+        """Hold the remote nodes' locks. The engine is rebuilt if another client has written, or a node has returned."""
+        try:
+            if returned := [n for n in self._queues if self._has_returned(n)]:
+                self._remount(returned)
+            elif self._turns.remote and not (self._engine and self._turns.keep(*self._voters(self._engine), self.poll)):
+                self._remount(())
+            yield
+        finally:
+            self._needs_all = False
+            self._turns.release()
+
+    def _voters(self, engine: Engine[Inline]) -> tuple[list[int], int]:
+        """Return the masters that are mounted and usable, and how many form a majority."""
+        setup, failed = engine.control.setup, {n for n, queue in self._queues.items() if queue.problem}
+        return [n for n in range(setup.masters) if engine.failures.is_mounted(n) and n not in failed], majority(setup)
+
+    def _has_returned(self, n: int) -> bool:
+        """Probe a failed node in the background, and return whether it has answered."""
+        queue = self._queues[n]
+        if (probe := self._probes.get(n)) is None:
+            if queue.may_resume():
+                remote = self._turns.remote.get(n)
+                self._probes[n] = queue.call(remote.hello if remote else lambda: at_once(queue.below.sync()))
+            return False
+        return probe.done() and self._probes.pop(n).exception() is None and queue.problem is not None
+
+    def _remount(self, returned: Iterable[int]) -> None:
+        self.reset()
+        self._members = None
+        for n in returned:
+            self._queues[n].resume()
+
+    def require_quorum(self) -> None:
+        """Raise NoQuorumError if nodes dropped out during a read, whose gaps would otherwise look like damage."""
+        if self._engine is not None and any(queue.problem for queue in self._queues.values()):
+            voters, needed = self._voters(self._engine)
+            if len(voters) < needed:
+                self._engine.failures.evict_failed_queues()
+                raise NoQuorumError(f"no quorum: {self._causes()}")
+
+    def _mounted(self) -> Members:
+        if self._opened is None:
+            self.reopen()
+        if self._members is None:
+            opened = deref(self._opened)
+            local = opened.present() - len(self._turns.remote)
+            self._turns.take(len(opened.devices), local, self.poll, patient=self._needs_all)
+            self._members = opened.members()
+        return self._members
+
+    @property
+    def devices(self) -> list[Device | None]:
+        """The device of each node, or None if the node takes no part."""
+        return [None if why else device for device, _, why in zip(*self._mounted(), strict=True)]
 
     @property
     def engine(self) -> Engine[Inline]:
         """The engine, started if necessary. Raises NoQuorumError, DivergedError."""
-        if not self.devices:
-            self.reopen()
         if self._engine is None:
+            devices = self.devices
             self._engine = Engine(
-                Inline(len(self.devices)),
-                self.devices,
+                Inline(len(devices)),
+                devices,
                 clients=self._clients,
-                trouble=self._trouble,
+                trouble=self._mounted().trouble,
                 semantics=self._semantics,
                 must_settle=not self.read_only,
             )
+            self._engine.failures.resumes_queues = False
         self._engine.runner.poll = self.poll
         return self._engine
 
@@ -122,7 +219,11 @@ class Connection:
             damage = [with_name(it.name, it.unreadable) for it in volumes if it and it.unreadable.endswith("is wrong")]
             causes = self._causes() or str(error)
             self.take_notes()
-            if may_scrub and (damage or not volumes) and self.scrub():
+            if not self._needs_all and (failed := [n for n, queue in self._queues.items() if queue.problem]):
+                self._needs_all = True  # a node that was evicted earlier may be needed now
+                self._remount(failed)
+                self._with_quorum(operation, may_scrub=may_scrub)
+            elif may_scrub and (damage or not volumes) and self.scrub():
                 self._with_quorum(operation, may_scrub=False)
             elif damage:
                 raise DamagedError(f"too few masters can read the directory: {'; '.join(damage)}; run resync") from None
@@ -162,7 +263,7 @@ class Connection:
         """Return the members' volumes. Those that have failed are read as of their media."""
         volumes = {}
         for n, volume in enumerate(self.engine.chains.volumes):
-            if volume is not None:
+            if volume is not None and not (n in self._queues and self._queues[n].problem):
                 with suppress(BadVolumeError, DeviceError):
                     volumes[n] = peek(volume.device, tid, n) if volume.failed and volume.is_settled else volume
         return volumes
@@ -203,6 +304,8 @@ class Connection:
         for n, (node, volume) in enumerate(zip(state.nodes, engine.chains.volumes, strict=True)):
             if volume is None or engine.trouble[n]:
                 reasons[n] = about(f"node {n}", engine.why(n))
+            elif n in self._queues and (problem := self._queues[n].problem):
+                reasons[n] = str(problem)
             elif volume.failed and (volume.is_settled or not node.connected):
                 reasons[n] = about(volume.name, volume.refused or volume.unreadable or volume.failed)
             elif n < engine.control.setup.masters and node.durable_tid != newest:
@@ -216,7 +319,9 @@ class Connection:
         """Update the warnings, and note failures for ``status``."""
         if (engine := self._engine) is None:
             return
-        volumes = {n: it for n, it in enumerate(engine.chains.volumes) if it is not None}
+        engine.failures.evict_failed_queues()
+        cut_off = {n for n, it in self._queues.items() if isinstance(it.problem, DisconnectedError | BusyError)}
+        volumes = {n: it for n, it in enumerate(engine.chains.volumes) if it is not None and n not in cut_off}
         unreadable = {n: it.unreadable for n, it in volumes.items() if it.unreadable}
         failed = {n: str(it.failed) for n, it in volumes.items() if isinstance(it.failed, WriteError) and it.is_settled}
         self.warnings.clear()

@@ -9,16 +9,20 @@ from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.api import notes
+from hammer2_cluster.api.addresses import NODE_FILE, remote_node
 from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.media import Media, format_like, unique_id
-from hammer2_cluster.api.timed_device import TimedDevice
+from hammer2_cluster.api.media import Media, Opened
+from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, TimedDevice
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import BusyError, Device, DeviceError
 from hammer2_cluster.device.file import FileDevice, sync_directory
+from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.filesystem.directory import FilesystemError
 from hammer2_cluster.local import Store
-from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.members import Members, members_of
+from hammer2_cluster.network.remote import RemoteNode
+from hammer2_cluster.network.turns import Turns
+from hammer2_cluster.store.images import OLD, retire_image, swap_image, unique_id
+from hammer2_cluster.store.members import Members
 from hammer2_cluster.store.volume_header import VolumeHeader
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
@@ -26,58 +30,72 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 IMAGE: Final = re.compile(r"([0-7])\.img")
 UNFINISHED: Final = ".unfinished"
 """Behind the name of an image that init is still making."""
-REPLACEMENT: Final = ".replacement"
-"""The suffix of a new image while it is formatted."""
-OLD: Final = ".old"
-"""The suffix of a replaced image until its successor is complete."""
 
 
 def images(directory: Path) -> list[Path | None]:
-    """The images of a store by slot, None in gaps. Raises StoreError if there is none."""
+    """Return each node's N.node file, else its image, else None. Raises StoreError if there is none."""
     try:
         paths = list(directory.iterdir())
     except OSError as error:
         raise StoreError(f"{directory}: {error.strerror}") from None
     if _is_unfinished({path.name for path in paths}):
         raise StoreError(f"{directory}: init was interrupted here, or is at work; run it again")
-    found = {int(match[1]): path for path in paths if (match := IMAGE.fullmatch(path.name))}
+    found = {
+        int(match[1]): path for kind in (IMAGE, NODE_FILE) for path in paths if (match := kind.fullmatch(path.name))
+    }
     if not found:
         raise StoreError(f"{directory}: no images, expected 0.img, 1.img, ...")
     return [found.get(slot) for slot in range(max(found) + 1)]
 
 
 @contextmanager
-def members_in(directory: Path, *, must_write: bool, observing: bool = False) -> Iterator[Members]:
-    """The images of a store, open and locked, and why one takes no part. Raises StoreError if someone has one open.
-
-    must_write: False lets images take part that can only be read. observing: take no locks, and never write.
-    """
+def _opened(directory: Path, *, must_write: bool, observing: bool, queued: bool) -> Iterator[Opened]:
     paths = images(directory)
     try:
         failing = notes.kept(directory)
     except ValueError as error:
         raise StoreError(str(error)) from None
+
+    def device_at(path: Path) -> Device:
+        if NODE_FILE.fullmatch(path.name):
+            remote = remote_node(path, observing=observing)
+            return remote if observing else QueuedDevice(remote, remote.name)
+        make = partial(_file, path, must_write, observing)
+        if len(paths) == 1:
+            return make()  # no thread (C08)
+        timed = TimedDevice(make, str(path))
+        if not queued:
+            return timed
+        return QueuedDevice(timed.unwrap(), str(path), answer_seconds=ANSWER_SECONDS, sync_seconds=SYNC_SECONDS)
+
     with ExitStack() as stack:
-        devices: list[Device | None] = []
-        why: list[str] = []
-        for slot, path in enumerate(paths):
-            how = failing.get(slot)
-            devices.append(None)
-            why.append(notes.ABSENT.get(how, ""))
+        opened = Opened([None] * len(paths), [notes.ABSENT.get(failing.get(n), "") for n in range(len(paths))])
+        for n, path in enumerate(paths):
             try:
-                if path is not None and how not in notes.ABSENT:  # a process that hangs may have it open for ever
-                    make = partial(_file, path, must_write, observing)
-                    device = TimedDevice(make, str(path)) if len(paths) > 1 else make()  # one node: no thread (C08)
-                    stack.callback(device.close)
-                    devices[-1] = notes.struck(device, how)
+                if path is not None and not opened.trouble[n]:  # a hung process may keep its image locked
+                    opened.devices[n] = notes.struck(stack.enter_context(closing(device_at(path))), failing.get(n))
             except BusyError as error:
                 raise StoreError(str(error)) from None
             except DeviceError as error:
-                why[-1] = str(error)
-        members = at_once(members_of(devices))
-        for slot, trouble in enumerate(why):
-            members.trouble[slot] = trouble or members.trouble[slot]
-        yield members
+                opened.trouble[n] = str(error)
+        yield opened
+
+
+@contextmanager
+def members_in(directory: Path, *, must_write: bool, observing: bool = False) -> Iterator[Members]:
+    """Open the images of a store, and lock them unless ``observing``. Raises StoreError if one is in use.
+
+    must_write: False admits images that can only be read.
+    """
+    with _opened(directory, must_write=must_write, observing=observing, queued=False) as opened:
+        queues = opened.queues()
+        for queue in queues.values():
+            queue.writes_through = True
+        try:
+            Turns(queues).take(len(opened.devices), opened.present() - len(queues), lambda: None, patient=False)
+        except FilesystemError as error:
+            raise StoreError(str(error)) from None
+        yield opened.members()
 
 
 def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
@@ -87,6 +105,10 @@ def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
         if must_write or observing or isinstance(error, BusyError):
             raise
         return FileDevice(path, writable=False)
+
+
+def _is_read_only(path: Path) -> bool:
+    return bool(IMAGE.fullmatch(path.name)) and not os.access(path, os.W_OK)
 
 
 def initialize(
@@ -133,7 +155,7 @@ def _is_unfinished(names: set[str]) -> bool:
 def _make_room(directory: Path, warn: Callable[[str], None]) -> None:
     """Take away what an init that was killed has left. Raises StoreError if there is a store, or an init at work."""
     names = {path.name for path in directory.iterdir()}
-    there = sorted(filter(IMAGE.fullmatch, names))
+    there = sorted(name for name in names if IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name))
     unfinished = sorted(name for name in names if IMAGE.fullmatch(name.removesuffix(UNFINISHED)) and name not in there)
     if there and not _is_unfinished(names):
         raise StoreError(f"{directory / there[0]}: is there already")
@@ -162,43 +184,46 @@ class Directory(Media):
         """Use the store at a path. Unless ``must_write``, read-only images take part."""
         self._path: Final = path
         self._must_write: Final = must_write
+        self._queues: dict[int, QueuedDevice] = {}
 
-    def open(self) -> AbstractContextManager[Members]:
+    @contextmanager
+    def open(self) -> Iterator[Opened]:
         """See ``Media``."""
-        return members_in(self._path, must_write=self._must_write)
+        with _opened(self._path, must_write=self._must_write, observing=False, queued=True) as opened:
+            self._queues = opened.queues()
+            yield opened
 
     def observe(self) -> AbstractContextManager[Members]:
         """See ``Media``."""
         return members_in(self._path, must_write=False, observing=True)
 
+    def _is_remote(self, node: int) -> bool:
+        return (self._path / f"{node}.node").exists()
+
+    def _at_remote(self, node: int, request: Callable[[RemoteNode], None]) -> None:
+        queue = self._queues.get(node)
+        if queue is None or not isinstance(queue.below, RemoteNode) or queue.problem is not None:
+            raise DeviceError(f"node {node} is unreachable; start it, or detach it to replace it with a local image")
+        queue.call(partial(request, queue.below)).result()
+
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
         """See ``Media``. Raises StoreError."""
-        path, new, old = (self._path / f"{node}.img{suffix}" for suffix in ("", REPLACEMENT, OLD))
-        if path.is_symlink() or (path.exists() and not path.is_file()):
-            raise StoreError(f"{path.name}: is no plain file; what it stands for has to be replaced")
         try:
-            new.unlink(missing_ok=True)
-            with closing(FileDevice.make(new, size)) as device:
-                format_like(device, node, peer)
-            if path.exists() and not old.exists():
-                try:
-                    old.hardlink_to(path)
-                except OSError:  # without hard links, the node is absent for a moment
-                    path.replace(old)
-                sync_directory(self._path)
-            new.replace(path)
-            sync_directory(self._path)
+            if self._is_remote(node):
+                self._at_remote(node, lambda remote: remote.replace(size))
+            else:
+                swap_image(self._path / f"{node}.img", node, size, peer)
             notes.change(self._path, node, None)
         except (OSError, ValueError, DeviceError) as error:
-            raise StoreError(f"{path.name}: {getattr(error, 'strerror', error)}") from None
-        finally:
-            with suppress(OSError):
-                new.unlink()
+            raise StoreError(str(error)) from None
 
     def retire(self, node: int) -> None:
         """See ``Media``."""
-        with suppress(OSError):
-            (self._path / f"{node}.img{OLD}").unlink()
+        if self._is_remote(node):
+            with suppress(DeviceError):
+                self._at_remote(node, RemoteNode.retire)
+        else:
+            retire_image(self._path / f"{node}.img")
 
     @contextmanager
     def old_devices(self) -> Iterator[list[Device]]:
@@ -222,7 +247,7 @@ class Directory(Media):
         noted = notes.remembered(self._path, topic)
         if topic != notes.UNWRITABLE:
             return noted
-        denied = [n for n, path in enumerate(images(self._path)) if path and not os.access(path, os.W_OK)]
+        denied = [n for n, path in enumerate(images(self._path)) if path and _is_read_only(path)]
         return noted | dict.fromkeys(denied, "its image is read-only") | self._injected()
 
     def note(self, topic: str, news: dict[int, str], cleared: Iterable[int] = ()) -> None:

@@ -7,13 +7,14 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, DivergedError
-from hammer2_cluster.api.media import Media, unique_id
+from hammer2_cluster.api.media import Media
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.file_data import room_on
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.images import unique_id
 from hammer2_cluster.store.members import Members, members_of
 from hammer2_cluster.store.promises import read_promise
 from hammer2_cluster.store.volume import Volume

@@ -1,45 +1,48 @@
 """Where a cluster keeps its nodes."""
 
-import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from typing import Final
+from typing import Final, NamedTuple
 
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.device.queued import QueuedDevice, queue_of
 from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.making import format_volume
+from hammer2_cluster.store.images import format_like
 from hammer2_cluster.store.members import Members, members_of
 from hammer2_cluster.store.volume_header import VolumeHeader
 
 
-def unique_id() -> bytes:
-    """Return 16 random bytes."""
-    return uuid.uuid4().bytes
+class Opened(NamedTuple):
+    """The devices of a store by node, before any is read."""
 
+    devices: list[Device | None]
+    trouble: list[str]
+    """Why a device could not be opened, or the empty string."""
 
-def format_like(device: Device, node: int, peer: VolumeHeader) -> None:
-    """Format an empty volume for a node of the peer's store. Raises ValueError, DeviceError."""
-    at_once(
-        format_volume(
-            device,
-            unique_id(),
-            peer.clid,
-            slot=node,
-            nodes=peer.nodes,
-            indirect_radix=peer.indirect_radix,
-            check=peer.check,
-        )
-    )
+    def present(self) -> int:
+        """Return how many devices are open."""
+        return sum(device is not None for device in self.devices)
+
+    def queues(self) -> dict[int, QueuedDevice]:
+        """Return the queues of the devices that have one."""
+        return {n: queue for n, queue in enumerate(map(queue_of, self.devices)) if queue is not None}
+
+    def members(self) -> Members:
+        """Read the headers, and decide which devices belong to the store."""
+        members = at_once(members_of(self.devices))
+        for n, (queue, why) in enumerate(zip(map(queue_of, self.devices), self.trouble, strict=True)):
+            members.trouble[n] = why or str((queue and queue.problem) or members.trouble[n])
+        return members
 
 
 class Media(ABC):
     """The devices of a store, and the notes kept about them."""
 
     @abstractmethod
-    def open(self) -> AbstractContextManager[Members]:
+    def open(self) -> AbstractContextManager[Opened]:
         """Open the devices for exclusive use."""
 
     @abstractmethod
@@ -81,9 +84,9 @@ class Devices(Media):
         self._notes: Final[dict[str, dict[int, str]]] = {}
 
     @contextmanager
-    def open(self) -> Iterator[Members]:
+    def open(self) -> Iterator[Opened]:
         """See ``Media``."""
-        yield at_once(members_of(self.devices))
+        yield Opened([*self.devices], [""] * len(self.devices))
 
     @contextmanager
     def observe(self) -> Iterator[Members]:

@@ -3,15 +3,17 @@
 from os import PathLike
 from pathlib import Path
 
+from hammer2_cluster.api import addresses
 from hammer2_cluster.api.cluster import Cluster, check_timeout
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory, initialize
 from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
-from hammer2_cluster.api.media import Devices, unique_id
+from hammer2_cluster.api.media import Devices
 from hammer2_cluster.api.reader import Rescue
 from hammer2_cluster.device.device import check_size
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.local import Store
+from hammer2_cluster.store.images import unique_id
 from hammer2_cluster.store.layout import INDIRECT_RADIX
 from hammer2_cluster.store.volume_header import check_geometry
 from hammer2_spec.semantics import REPAIRED_2
@@ -47,7 +49,7 @@ def create(
 def open(  # noqa: A001 - like gzip.open
     path: str | PathLike[str], *, timeout: float | None = None, read_only: bool = False
 ) -> Cluster:
-    """Open the store in a directory, and lock it against other processes. Raises StoreError.
+    """Open the store in a directory, and lock its local images against other processes. Raises StoreError.
 
     timeout: the default for each operation in seconds, or None for no limit.
     read_only: refuse changes, and accept images that cannot be written.
@@ -61,6 +63,19 @@ def status(path: str | PathLike[str]) -> Status:
     """Return the health of a store, even while another process has it open. Raises StoreError."""
     with observed(Directory(Path(path)), pause=COMMIT_SECONDS) as (_, found):
         return found
+
+
+def attach(path: str | PathLike[str], node: int, address: str, *, keys: str | PathLike[str] | None = None) -> None:
+    """Let a store reach a node at HOST:PORT, where ``node serve`` must be running. Raises StoreError.
+
+    keys: the directory from ``node keys``; required unless the address is on loopback.
+    """
+    addresses.attach(Path(path), node, address, None if keys is None else Path(keys))
+
+
+def detach(path: str | PathLike[str], node: int) -> None:
+    """Let a store use a node's image in its directory again. Raises StoreError."""
+    addresses.detach(Path(path), node)
 
 
 def rescue(image: str | PathLike[str]) -> Rescue:

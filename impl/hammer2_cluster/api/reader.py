@@ -7,9 +7,10 @@ from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import IO, Final, Self
 
+from hammer2_cluster.api.addresses import NODE_FILE, remote_node
 from hammer2_cluster.api.connection import peek
 from hammer2_cluster.api.errors import DamagedError, StoreError
-from hammer2_cluster.device.device import DeviceError
+from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.filesystem.view import Listing, View
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED, BadVolumeError
@@ -99,9 +100,12 @@ class Rescue(Reader):
     """One image, read without a quorum and never written. Its files may be stale, or never acknowledged."""
 
     def __init__(self, image: Path) -> None:
-        """Open an image. Raises StoreError."""
+        """Open an image, or the node that an N.node file names. Raises StoreError."""
         try:
-            self._device: Final = FileDevice(image, writable=False)
+            is_remote = NODE_FILE.fullmatch(image.name)
+            self._device: Final[Device] = (
+                remote_node(image, observing=True) if is_remote else FileDevice(image, writable=False)
+            )
         except DeviceError as error:
             raise StoreError(str(error)) from None
         try:

@@ -81,6 +81,11 @@ class TimedDevice:
     def _below(self) -> Device:
         return self._opened[0]
 
+    def unwrap(self) -> Device:
+        """End the thread, and hand the open device to the caller."""
+        self._calls.put(None)
+        return self._below
+
     def _serve(self) -> None:
         """In the thread: one call after the other. What hung is closed here, for that might hang as well."""
         while (call := self._calls.get()) is not None:

@@ -73,6 +73,10 @@ class View:
         """Return the inode of a live file, or of one in a snapshot. Raises NotFoundError, DamagedError."""
         return at_once(self.replicas.find(self._directory(label), name))
 
+    def is_intact(self, file: Copies) -> bool:
+        """Return whether every copy of an inode can be read."""
+        return all(at_once(self.replicas.read(n, entry)).is_good for n, entry in file.items())
+
     def lost_range(self, name: bytes) -> Range | None:
         """Return the keys of the lost directory block that the listing shows under this name, if any."""
         gaps = at_once(self.replicas.children(self.live)).gaps if name.startswith(UNNAMED) else []

@@ -28,7 +28,7 @@ from hammer2_spec.protocol.state import (
     sequence_of,
     syncing,
 )
-from hammer2_spec.transition_system import sentence
+from hammer2_spec.transition_system import replaced, sentence
 
 STEPS: Final[dict[str, Callable[..., State | None]]] = {
     action.name: action.step for action in (*ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, *SPACE)
@@ -191,6 +191,17 @@ class Control:
     def knows(self, n: int) -> bool:
         """Whether it is known what stands on the media of a node."""
         return n not in self._unknown
+
+    def forget(self, n: int) -> None:
+        """Discard the replies and the media state of a disconnected node whose queue has lost writes.
+
+        The barrier never counted those writes, so after ``learn`` the state is that of an earlier disconnect.
+        """
+        with self._mutex:
+            state = self.state
+            nodes = replaced(state.nodes, n, state.nodes[n]._replace(replies=0))
+            self._now = self._now._replace(state=state._replace(nodes=nodes))
+            self._unknown.add(n)
 
     def learn(self, n: int, media_tid: int, promised: int) -> None:
         """What stands on the media of a node that was not there when all began, and has been disconnected ever since.

@@ -4,6 +4,7 @@ import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Hashable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, Generic, NamedTuple, TypeVar, cast
 
 from hammer2_cluster.core.chain_layer import ChainLayer
@@ -11,6 +12,7 @@ from hammer2_cluster.core.objects import Chain, Cluster, Pfs
 from hammer2_cluster.core.retry import Patience
 from hammer2_cluster.device.device import Device, DeviceError, WriteError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.device.queued import SLICE_SECONDS, queue_of
 from hammer2_cluster.filesystem.directory import (
     FilesystemError,
     NotFoundError,
@@ -125,6 +127,7 @@ class Engine(Generic[Scheduler]):
             None if device is None else FaultyDevice(device, node)
             for device, node in zip(devices, self.runner.nodes, strict=True)
         ]
+        self.queues: Final = {n: queue for n, queue in enumerate(map(queue_of, devices)) if queue is not None}
         for device, struck in zip(self.devices, faults, strict=False):
             if device is not None:
                 device.faults.extend(struck)
@@ -164,7 +167,33 @@ class Engine(Generic[Scheduler]):
             if tids[n] is None and self.failures.is_mounted(n):  # or its medium is new: its own thread will mount it
                 self.runner.disconnect(n)
         self.clients = [self._client(c, root) for c in range(clients)]
+        self._connect_queues()
         self.watchers = [self._watch(n, pmp) for n in range(len(self.devices))]
+
+    def _connect_queues(self) -> None:
+        progress = threading.Event()
+
+        def await_media() -> bool:
+            for queue in self.queues.values():
+                queue.send(needed=True)
+            is_busy = any(queue.backlog and not queue.has_lost_writes for queue in self.queues.values())
+            if is_busy:
+                progress.wait(SLICE_SECONDS)
+                progress.clear()
+            return is_busy
+
+        for n, queue in self.queues.items():
+            queue.is_spare = partial(self._is_spare, n)
+            queue.progressed = progress.set if isinstance(self.runner, Inline) else self.runner.wake
+        if isinstance(self.runner, Inline):
+            self.runner.await_media = await_media
+
+    def _is_spare(self, node: int) -> bool:
+        """Return whether a majority of the masters is in sync and keeps up without this node."""
+        masters = self.control.state.nodes[: self.control.setup.masters]
+        lagging = {n for n, it in self.queues.items() if it.problem or it.backlog > it.limit // 2} | {node}
+        tids = [it.durable_tid for n, it in enumerate(masters) if it.connected and not it.blank and n not in lagging]
+        return max(map(tids.count, tids), default=0) >= majority(self.control.setup)
 
     async def _mount(self, on: FrontEnd) -> tuple[Cluster, InodeData, list[int]]:
         """The roots of the PFS on the nodes that have it, the newest one's inode, and what each node has promised."""
@@ -297,6 +326,7 @@ class Engine(Generic[Scheduler]):
         on = self.clients[c].on
         how = Patience(again=False, ticks=self.grace * 20) if patience is None else patience
         began = on.clock()
+        self.failures.evict_failed_queues()
         try:
             return self.runner.run(c, on.perform(operation, lost, how))
         except UnavailableError as error:
@@ -367,6 +397,8 @@ class Engine(Generic[Scheduler]):
         A node whose device is slow may be at something still; it writes nothing more.
         """
         self.runner.close()
+        for queue in self.queues.values():
+            queue.is_spare = bool
         for device in self.devices:
             if device is not None:
                 device.faults.append(Fault(Kind.WRITE_ERROR))

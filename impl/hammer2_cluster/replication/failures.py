@@ -16,6 +16,7 @@ import icontract
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device, FullError, WriteError
+from hammer2_cluster.device.queued import queue_of
 from hammer2_cluster.filesystem.directory import UnavailableError, shown
 from hammer2_cluster.filesystem.pfs import Root, find_root, make_root, root_chain, roots_of
 from hammer2_cluster.replication import replacements
@@ -110,7 +111,7 @@ class Failures:
         self._pmp: Final = deref(root.pmp)
         self._label: Final = inode.name
         self._spoil: Final = spoil
-        self._devices: Final = devices
+        self.devices: Final = devices
         self.successors: Final = Successors() if successors is None else successors
         self._roots: Final = dict(root.members())
         self._inode: Final = inode
@@ -126,6 +127,8 @@ class Failures:
         """Nodes that give up a snapshot, one after the other."""
         self.evidence = Evidence()
         """Lower bounds on the version to serve."""
+        self.resumes_queues = True
+        """False leaves a failed queue to the owner of the engine, which may have to lock the node first."""
         self.chances = 0
         """How often nodes that nobody tries any more were given another chance."""
         shared.report = self.chain_failed
@@ -185,6 +188,14 @@ class Failures:
         self._disable(n, cause)
         return True
 
+    def evict_failed_queues(self) -> None:
+        """Take out of service the nodes whose writes failed after they were queued, or whose queue overflowed."""
+        for n, queue in enumerate(map(queue_of, self.devices)):
+            if queue is not None and (problem := queue.problem) is not None and self.is_mounted(n):
+                if (volume := self._chains.volumes[n]) is not None:
+                    volume.fail(problem)
+                    self.disconnected(n, self._why_not_written(n) if queue.has_lost_writes else Cause.STALL)
+
     def _overrun(self, n: int) -> None:
         """A node that cannot keep up is given up, and has to be mounted anew: what it owes will never be done."""
         if not self.disconnected(n, Cause.STALL):
@@ -213,13 +224,21 @@ class Failures:
 
         Raises BadVolumeError, DeviceError, UnavailableError.
         """
-        device, node, was_away = self._devices[n], self._shared.nodes[n], n in self.away
+        device, node, was_away = self.devices[n], self._shared.nodes[n], n in self.away
         if device is None:
             raise UnavailableError(f"node {n} is not there")
         while node.is_busy:
             one_tick = node.clock() + 1
             await suspended(Suspended(lambda: not node.is_busy, "what it began before it was given up", one_tick))
         control = self._control
+        if (queue := queue_of(device)) is not None and queue.problem is not None:
+            if not (self.resumes_queues and queue.may_resume()):
+                raise UnavailableError(str(queue.problem))
+            if queue.has_lost_writes:
+                control.forget(n)
+            queue.resume()
+        elif queue is not None:
+            queue.drop_cache()
         is_known, (state, _, on_media) = control.knows(n), control.now
         tids = [on_media[it.durable_tid] for it in state.nodes]
         is_certain = is_known and not state.nodes[n].blank  # else the medium may be another one again
@@ -239,7 +258,7 @@ class Failures:
         self.successors.learn(root.mirror_tid, await replacements.recorded(chain))
         if not is_new and self.successors.has_replaced(volume):
             raise UnavailableError(f"node {n}: {OLD_MEDIUM}")
-        if (n in self.away and not was_away) or self._devices[n] is not device:
+        if (n in self.away and not was_away) or self.devices[n] is not device:
             raise UnavailableError(f"node {n} went away while it was mounted")
         has_forgotten = is_certain and root.mirror_tid < tids[n]  # a version that was durable: no better than a new one
         self._leave_old_media_out()

@@ -20,6 +20,7 @@ from hammer2_cluster.device.device import WriteError
 from hammer2_cluster.filesystem.directory import FilesystemError, UnavailableError
 from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.replication import replacements
+from hammer2_cluster.replication.barrier import Barrier
 from hammer2_cluster.replication.contracts import is_durable, is_promised
 from hammer2_cluster.replication.control import Control, Copying, Turn
 from hammer2_cluster.replication.failures import Cause, Failures
@@ -34,7 +35,7 @@ from hammer2_cluster.store.promises import write_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.protocol.reading import answer_tid, quorum_answers
-from hammer2_spec.protocol.state import Client, Node, Phase, epoch_of, majority
+from hammer2_spec.protocol.state import Client, Node, Phase, State, epoch_of, holds_reply, majority
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
 
 Result = TypeVar("Result")
@@ -168,7 +169,7 @@ class Session:
         if control.may("Win", c) and (best := self._prior_tid()) < self._failures.evidence.committed:
             self.end()
             self._failures.evidence.require(best)
-        self._go_on_with("Win", "too few masters promise")
+        await self._go_on_with("Win", "too few masters promise")
 
         tid = self._tid()
         if brought is not None:
@@ -204,7 +205,7 @@ class Session:
                 await on.wait(lambda: is_decided() or self._somebody_can_be_stamped(), "a resynchronization")
                 if is_decided() or on.is_out_of_patience():
                     break
-        self._go_on_with("Ready", "too few masters have the last version")
+        await self._go_on_with("Ready", "too few masters have the last version")
 
     def _prior_tid(self) -> int:
         state, _, tids = self._control.now
@@ -256,8 +257,16 @@ class Session:
         there = [i for i, item in enumerate(self._root.array) if item.chain is not None and not item.owes]
         return any(self._control.may("Restamp", self._c, i) for i in there)
 
-    def _go_on_with(self, action: str, otherwise: str) -> None:
-        if not self._control.attempt(action, self._c):
+    async def _is_on_media(self, counts: Callable[[State, int], bool]) -> bool:
+        return await Barrier(self._control, self._failures, counts).reached(self._on, self._root, self._patience)
+
+    async def _take_durably(self, action: str) -> bool:
+        """Take an action that counts replies, once a majority of the nodes that replied has really synced."""
+        control, c = self._control, self._c
+        return await self._is_on_media(lambda state, n: holds_reply(state.nodes[n], c)) and control.attempt(action, c)
+
+    async def _go_on_with(self, action: str, otherwise: str) -> None:
+        if not await self._take_durably(action):
             self.end()
             raise UnavailableError(otherwise)
 
@@ -276,6 +285,9 @@ class Session:
         async with self._turn():
             begun, began = self._writes_begun(), self._on.clock()
             if not self._is_safe():  # nobody knows what will become of what nodes have in memory
+                self.end()
+                await self.open()
+            if not await self._is_on_media(partial(quorum_answers, self._control.setup)):
                 self.end()
                 await self.open()
 
@@ -492,7 +504,7 @@ class Session:
 
         async for _ in self._on.ask(self._root, commit, until=self._may("Acknowledge")):
             pass
-        if not self._control.attempt("Acknowledge", self._c):
+        if not await self._take_durably("Acknowledge"):
             self.end()
             raise Doubtful("too few masters have written it; it may appear later, or not")
 

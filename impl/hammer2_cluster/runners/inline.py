@@ -1,11 +1,14 @@
 """Run nodes and clients in the calling thread, on one of the simulator's schedules."""
 
 from collections.abc import Callable, Coroutine, Hashable, Iterator
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from hammer2_cluster.runners.simulated import Pick, Simulation, Stuck
 
 Result = TypeVar("Result")
+
+MEDIA: Final = "a majority of the media"
+"""The reason of a wait that only real time can end."""
 
 
 class Inline(Simulation):
@@ -16,6 +19,8 @@ class Inline(Simulation):
         super().__init__(count)
         self.poll: Callable[[], None] = lambda: None
         """Called between rounds. If it raises, the runner must be closed, which acts like a crash."""
+        self.await_media: Callable[[], bool] = bool
+        """Blocks until a device's queue has progressed. Returns False if all are empty."""
 
     def run(self, me: Hashable, operation: Coroutine[Any, Any, Result], pick: Pick | None = None) -> Result:
         """Run an operation, then let every node finish the steps that it was sent."""
@@ -25,13 +30,18 @@ class Inline(Simulation):
             self.poll()
             if pick is not None:
                 self.happen(pick)
-            elif not (self._round(background=False) or self._round(background=True)):
+            elif not (self._round(background=False) or self._waited(me) or self._round(background=True)):
                 if (tick := self._next_tick()) is None:
                     raise Stuck(self.who_waits())
                 self.now = tick
         self._drain()
         result: Result = self.result(me)
         return result
+
+    def _waited(self, me: Hashable) -> bool:
+        """Let real time pass if the client waits for the media, so that the virtual clock does not run out."""
+        waits = self._clients[me].waits
+        return waits is not None and waits.why == MEDIA and (self.await_media() or waits.ready())
 
     def catch_up(self) -> None:
         """Run the background clients until all of them wait."""

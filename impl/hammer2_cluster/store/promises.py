@@ -22,7 +22,11 @@ EPOCH_BITS: Final = 32
 
 async def read_promise(device: Device) -> int:
     """Return the promised epoch, or 0 if there is none. Raises ReadError if it is unreadable."""
-    block = await device.read(PROMISE_OFFSET, MIN_BLOCK_BYTES)
+    return promised_in(await device.read(PROMISE_OFFSET, MIN_BLOCK_BYTES))
+
+
+def promised_in(block: bytes) -> int:
+    """Return the epoch in a promise block, or 0 if it is empty. Raises ReadError if it is damaged."""
     said, check = block[: len(_MAGIC) + _EPOCH_BYTES], block[len(_MAGIC) + _EPOCH_BYTES :][:4]
     if not any(said):
         return 0

@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from hammer2_oracle.commands import store_failures
+from hammer2_oracle.commands.node import keys_option
 from hammer2_oracle.commands.store_options import Size, a_store_command, directory_argument, node_argument
 from hammer2_oracle.terminal.options import complain, json_option, semantics_option
 from hammer2_oracle.terminal.status import Status
@@ -36,6 +37,32 @@ def init(semantics: Semantics, directory: Path, masters: int, slaves: int, size:
     from hammer2_oracle.store.directory import initialize
 
     initialize(directory, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, size, semantics)
+    return Status.AGREE
+
+
+@store.command
+@directory_argument
+@node_argument
+@click.argument("address", metavar="HOST:PORT")
+@keys_option
+@a_store_command
+def attach(directory: Path, node: int, address: str, keys: Path | None) -> Status:
+    """Reach a node at an address, where 'node serve' is running, instead of through its image in DIR."""
+    import hammer2_cluster
+
+    hammer2_cluster.attach(directory, node, address, keys=keys)
+    return Status.AGREE
+
+
+@store.command
+@directory_argument
+@node_argument
+@a_store_command
+def detach(directory: Path, node: int) -> Status:
+    """Forget a node's address, and use its image in DIR again."""
+    import hammer2_cluster
+
+    hammer2_cluster.detach(directory, node)
     return Status.AGREE
 
 
@@ -118,12 +145,15 @@ def rescue(
     directory: Path, node: int, name: str | None, file: Path | None, label: str | None, old: bool, as_json: bool
 ) -> Status:
     """List the files of one node, or copy NAME to FILE, without a quorum. Read-only; the data may be stale."""
-    from hammer2_cluster.api.directory import OLD
     from hammer2_cluster.api.reader import Rescue, encoded
+    from hammer2_cluster.store.images import OLD
     from hammer2_oracle.store.directory import name_in_json, named_errors
     from hammer2_oracle.store.files import copy_out, show_listing
 
-    with Rescue(directory / f"{node}.img{OLD if old else ''}") as image, named_errors(directory):
+    path = directory / f"{node}.node"
+    if old or not path.exists():
+        path = directory / f"{node}.img{OLD if old else ''}"
+    with Rescue(path) as image, named_errors(directory):
         complain(f"possibly stale: reading node {node} alone, at tid {image.tid}")
         if name is not None:
             copy_out(image, directory, name, file, label)

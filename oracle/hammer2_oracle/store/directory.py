@@ -9,19 +9,20 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import IO
 
+from hammer2_cluster.api.addresses import NODE_FILE
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.content import PIECE_BYTES, has_size
-from hammer2_cluster.api.directory import IMAGE, OLD, UNFINISHED, Directory, images, in_words, members_in
+from hammer2_cluster.api.directory import IMAGE, UNFINISHED, Directory, images, in_words, members_in
 from hammer2_cluster.api.directory import initialize as make_store
 from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
-from hammer2_cluster.api.media import unique_id
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.device.file import sync_directory
 from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError, UnavailableError, about, shown
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.local import Store
+from hammer2_cluster.store.images import OLD, unique_id
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_oracle.store import failures
 from hammer2_oracle.terminal.options import complain
@@ -118,6 +119,8 @@ def cluster_in(directory: Path, semantics: Semantics = REPAIRED_2, *, read_only:
     connection = Connection(Directory(directory, must_write=not read_only), semantics, read_only=read_only)
     with Cluster(connection, auto_resync=False) as cluster, named_errors(directory):
         yield cluster
+        connection.settle()
+        connection.take_notes()
         for node, warning in cluster.warnings.items():
             complain(f"node {node} {warning}")
 
@@ -201,7 +204,8 @@ def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
 
 def _is_an_image(file: Path, store: Path) -> bool:
     """Whether it is one of the store's images, or would be taken for one."""
-    if file.parent == store.resolve() and IMAGE.fullmatch(file.name.removesuffix(UNFINISHED).removesuffix(OLD)):
+    name = file.name.removesuffix(UNFINISHED).removesuffix(OLD)
+    if file.parent == store.resolve() and (IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name)):
         return True
     return file.exists() and any(path is not None and path.samefile(file) for path in images(store))
 

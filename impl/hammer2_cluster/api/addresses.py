@@ -1,0 +1,104 @@
+"""The remote nodes of a store: the file N.node in its directory says where node N is served."""
+
+import re
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from hammer2_cluster.api.errors import StoreError
+from hammer2_cluster.device.device import DeviceError
+from hammer2_cluster.device.file import FileDevice, sync_directory, sync_file
+from hammer2_cluster.network.address import Address, load_keys
+from hammer2_cluster.network.remote import RESEND_SECONDS, RemoteNode
+from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.volume_header import BadVolumeError, generations
+
+NODE_FILE: Final = re.compile(r"([0-7])\.node")
+_MAX_FILE_BYTES: Final = 1 << 14
+
+
+class _Entry(msgspec.Struct, forbid_unknown_fields=True):
+    address: str
+    cluster: str
+    """The cluster id in hexadecimal."""
+    keys: str | None = None
+    """A directory, relative to the store's."""
+
+
+def _read(path: Path) -> _Entry:
+    try:
+        with path.open("rb") as file:
+            return msgspec.json.decode(file.read(_MAX_FILE_BYTES).decode("utf-8-sig"), type=_Entry)
+    except (OSError, ValueError, msgspec.DecodeError) as error:
+        raise DeviceError(f"{path}: {getattr(error, 'strerror', error)}; attach the node again") from None
+
+
+def _connect(entry: _Entry, directory: Path, *, observing: bool) -> RemoteNode:
+    from hammer2_cluster.network.sockets import SocketLink  # noqa: PLC0415 - local stores do not need ZeroMQ
+
+    try:
+        address = Address.parse(entry.address)
+        link = SocketLink(address, load_keys(None if entry.keys is None else directory / entry.keys, "client", address))
+        resends = RESEND_SECONDS[:3] if observing else RESEND_SECONDS
+        return RemoteNode(link, bytes.fromhex(entry.cluster), observing=observing, resends=resends)
+    except ValueError as error:
+        raise DeviceError(str(error)) from None
+
+
+def remote_node(path: Path, *, observing: bool) -> RemoteNode:
+    """Return the node that an N.node file names. Only an observer connects at once. Raises DeviceError."""
+    node = _connect(_read(path), path.parent, observing=observing)
+    try:
+        if observing:
+            node.hello()
+    except BaseException:
+        node.close()
+        raise
+    return node
+
+
+def _cluster_of(directory: Path, other_than: Path) -> str:
+    """Return the cluster id of a store's other nodes, or the empty string."""
+    for path in sorted(directory.glob("[0-7].node")):
+        if path != other_than:
+            with suppress(DeviceError):
+                return _read(path).cluster
+    for path in sorted(directory.glob("[0-7].img")):
+        with suppress(DeviceError, BadVolumeError), closing(FileDevice(path, writable=False, locked=False)) as image:
+            return at_once(generations(image)).newest.clid.hex()
+    return ""
+
+
+def attach(directory: Path, node: int, address: str, keys: Path | None) -> None:
+    """Record that a node is served at an address, after checking that it is. Raises StoreError."""
+    path = directory / f"{node}.node"
+    entry = _Entry(address, _cluster_of(directory, path), None if keys is None else str(keys.absolute()))
+    try:
+        with closing(_connect(entry, directory, observing=True)) as remote:
+            state = remote.hello()
+        if state.node != node:
+            raise StoreError(f"{address} serves node {state.node}, not node {node}")
+        entry.cluster = state.cluster.hex()
+        directory.mkdir(parents=True, exist_ok=True)
+        with path.with_suffix(".part").open("wb", buffering=0) as file:
+            file.write(msgspec.json.encode(entry) + b"\n")
+            sync_file(file.fileno())
+        path.with_suffix(".part").replace(path)
+        sync_directory(directory)
+    except OSError as error:
+        raise StoreError(f"{error.filename or directory}: {error.strerror}") from None
+    except (DeviceError, UnicodeError) as error:
+        raise StoreError(str(error)) from None
+
+
+def detach(directory: Path, node: int) -> None:
+    """Forget a node's address, so that its image in the directory is used again. Raises StoreError."""
+    try:
+        (directory / f"{node}.node").unlink()
+        sync_directory(directory)
+    except FileNotFoundError:
+        raise StoreError(f"{directory}: node {node} has no address") from None
+    except OSError as error:
+        raise StoreError(f"{directory}: {error.strerror}") from None

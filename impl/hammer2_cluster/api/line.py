@@ -1,0 +1,101 @@
+"""Threads use a cluster in the order in which they arrive. A put may take other waiting puts into its commit."""
+
+import threading
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Final
+
+from hammer2_cluster.api.errors import StoreError, TimedOutError, UnknownOutcomeError
+
+GROUP_FILE_BYTES: Final = 1 << 16
+"""Larger files are committed alone."""
+GROUP_FILES: Final = 32
+
+
+@dataclass(slots=True, eq=False)
+class Put:
+    """A file to store."""
+
+    name: bytes
+    size: int
+    pieces: Callable[[], Iterator[bytes]]
+    may_join: bool
+    """Whether another thread may read and commit it."""
+    is_taken: bool = False
+    outcome: UnknownOutcomeError | bool = False
+    """True once another thread has committed it."""
+
+
+class Line:
+    """A fair lock."""
+
+    def __init__(self) -> None:
+        """Start empty."""
+        self._changed: Final = threading.Condition()
+        self._waiting: Final[deque[object]] = deque()
+        self._owner: int | None = None
+
+    @property
+    def is_mine(self) -> bool:
+        """Whether the calling thread has the turn."""
+        return self._owner == threading.get_ident()
+
+    @contextmanager
+    def turn(self, seconds: float, put: Put | None = None) -> Iterator[bool]:
+        """Yield True in this thread's turn, or False if another thread has committed the put meanwhile."""
+        if self.is_mine:
+            raise StoreError("a callback cannot use its cluster")
+        me = put or object()
+        try:
+            with self._changed:
+                self._waiting.append(me)
+                is_due = self._changed.wait_for(
+                    lambda: (put is not None and put.outcome) or self._waiting[0] is me,
+                    min(seconds, threading.TIMEOUT_MAX),
+                )
+                if not is_due:
+                    self._waiting.remove(me)  # now, so that no group takes it after it was reported as refused
+                    if put is not None and put.is_taken:
+                        raise UnknownOutcomeError(
+                            f"unknown outcome, the change may still take effect: timed out after {seconds:g} s"
+                        )
+                    raise TimedOutError(f"timed out after {seconds:g} s while another thread used the cluster")
+                outcome = put is not None and put.outcome
+                if isinstance(outcome, UnknownOutcomeError):
+                    raise outcome
+                if not outcome:
+                    self._owner = threading.get_ident()
+            yield not outcome
+        finally:
+            with self._changed:
+                if self.is_mine:
+                    self._owner = None
+                if me in self._waiting:
+                    self._waiting.remove(me)
+                    self._changed.notify_all()
+
+    @contextmanager
+    def group(self, first: Put) -> Iterator[list[Put]]:
+        """Yield the put and those that can share its commit. Those that the body removes or fails keep their turn."""
+        with self._changed:
+            waiting = [it for it in self._waiting if isinstance(it, Put) and it.may_join and first.may_join]
+            taken = [*{it.name: it for it in reversed(waiting[:GROUP_FILES]) if it.name != first.name}.values()]
+            for put in taken:
+                put.is_taken = True
+        group: list[Put] = [first, *taken]
+        outcome: UnknownOutcomeError | bool = False
+        try:
+            yield group
+            outcome = True
+        except (UnknownOutcomeError, KeyboardInterrupt) as error:
+            outcome = UnknownOutcomeError(str(error) or "unknown outcome, the commit was interrupted")
+            raise
+        finally:
+            with self._changed:
+                for put in taken:
+                    put.is_taken, put.outcome = False, put in group and outcome
+                    if put.outcome and put in self._waiting:
+                        self._waiting.remove(put)
+                self._changed.notify_all()

@@ -1,0 +1,44 @@
+"""A bounded cache of a device's blocks."""
+
+from typing import Final
+
+from hammer2_cluster.device.device import MAX_BLOCK_BYTES, MIN_BLOCK_BYTES
+
+
+class BlockCache:
+    """Keeps the most recently used blocks. Not thread-safe."""
+
+    def __init__(self, limit: int) -> None:
+        """Keep at most ``limit`` bytes."""
+        self._limit: Final = limit
+        self._blocks: Final[dict[int, bytes]] = {}
+        self._bytes = 0
+
+    def get(self, offset: int, length: int) -> bytes | None:
+        """Return a block, or None if it is not cached with this length."""
+        if len(self._blocks.get(offset, b"")) != length:
+            return None
+        block = self._blocks[offset] = self._blocks.pop(offset)
+        return block
+
+    def put(self, offset: int, block: bytes) -> None:
+        """Cache a block, and drop those that overlap it."""
+        for inside in range(offset, offset + len(block), MIN_BLOCK_BYTES):
+            self._drop(inside)
+        size = len(block)
+        while (size := 2 * size) <= MAX_BLOCK_BYTES:  # a block is aligned to its size
+            start = offset - offset % size
+            if start + len(self._blocks.get(start, b"")) > offset:
+                self._drop(start)
+        self._blocks[offset] = block
+        self._bytes += len(block)
+        while self._bytes > self._limit:
+            self._drop(next(iter(self._blocks)))
+
+    def _drop(self, offset: int) -> None:
+        self._bytes -= len(self._blocks.pop(offset, b""))
+
+    def clear(self) -> None:
+        """Drop all blocks."""
+        self._blocks.clear()
+        self._bytes = 0

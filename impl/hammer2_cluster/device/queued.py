@@ -1,0 +1,346 @@
+"""A bounded queue and a worker thread in front of a device, so that a slow node delays no other.
+
+Writes and syncs return at once and reach the device in order. The device therefore always holds a prefix of what was
+sent, like a node that was disconnected at that point. A session counts a node only once ``last_sync`` has succeeded.
+"""
+
+import math
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Coroutine, Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass
+from typing import Any, Final, Protocol, TypeVar, runtime_checkable
+
+from hammer2_cluster.device.cache import BlockCache
+from hammer2_cluster.device.crash import Sync, Write
+from hammer2_cluster.device.device import Device, DeviceError, DisconnectedError, check_block
+
+Result = TypeVar("Result")
+
+QUEUE_BYTES: Final = 16 << 20
+"""A node that lags by more is evicted if the others form a quorum. Otherwise the writer waits."""
+CACHE_BYTES: Final = 8 << 20
+BATCH_BYTES: Final = 1 << 20
+ITEM_BYTES: Final = 512
+"""The cost of a queue entry apart from its data."""
+LATE_SECONDS: Final = 1.0
+"""A node that needs longer for a read is evicted if the others form a quorum."""
+SLICE_SECONDS: Final = 0.02
+"""The longest that writes are held back to form a batch, and the interval at which a waiting caller is polled."""
+IDLE_SECONDS: Final = 0.25
+RETRY_SECONDS: Final = (0.05, 5.0)
+"""The shortest and the longest pause before a failed device is tried again."""
+
+
+@runtime_checkable
+class Batching(Protocol):
+    """A device for which one call costs a round trip."""
+
+    def apply(self, steps: Sequence[Write | Sync]) -> None:
+        """Perform the steps in order. Raises DeviceError."""
+
+    def idle(self) -> None:
+        """Do periodic work while the queue is empty."""
+
+
+@dataclass(slots=True, eq=False)
+class _Item:
+    step: Write | Sync | Callable[[], object]
+    done: "Future[Any] | None" = None
+    is_read: bool = False
+
+    @property
+    def cost(self) -> int:
+        return ITEM_BYTES + (len(self.step.data) if isinstance(self.step, Write) else 0)
+
+
+def _finish(call: Coroutine[Any, Any, Result]) -> Result:
+    try:
+        call.send(None)
+    except StopIteration as stop:
+        result: Result = stop.value
+        return result
+    call.close()
+    raise RuntimeError("a device below a queue may block, but not suspend")
+
+
+def _finished() -> Future[None]:
+    done: Future[None] = Future()
+    done.set_result(None)
+    return done
+
+
+class QueuedDevice:
+    """A device whose writes complete in the background."""
+
+    def __init__(
+        self, below: Device, name: str, *, answer_seconds: float = math.inf, sync_seconds: float = math.inf
+    ) -> None:
+        """Start the worker. The device counts as hung if a block or a sync takes longer than these limits."""
+        self.below: Final = below
+        self.name: Final = name
+        self.limit = QUEUE_BYTES
+        self.backlog = 0
+        """Bytes queued or in progress."""
+        self.problem: DeviceError | None = None
+        """Why all calls fail until ``resume``."""
+        self.has_lost_writes = False
+        self.last_sync = _finished()
+        self.writes_through = False
+        """Bypass the cache, and wait for every sync. Repair needs to see the medium itself."""
+        self.is_spare: Callable[[], bool] = lambda: False
+        """Whether the other nodes form a quorum that keeps up."""
+        self.poll: Callable[[], None] = lambda: None
+        """Called while a caller waits. It raises to end the wait."""
+        self.progressed: Callable[[], None] = lambda: None
+        """Called by the worker after a sync or a failure."""
+        self._limits: Final = answer_seconds, sync_seconds
+        self._batching: Final = below if isinstance(below, Batching) else None
+        self._cache: Final = BlockCache(CACHE_BYTES)
+        self._items: Final[deque[_Item]] = deque()
+        self._running: list[_Item] = []
+        self._began = 0.0
+        """When the worker took the running items."""
+        self._writes = 0
+        self._retry_at, self._pause = -math.inf, 0.0
+        self._is_urgent = self._is_hung = self._is_stopped = self._closes_below = False
+        mutex = threading.RLock()
+        self._work: Final = threading.Condition(mutex)
+        self._changed: Final = threading.Condition(mutex)
+        self._start()
+
+    # ---- Device
+
+    @property
+    def size(self) -> int:
+        """In bytes."""
+        return self.below.size
+
+    async def read(self, offset: int, length: int) -> bytes:
+        """Return a block as it will be after the queued writes."""
+        if self._is_stopped and not self._running:
+            return await self.below.read(offset, length)
+        with self._changed:
+            self._require_usable()
+            if not self.writes_through and (cached := self._cache.get(offset, length)) is not None:
+                return cached
+            pending = [it.step for it in (*self._running, *self._items) if isinstance(it.step, Write)]
+            writes, answer = self._writes, self._overtake(lambda: _finish(self.below.read(offset, length)))
+            late = (self._began if self._running else time.monotonic()) + LATE_SECONDS
+            self._wait(answer.done, lambda: time.monotonic() > late, "it is too slow")
+            block = bytearray(answer.result())
+            for start, data in pending:
+                first, end = max(start, offset), min(start + len(data), offset + length)
+                if first < end:
+                    block[first - offset : end - offset] = data[first - start : end - start]
+            if writes == self._writes and not self.writes_through:
+                self._cache.put(offset, bytes(block))
+            return bytes(block)
+
+    async def write(self, offset: int, data: bytes | bytearray) -> None:
+        """Queue a write."""
+        with self._changed:
+            self._require_usable()
+            check_block(self.size, offset, len(data))
+            self._wait(lambda: self.backlog < self.limit, lambda: True, "it lags behind the other nodes")
+            block = bytes(data)
+            self._writes += 1
+            self._cache.put(offset, block)
+            self._append(_Item(Write(offset, block)))
+
+    async def sync(self) -> None:
+        """Queue a sync, whose result ``last_sync`` will hold."""
+        with self._changed:
+            self._require_usable()
+            self.last_sync = done = Future()
+            self._append(_Item(Sync(), done))
+            if self.writes_through:
+                self._wait(done.done)
+                done.result()
+
+    def close(self) -> None:
+        """Stop the worker, and close the device. A hung device is closed when its call returns."""
+        self.stop()
+        with self._changed:
+            self._closes_below = bool(self._running)
+        if not self._closes_below:
+            self.below.close()
+
+    # ---- for the owner
+
+    def call(self, function: Callable[[], Result]) -> "Future[Result]":
+        """Let the worker call a function after all that is queued. A DeviceError from it fails the queue."""
+        done: Future[Result] = Future()
+        with self._changed:
+            self._append(_Item(function, done))
+            self.send()
+        return done
+
+    def send(self, *, needed: bool = False) -> None:  # noqa: ARG002 - a simulated queue may lag until it is needed
+        """Stop holding back writes, and notice a hung device."""
+        with self._changed:
+            if self._items:
+                self._is_urgent = True
+                self._work.notify()
+            if self._running:
+                seconds = self._limits[isinstance(self._running[0].step, Sync)]
+                if time.monotonic() > self._began + seconds:
+                    self._is_hung = True
+                    self._fail(DisconnectedError(f"{self.name}: did not answer within {seconds:g} s"))
+
+    def drain(self, seconds: float = LATE_SECONDS) -> bool:
+        """Wait for the queue to empty, and return False if one call to the device takes longer than ``seconds``."""
+        with self._changed:
+            while self.backlog:
+                self.send(needed=True)
+                left = seconds + (self._began - time.monotonic() if self._running else 0)
+                if self.backlog and (self.has_lost_writes or not self._changed.wait(left)):
+                    return False
+            return True
+
+    def may_resume(self) -> bool:
+        """Return whether to try a failed device again. The pause between attempts doubles while failures recur."""
+        now = time.monotonic()
+        if self.problem is None or self.backlog or now < self._retry_at:
+            return False
+        recurs = now < self._retry_at + RETRY_SECONDS[1]
+        self._pause = min(2 * self._pause, RETRY_SECONDS[1]) if recurs else RETRY_SECONDS[0]
+        self._retry_at = now + self._pause
+        return True
+
+    def resume(self) -> None:
+        """Accept calls again, unless the device still hangs. The caller must mount the volume anew."""
+        with self._changed:
+            self._cache.clear()
+            if not (self._is_stopped or (self.has_lost_writes and self._is_hung)):
+                if self.has_lost_writes:
+                    self.last_sync = _finished()
+                self.has_lost_writes, self.problem = False, None
+
+    def drop_cache(self) -> None:
+        """Let the next reads see the medium."""
+        with self._changed:
+            self._cache.clear()
+
+    def evict(self, why: str) -> None:
+        """Refuse further calls. The queued writes still reach the device."""
+        with self._changed:
+            self.problem = self.problem or DisconnectedError(f"{self.name}: {why}")
+
+    def stop(self) -> None:
+        """Drop what is queued, and end the worker."""
+        with self._changed:
+            self._is_stopped = True
+            self._fail(DisconnectedError(f"{self.name}: closed"))
+            self._work.notify()
+
+    # ---- callers
+
+    def _require_usable(self) -> None:
+        if self.problem is not None:
+            raise DisconnectedError(str(self.problem)) from self.problem
+
+    def _append(self, item: _Item) -> None:
+        self._items.append(item)
+        self.backlog += item.cost
+        if self.backlog >= BATCH_BYTES:
+            self.send()
+        elif len(self._items) == 1:
+            self._work.notify()
+
+    def _overtake(self, read: Callable[[], bytes]) -> "Future[bytes]":
+        """Queue a read ahead of the writes, but behind any call, which may take the node's lock."""
+        item = _Item(read, done := Future[bytes](), is_read=True)
+        self._items.insert(max((i + 1 for i, it in enumerate(self._items) if callable(it.step)), default=0), item)
+        self.backlog += item.cost
+        return done
+
+    def _wait(self, ready: Callable[[], bool], is_late: Callable[[], bool] = bool, why: str = "") -> None:
+        while not ready():
+            if is_late() and not self.writes_through and self.is_spare():
+                self.evict(why)
+            self._require_usable()
+            self.send(needed=True)
+            if not ready() and not self._changed.wait(SLICE_SECONDS):
+                self.poll()
+
+    def _fail(self, error: DeviceError) -> None:
+        self.problem = self.problem if self.has_lost_writes else error
+        self.has_lost_writes = True
+        for item in (*self._running, *self._items):
+            if item.done is not None and not item.done.done():
+                item.done.set_exception(DisconnectedError(str(error)) if item.is_read else error)
+        self.backlog -= sum(item.cost for item in self._items)
+        self._items.clear()
+        self._changed.notify_all()
+
+    # ---- the worker
+
+    def _start(self) -> None:
+        threading.Thread(target=self._serve, name=self.name, daemon=True).start()
+
+    def _serve(self) -> None:
+        while not self._is_stopped:
+            with self._work:
+                has_work = self._work.wait_for(
+                    lambda: self._items or self._is_stopped, IDLE_SECONDS if self._batching else None
+                )
+                if has_work:
+                    self._work.wait_for(lambda: self._is_urgent or self._is_stopped, SLICE_SECONDS)
+                elif self._batching is not None:
+                    self._append(_Item(self._batching.idle))
+            while self.advance():
+                pass
+        if self._closes_below:
+            self.below.close()
+
+    def advance(self) -> bool:
+        """Perform the next call on the device, and return False if there is none. Only the worker calls this."""
+        with self._changed:
+            if not (batch := self._take()):
+                self._is_urgent = False
+                return False
+        result, failure = None, None
+        try:
+            result = self._perform([item.step for item in batch])
+        except Exception as error:  # noqa: BLE001 - it goes to the caller, and must not end the worker
+            failure = error
+        with self._changed:
+            is_bad_block = batch[0].is_read and not isinstance(failure, DisconnectedError)
+            if failure is not None and not is_bad_block:
+                self._fail(failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}"))
+            self._running, self._is_hung = [], False
+            self.backlog -= sum(item.cost for item in batch)
+            waited_for = [item.done for item in batch if item.done is not None]
+            for done in (it for it in waited_for if not it.done()):
+                if failure is None:
+                    done.set_result(result)
+                else:
+                    done.set_exception(failure)
+            self._changed.notify_all()
+        if failure is not None or (waited_for and not batch[0].is_read):
+            self.progressed()
+        return True
+
+    def _take(self) -> list[_Item]:
+        items, size, self._began = self._items, 0, time.monotonic()
+        while items and (not self._running or (self._batching and not callable(items[0].step) and size < BATCH_BYTES)):
+            self._running.append(item := items.popleft())
+            size += BATCH_BYTES if callable(item.step) else item.cost
+        return self._running
+
+    def _perform(self, steps: list[Write | Sync | Callable[[], object]]) -> object:
+        if callable(first := steps[0]):
+            return first()
+        if self._batching is not None:
+            return self._batching.apply([step for step in steps if not callable(step)])
+        return _finish(self.below.write(*first) if isinstance(first, Write) else self.below.sync())
+
+
+def queue_of(device: object) -> QueuedDevice | None:
+    """Return the queue in a stack of devices, if there is one."""
+    while device is not None and not isinstance(device, QueuedDevice):
+        device = getattr(device, "below", None)
+    return device

@@ -1,0 +1,89 @@
+"""Addresses, and the keys that any address beyond loopback needs."""
+
+import os
+import re
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Final, Literal, NamedTuple
+
+from hammer2_cluster.device.file import sync_directory, sync_file
+
+Role = Literal["node", "client"]
+_ADDRESS: Final = re.compile(r"(?:\[([0-9A-Fa-f:.]+)\]:|([A-Za-z0-9][A-Za-z0-9.-]{0,252}):|:?)([0-9]{1,5})")
+_KEY: Final = re.compile(rb"[0-9a-zA-Z.\-:+=^!/*?&<>()\[\]{}@%$#]{40}")
+
+
+class Address(NamedTuple):
+    """A TCP endpoint."""
+
+    host: str
+    port: int
+
+    @classmethod
+    def parse(cls, text: str) -> "Address":
+        """Parse HOST:PORT, [IPV6]:PORT, or a port on loopback. Raises ValueError."""
+        if not (match := _ADDRESS.fullmatch(text)) or int(match[3]) > 65535:
+            raise ValueError(f"{text!r} is not an address; expected HOST:PORT, such as 127.0.0.1:7400")
+        host = match[1] or match[2] or "localhost"
+        return cls("127.0.0.1" if host == "localhost" else host, int(match[3]))
+
+    def __str__(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def is_loopback(self) -> bool:
+        """Whether only this machine can reach it. A host name could resolve to anything."""
+        try:
+            return ip_address(self.host).is_loopback
+        except ValueError:
+            return False
+
+
+class Keys(NamedTuple):
+    """One side's CURVE key pair, and the public key of the other side, in Z85."""
+
+    public: bytes
+    secret: bytes
+    peer: bytes
+
+
+def make_keys(directory: Path) -> None:
+    """Write a key pair for the nodes and one for the clients. Raises OSError, also if a key exists."""
+    import zmq  # noqa: PLC0415 - local stores do not need it
+
+    keys = {
+        directory / f"{role}.{part}": key
+        for role in ("node", "client")
+        for part, key in zip(("public", "secret"), zmq.curve_keypair(), strict=True)
+    }
+    directory.mkdir(0o700, parents=True, exist_ok=True)
+    if taken := [path for path in keys if os.path.lexists(path)]:
+        raise FileExistsError(0, "exists already; choose another directory", str(taken[0]))
+    for path, key in keys.items():
+        with open(path, "xb", buffering=0, opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+            file.write(key + b"\n")
+            sync_file(file.fileno())
+    sync_directory(directory)
+
+
+def load_keys(directory: Path | None, role: Role, address: Address) -> Keys | None:
+    """Return the keys of one side, or None for loopback without keys. Raises ValueError."""
+    if directory is None:
+        if not address.is_loopback:
+            raise ValueError(
+                f"{address} is not a loopback address; make keys with 'node keys DIR', and pass --keys DIR"
+            )
+        return None
+    names = f"{role}.public", f"{role}.secret", f"{'client' if role == 'node' else 'node'}.public"
+    return Keys(*(_key(directory / name) for name in names))
+
+
+def _key(path: Path) -> bytes:
+    try:
+        with path.open("rb") as file:
+            key = file.read(100).removeprefix(b"\xef\xbb\xbf").strip()
+    except OSError as error:
+        raise ValueError(f"{path}: {error.strerror}") from None
+    if not _KEY.fullmatch(key):
+        raise ValueError(f"{path}: is not a key; make keys with 'node keys DIR'")
+    return key

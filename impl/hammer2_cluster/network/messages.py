@@ -1,0 +1,153 @@
+"""The messages between a client and a node, encoded as MessagePack. docs/reference/node-protocol.md describes them."""
+
+from typing import Annotated, Final, Literal
+
+import msgspec
+
+from hammer2_cluster.device.device import MAX_BLOCK_BYTES
+from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, MAX_VOLUME_BYTES
+
+VERSION: Final = 1
+MAX_MESSAGE_BYTES: Final = 2 << 20
+LEASE_SECONDS: Final = 2.0
+"""A node may give its lock to another client once the holder has been silent for this long."""
+
+Id = Annotated[bytes, msgspec.Meta(max_length=16)]
+Count = Annotated[int, msgspec.Meta(ge=0, lt=2**63 - 1)]
+Offset = Annotated[int, msgspec.Meta(ge=0, le=MAX_VOLUME_BYTES)]
+
+
+class _Message(msgspec.Struct, frozen=True, tag=True, forbid_unknown_fields=True):
+    pass
+
+
+class Promise(_Message, frozen=True):
+    """Promise to accept no commit from an earlier epoch."""
+
+    epoch: Annotated[int, msgspec.Meta(gt=0, lt=2**32)]
+
+
+class Block(_Message, frozen=True):
+    """Store a block of a version. It counts once a header leads to it."""
+
+    offset: Offset
+    data: Annotated[bytes, msgspec.Meta(max_length=MAX_BLOCK_BYTES)]
+
+
+class Header(_Message, frozen=True):
+    """Prepare or confirm a version with a volume header, or withdraw one with zeros."""
+
+    place: Annotated[int, msgspec.Meta(ge=0, lt=HEADER_COUNT)]
+    data: Annotated[bytes, msgspec.Meta(min_length=HEADER_BYTES, max_length=HEADER_BYTES)]
+
+
+class Barrier(_Message, frozen=True):
+    """Make the earlier steps durable before the next one."""
+
+
+Step = Promise | Block | Header | Barrier
+
+
+class Hello(_Message, frozen=True):
+    """Ask for the node's state."""
+
+
+class Lock(_Message, frozen=True):
+    """Ask for the node's lock. Among waiting clients the lowest ticket wins."""
+
+    ticket: Count
+
+
+class Unlock(_Message, frozen=True):
+    """Release the lock, and give up the place in line unless ``waits``."""
+
+    waits: bool = False
+
+
+class Read(_Message, frozen=True):
+    """Read a block. An observer sends no token, and may see a commit in progress."""
+
+    token: Id
+    offset: Offset
+    length: Annotated[int, msgspec.Meta(ge=0, le=MAX_BLOCK_BYTES)]
+
+
+class Commit(_Message, frozen=True):
+    """Perform steps in order, usually those of one whole version. Without steps it only renews the lease."""
+
+    token: Id
+    epoch: Count
+    steps: list[Step]
+
+
+class Replace(_Message, frozen=True):
+    """Switch to an empty image of this size, and keep the old one."""
+
+    token: Id
+    size: Offset
+
+
+class Retire(_Message, frozen=True):
+    """Delete the image that ``Replace`` has kept."""
+
+    token: Id
+
+
+Question = Hello | Lock | Unlock | Read | Commit | Replace | Retire
+
+
+class State(_Message, frozen=True):
+    """The answer to all questions but ``Read``."""
+
+    cluster: Id
+    node: Count
+    size: Offset
+    promised: Count
+    stamp: Id
+    """Changes with every commit and every restart. While it stays the same, a client's cache is valid."""
+    token: Id = b""
+    """Only in the answer to ``Lock``."""
+
+
+class Data(_Message, frozen=True):
+    """The answer to ``Read``."""
+
+    data: bytes
+
+
+Reason = Literal["busy", "fenced", "read", "write", "full", "invalid"]
+
+
+class Refusal(_Message, frozen=True):
+    """The answer to a question that failed."""
+
+    reason: Reason
+    cause: str
+
+
+Answer = State | Data | Refusal
+
+
+class Envelope(msgspec.Struct, frozen=True):
+    """The fields that every version of the protocol keeps, so that a mismatch can be reported."""
+
+    version: int
+    number: Count
+    """Grows with each request of a client. A reply repeats it, or has 0 if the request was unreadable."""
+
+
+class Request(Envelope, frozen=True, forbid_unknown_fields=True):
+    """A question from a client. Only ``Hello`` may leave the cluster id empty."""
+
+    client: Id
+    cluster: Id
+    question: Question
+
+
+class Reply(Envelope, frozen=True):
+    """An answer from a node."""
+
+    answer: Answer
+
+
+encode: Final = msgspec.msgpack.encode

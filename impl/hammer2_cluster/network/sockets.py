@@ -1,0 +1,152 @@
+"""The ZeroMQ transport, with CURVE authentication and encryption where there are keys."""
+
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from typing import Final
+
+import zmq
+from zmq.utils import z85
+from zmq.utils.monitor import parse_monitor_message
+
+from hammer2_cluster.device.device import DisconnectedError
+from hammer2_cluster.network.address import Address, Keys
+from hammer2_cluster.network.messages import MAX_MESSAGE_BYTES
+from hammer2_cluster.network.node import ServedNode
+
+MAX_FRAME_BYTES: Final = 8 * MAX_MESSAGE_BYTES
+"""A peer that announces more is disconnected before anything is buffered."""
+_QUEUED_MESSAGES: Final = 16
+_HANDSHAKE_FAILED: Final = (
+    zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL | zmq.EVENT_HANDSHAKE_FAILED_AUTH
+)
+
+
+def _socket(
+    context: "zmq.Context[zmq.Socket[bytes]]", kind: int, address: Address, keys: Keys | None
+) -> "zmq.Socket[bytes]":
+    socket = context.socket(kind)
+    socket.linger, socket.maxmsgsize, socket.ipv6 = 0, MAX_FRAME_BYTES, ":" in address.host
+    socket.sndhwm = socket.rcvhwm = _QUEUED_MESSAGES
+    socket.tcp_keepalive = 1
+    if keys is not None:
+        socket.curve_publickey, socket.curve_secretkey = keys.public, keys.secret
+    return socket
+
+
+class SocketLink:
+    """A client's link. It connects when it first sends, and again after a failure."""
+
+    def __init__(self, address: Address, keys: Keys | None = None) -> None:
+        """Prepare a link to the node at an address."""
+        self.name = str(address)
+        self._address: Final = address
+        self._keys: Final = keys
+        self._sockets: tuple[zmq.Socket[bytes], zmq.Socket[bytes]] | None = None
+        """The connection, and its monitor."""
+        self._poller = zmq.Poller()
+        self._has_connected = self._has_shaken_hands = False
+
+    def _connected(self) -> "tuple[zmq.Socket[bytes], zmq.Socket[bytes]]":
+        if self._sockets is None:
+            socket = _socket(zmq.Context.instance(), zmq.DEALER, self._address, self._keys)
+            self._sockets = socket, socket.get_monitor_socket(addr=f"inproc://monitor-{id(self)}-{time.monotonic_ns()}")
+            self._has_connected = self._has_shaken_hands = False
+            self._poller = zmq.Poller()
+            for one in self._sockets:
+                self._poller.register(one, zmq.POLLIN)
+            if self._keys is not None:
+                socket.curve_serverkey = self._keys.peer
+            socket.connect(f"tcp://{self._address}")
+        return self._sockets
+
+    def send(self, frame: bytes) -> None:
+        """See ``Link``."""
+        try:
+            with suppress(zmq.Again):  # like a lost message
+                self._connected()[0].send(frame, zmq.NOBLOCK)
+        except zmq.ZMQError as error:
+            raise self._failure(error.strerror) from None
+
+    def receive(self, seconds: float) -> bytes | None:
+        """See ``Link``."""
+        (socket, monitor), end = self._connected(), time.monotonic() + seconds
+        while ready := dict(self._poller.poll(max(0, round(1000 * (end - time.monotonic()))))):
+            if socket in ready:
+                return socket.recv()
+            event = parse_monitor_message(monitor.recv_multipart())["event"]
+            self._has_connected |= event == zmq.EVENT_CONNECTED
+            self._has_shaken_hands |= event == zmq.EVENT_HANDSHAKE_SUCCEEDED
+            if event & (_HANDSHAKE_FAILED | zmq.EVENT_DISCONNECTED | zmq.EVENT_CONNECT_RETRIED):
+                raise self._failure(self._cause())
+        return None
+
+    def _cause(self) -> str:
+        if self._has_shaken_hands:
+            return "the connection was lost"
+        if not self._has_connected:
+            return "cannot connect; start the node with 'node serve'"
+        return "the handshake failed; check that a node listens there, with the same keys as the store"
+
+    def _failure(self, cause: str) -> DisconnectedError:
+        self._disconnect(0)
+        return DisconnectedError(f"{self.name}: {cause}")
+
+    def _disconnect(self, linger_ms: int) -> None:
+        if self._sockets is not None:
+            (socket, monitor), self._sockets = self._sockets, None
+            socket.disable_monitor()
+            monitor.close(0)
+            socket.close(linger_ms)
+
+    def close(self) -> None:
+        """See ``Link``. The last message, usually an unlock, gets a moment to leave."""
+        if self._has_shaken_hands and self._sockets is not None:
+            self._sockets[0].poll(20)
+        self._disconnect(0)
+
+
+def serve(
+    node: ServedNode,
+    address: Address,
+    keys: Keys | None,
+    listening: Callable[[Address], None],
+    log: Callable[[str], None],
+    is_stopped: Callable[[], bool] = bool,
+) -> None:
+    """Answer requests until stopped. Raises DisconnectedError if the address cannot be used."""
+    with ExitStack() as stack:
+        context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+        stack.callback(context.destroy, 0)
+        socket, gate = _socket(context, zmq.ROUTER, address, keys), context.socket(zmq.REP)
+        monitor = socket.get_monitor_socket(_HANDSHAKE_FAILED)
+        stack.callback(socket.disable_monitor)
+        try:
+            if keys is not None:
+                gate.bind("inproc://zeromq.zap.01")
+                socket.curve_server, socket.zap_domain = True, b"hammer2"
+            socket.bind(f"tcp://{address}")
+        except zmq.ZMQError as error:
+            raise DisconnectedError(f"cannot listen on {address}: {zmq.strerror(error.errno)}") from None
+        listening(address._replace(port=int(socket.getsockopt_string(zmq.LAST_ENDPOINT).rpartition(":")[2])))
+        poller = zmq.Poller()
+        for one in (socket, gate, monitor):
+            poller.register(one, zmq.POLLIN)
+        while not is_stopped():
+            ready = dict(poller.poll(200))
+            if gate in ready and keys is not None:
+                _authenticate(gate, keys)
+            if monitor in ready:
+                monitor.recv_multipart()
+                log("refused a connection: the handshake failed, because of wrong keys or another protocol")
+            if socket in ready:
+                peer, *frames = socket.recv_multipart()
+                is_one = len(frames) == 1
+                socket.send_multipart((peer, node.handle(frames[0]) if is_one else node.refusal("expected one frame")))
+
+
+def _authenticate(gate: "zmq.Socket[bytes]", keys: Keys) -> None:
+    """Answer a ZAP request (ZeroMQ RFC 27): only the clients' key is admitted."""
+    version, request, *_, key = gate.recv_multipart()
+    status = (b"200", b"OK") if key == z85.decode(keys.peer) else (b"400", b"unknown key")
+    gate.send_multipart((version, request, *status, b"", b""))

@@ -1,0 +1,95 @@
+"""Lock the remote nodes of a store for one operation. A node that is not locked takes no part in it."""
+
+import time
+from collections.abc import Callable, Collection, Mapping
+from concurrent.futures import FIRST_COMPLETED, Future, wait
+from functools import partial
+from typing import Final
+
+from hammer2_cluster.device.device import BusyError
+from hammer2_cluster.device.queued import SLICE_SECONDS, QueuedDevice
+from hammer2_cluster.filesystem.directory import TimedOutError
+from hammer2_cluster.network.remote import RemoteNode
+
+STRAGGLER_SECONDS: Final = 0.5
+"""How long a mount waits for the other nodes once most are locked. Those that miss it need a resync."""
+BUSY_SECONDS: Final = 60.0
+"""How long to wait for other clients."""
+_RETRY_SECONDS: Final = 0.003
+
+
+class Turns:
+    """The locks of one client."""
+
+    def __init__(self, queues: Mapping[int, QueuedDevice]) -> None:
+        """Manage those of the queues that lead to remote nodes."""
+        self._queues: Final = queues
+        self.remote: Final = {n: it.below for n, it in queues.items() if isinstance(it.below, RemoteNode)}
+        self._asked: Final[set[int]] = set()
+        self._ticket = 0
+
+    def _lock(self, n: int, *, unchanged: bool) -> Future[None]:
+        self._asked.add(n)
+        self._ticket = self._ticket or time.time_ns()
+        return self._queues[n].call(partial(self.remote[n].lock, self._ticket, unchanged=unchanged))
+
+    def keep(self, voters: Collection[int], needed: int, poll: Callable[[], None]) -> bool:
+        """Return whether enough voters are locked and unchanged since this client's last operation.
+
+        Any other client's acknowledged write has changed one node of every majority, so the caches are then valid.
+        """
+        for queue in (self._queues[n] for n in self.remote):
+            if queue.backlog > queue.limit:
+                queue.evict("it lags behind the other nodes")
+        locks = {n: self._lock(n, unchanged=True) for n in self.remote if self._queues[n].problem is None}
+        pending = {lock for n, lock in locks.items() if n in voters}
+        granted = len({*voters} - self.remote.keys())
+        while granted < needed <= granted + len(pending):
+            poll()
+            done, pending = wait(pending, SLICE_SECONDS, FIRST_COMPLETED)
+            if any(isinstance(lock.exception(), BusyError) for lock in done):
+                return False
+            granted += sum(lock.exception() is None for lock in done)
+        return granted >= needed
+
+    def take(self, nodes: int, local: int, poll: Callable[[], None], *, patient: bool) -> None:
+        """Lock the usable remote nodes, of a store with so many nodes and local images. Raises TimedOutError.
+
+        patient: wait for all of them, because most of the nodes need not be most of the masters.
+        """
+        began, most_since = time.monotonic(), None
+        locks: dict[int, Future[None]] = {}
+        busy = [n for n in self.remote if isinstance(self._queues[n].problem, BusyError | None)]
+        while busy or not all(lock.done() for lock in locks.values()):
+            for n in busy:
+                self._queues[n].resume()
+                locks[n] = self._lock(n, unchanged=False)
+            wait([lock for lock in locks.values() if not lock.done()], SLICE_SECONDS)
+            poll()
+            now, errors = time.monotonic(), {n: lock.exception() for n, lock in locks.items() if lock.done()}
+            busy = [n for n, error in errors.items() if isinstance(error, BusyError)]
+            granted = [n for n, error in errors.items() if error is None]
+            has_most = 2 * (local + len(granted)) > nodes
+            most_since = (most_since or now) if has_most else None
+            if most_since and not patient and now > most_since + STRAGGLER_SECONDS:
+                break
+            if busy:
+                if now > began + BUSY_SECONDS:
+                    raise TimedOutError(f"timed out after {BUSY_SECONDS:g} s while another client used the nodes")
+                if not has_most:  # or two clients would wait for each other
+                    for n in granted:
+                        self._queues[n].call(partial(self.remote[n].unlock, waits=True))
+                    busy += granted
+                time.sleep(_RETRY_SECONDS)
+            elif len(errors) == len(locks):
+                return
+        for n, lock in locks.items():
+            if not lock.done():
+                self._queues[n].evict("it does not answer")
+
+    def release(self) -> None:
+        """Unlock each node after its queued writes."""
+        self._ticket = 0
+        while self._asked:
+            n = self._asked.pop()
+            self._queues[n].call(self.remote[n].unlock)

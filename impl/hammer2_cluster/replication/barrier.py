@@ -1,0 +1,60 @@
+"""Wait until the queues of a majority of the masters have really synced what the control state counts as durable."""
+
+from collections.abc import Callable
+from concurrent.futures import Future
+from typing import Final
+
+from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.device.queued import queue_of
+from hammer2_cluster.replication.control import Control
+from hammer2_cluster.replication.failures import Failures
+from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.runners.inline import MEDIA
+from hammer2_spec.protocol.state import State, majority
+
+
+class Barrier:
+    """One wait for a majority. A node without a queue is durable as soon as the control state says so."""
+
+    def __init__(self, control: Control, failures: Failures, counts: Callable[[State, int], bool]) -> None:
+        """Wait for masters for which ``counts`` holds, each up to its last sync at the time it first holds."""
+        self._control: Final = control
+        self._failures: Final = failures
+        self._counts: Final = counts
+        self._queues: Final = [queue_of(device) for device in failures.devices[: control.setup.masters]]
+        self._syncs: Final[dict[int, Future[None]]] = {}
+
+    def _votes(self) -> tuple[int, int]:
+        """Return how many masters are durable, and how many are still syncing."""
+        durable = pending = 0
+        for n, queue in enumerate(self._queues):
+            if not self._counts(self._control.state, n):
+                self._syncs.pop(n, None)
+            elif queue is None:
+                durable += 1
+            else:
+                if (sync := self._syncs.get(n)) is None:
+                    sync = self._syncs[n] = queue.last_sync
+                    queue.send()
+                if not sync.done():
+                    pending += 1
+                elif sync.exception() is None and self._counts(self._control.state, n):  # it may have been remounted
+                    durable += 1
+        return durable, pending
+
+    async def reached(self, on: FrontEnd, root: Cluster, ticks: int) -> bool:
+        """Return whether a majority became durable within so many ticks. Raises Cancelled."""
+        if not any(self._queues):
+            return True
+        needed, masters = majority(self._control.setup), self._control.setup.masters
+
+        def is_decided() -> bool:
+            durable, pending = self._votes()
+            return durable >= needed or durable + pending + sum(n < masters for n in root.late()) < needed
+
+        if not is_decided():
+            with on.at_most(ticks):
+                await on.wait(is_decided, MEDIA)
+        is_reached = self._votes()[0] >= needed
+        self._failures.evict_failed_queues()
+        return is_reached

@@ -1,0 +1,70 @@
+"""``hammer2-cluster node``: serve one node of a store over the network."""
+
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Final
+
+import click
+
+from hammer2_oracle.terminal.ending import Ending
+from hammer2_oracle.terminal.options import complain
+from hammer2_oracle.terminal.status import Status
+
+FIRST_PORT: Final = 7400
+
+keys_option = click.option(
+    "--keys", type=click.Path(path_type=Path), metavar="DIR", help="Keys from 'node keys'; required beyond loopback."
+)
+
+
+@click.group
+def node() -> None:
+    """Serve one node of a store over the network. 'store attach' tells a store where the node is."""
+
+
+@node.command
+@click.argument("image", type=click.Path(path_type=Path))
+@click.option(
+    "--listen",
+    metavar="HOST:PORT",
+    help=f"The address; port 0 picks a free one.  [default: 127.0.0.1, port {FIRST_PORT} plus the node's number]",
+)
+@keys_option
+def serve(image: Path, listen: str | None, keys: Path | None) -> Status:
+    """Serve an image from 'store init' until Ctrl-C. Prints the address once it is listening."""
+    from hammer2_cluster.device.device import DeviceError
+    from hammer2_cluster.device.file import FileDevice
+    from hammer2_cluster.network import sockets
+    from hammer2_cluster.network.address import Address, load_keys
+    from hammer2_cluster.network.node import ServedNode
+    from hammer2_cluster.store.volume_header import BadVolumeError
+
+    try:
+        address = Address.parse(str(FIRST_PORT) if listen is None else listen)
+        own_keys = load_keys(keys, "node", address)
+        with closing(FileDevice(image)) as device, closing(ServedNode(device)) as served, suppress(KeyboardInterrupt):
+            if listen is None:
+                address = address._replace(port=FIRST_PORT + served.number)
+
+            def listening(bound: Address) -> None:
+                click.echo(f"node {served.number} is listening on {bound}")
+
+            sockets.serve(served, address, own_keys, listening, complain)
+    except BadVolumeError as error:
+        raise Ending(Status.BAD_INPUT, f"{image}: {error}") from None
+    except (ValueError, DeviceError) as error:
+        raise Ending(Status.BAD_INPUT, str(error)) from None
+    return Status.AGREE
+
+
+@node.command("keys")
+@click.argument("directory", metavar="DIR", type=click.Path(path_type=Path))
+def make_keys(directory: Path) -> Status:
+    """Make the keys that authenticate and encrypt connections.
+
+    A node needs node.secret and both public keys. A client needs client.secret and both public keys.
+    """
+    from hammer2_cluster.network import address
+
+    address.make_keys(directory)
+    return Status.AGREE
