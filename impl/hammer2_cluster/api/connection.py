@@ -111,13 +111,17 @@ class Connection:
     @contextmanager
     def writing_through(self) -> Iterator[None]:
         """Bypass the caches and wait for every node, so that a repair judges the media themselves."""
-        self._writes_through = True
+        before = self._writes_through
+        self._write_through(True)
         try:
             yield
         finally:
-            self._writes_through = False
-            for queue in self._queues.values():
-                queue.writes_through = False
+            self._write_through(before)
+
+    def _write_through(self, is_on: bool) -> None:
+        self._writes_through = is_on
+        for queue in self._queues.values():
+            queue.writes_through = is_on
 
     @contextmanager
     def operation(self) -> Iterator[None]:
@@ -220,9 +224,10 @@ class Connection:
             causes = self._causes() or str(error)
             self.take_notes()
             if not self._needs_all and (failed := [n for n, queue in self._queues.items() if queue.problem]):
-                self._needs_all = True  # a node that was evicted earlier may be needed now
+                self._needs_all = True  # an evicted node may be needed now, and one that cannot write can still be read
                 self._remount(failed)
-                self._with_quorum(operation, may_scrub=may_scrub)
+                with self.writing_through():
+                    self._with_quorum(operation, may_scrub=may_scrub)
             elif may_scrub and (damage or not volumes) and self.scrub():
                 self._with_quorum(operation, may_scrub=False)
             elif damage:

@@ -21,6 +21,18 @@ def _fits(copy: Chain) -> bool:
     return 0 <= (copy.key or 0) <= TOP and 0 <= copy.tid <= TOP
 
 
+def _is_consistent(state: Xop) -> bool:
+    if not len(state.slots) == len(state.queues) == len(state.taken) == len(state.running):
+        return False
+    return all(0 <= taken <= len(queue) for taken, queue in zip(state.taken, state.queues, strict=True))
+
+
+def _holds_valid_chains(state: Xop) -> bool:
+    """Check the range of keys: collect would never get past one above TOP."""
+    queued = (entry for taken, queue in zip(state.taken, state.queues, strict=False) for entry in queue[taken:])
+    return all(_fits(it.chain) for it in state.slots) and all(_fits(it.chain) for it in queued)
+
+
 def _meets_the_specification(call: Call, repairs: Repairs, result: Result) -> bool:
     promised = PROPERTIES if repairs == REPAIRED else (success_needs_a_quorum,)
     return not assumed(call) or all(holds(call, result) for holds in promised)
@@ -34,6 +46,7 @@ def check(call: Call, repairs: Repairs = UPSTREAM) -> Result:
     return cluster_check.check(call, repairs)
 
 
+@icontract.require(_is_consistent)
 @icontract.require(lambda state, slot, entry: 0 <= slot < len(state.slots) and _fits(entry.chain))
 @icontract.ensure(lambda state, slot, result: result.queues[slot][:-1] == state.queues[slot])
 def feed(state: Xop, slot: int, entry: Entry) -> Xop:
@@ -41,6 +54,9 @@ def feed(state: Xop, slot: int, entry: Entry) -> Xop:
     return xop.feed(state, slot, entry)
 
 
+@icontract.require(_holds_valid_chains)
+@icontract.require(_is_consistent)
+@icontract.require(lambda state, repairs: 0 <= state.cursor <= TOP + repairs.top_key)
 @icontract.require(lambda mode: mode in (NOWAIT, NOWAIT | WAITALL))
 @icontract.ensure(lambda state, result: result.cursor >= state.cursor)
 @icontract.ensure(lambda state, result: result.answer.code != OK or result.answer.key >= state.cursor)

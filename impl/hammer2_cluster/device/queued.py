@@ -49,7 +49,8 @@ class Batching(Protocol):
 class _Item:
     step: Write | Sync | Callable[[], object]
     done: "Future[Any] | None" = None
-    is_read: bool = False
+    is_awaited: bool = False
+    """Its caller gets any error, so the queue need not fail unless the device is gone."""
 
     @property
     def cost(self) -> int:
@@ -89,7 +90,7 @@ class QueuedDevice:
         self.has_lost_writes = False
         self.last_sync = _finished()
         self.writes_through = False
-        """Bypass the cache, and wait for every sync. Repair needs to see the medium itself."""
+        """Bypass the cache, and wait for every call. Repair needs to see the medium itself."""
         self.is_spare: Callable[[], bool] = lambda: False
         """Whether the other nodes form a quorum that keeps up."""
         self.poll: Callable[[], None] = lambda: None
@@ -147,18 +148,21 @@ class QueuedDevice:
             self._wait(lambda: self.backlog < self.limit, lambda: True, "it lags behind the other nodes")
             block = bytes(data)
             self._writes += 1
-            self._cache.put(offset, block)
-            self._append(_Item(Write(offset, block)))
+            if self.writes_through:
+                self._perform_now(Write(offset, block))
+            else:
+                self._cache.put(offset, block)
+                self._append(_Item(Write(offset, block)))
 
     async def sync(self) -> None:
         """Queue a sync, whose result ``last_sync`` will hold."""
         with self._changed:
             self._require_usable()
-            self.last_sync = done = Future()
-            self._append(_Item(Sync(), done))
             if self.writes_through:
-                self._wait(done.done)
-                done.result()
+                self._perform_now(Sync())
+            else:
+                self.last_sync = Future()
+                self._append(_Item(Sync(), self.last_sync))
 
     def close(self) -> None:
         """Stop the worker, and close the device. A hung device is closed when its call returns."""
@@ -250,9 +254,16 @@ class QueuedDevice:
         elif len(self._items) == 1:
             self._work.notify()
 
+    def _perform_now(self, step: Write | Sync) -> None:
+        self._cache.clear()
+        self._wait(lambda: not self.backlog)
+        self._append(_Item(step, done := Future[None](), is_awaited=True))
+        self._wait(done.done)
+        done.result()
+
     def _overtake(self, read: Callable[[], bytes]) -> "Future[bytes]":
         """Queue a read ahead of the writes, but behind any call, which may take the node's lock."""
-        item = _Item(read, done := Future[bytes](), is_read=True)
+        item = _Item(read, done := Future[bytes](), is_awaited=True)
         self._items.insert(max((i + 1 for i, it in enumerate(self._items) if callable(it.step)), default=0), item)
         self.backlog += item.cost
         return done
@@ -271,7 +282,7 @@ class QueuedDevice:
         self.has_lost_writes = True
         for item in (*self._running, *self._items):
             if item.done is not None and not item.done.done():
-                item.done.set_exception(DisconnectedError(str(error)) if item.is_read else error)
+                item.done.set_exception(DisconnectedError(str(error)) if item.is_awaited else error)
         self.backlog -= sum(item.cost for item in self._items)
         self._items.clear()
         self._changed.notify_all()
@@ -308,8 +319,7 @@ class QueuedDevice:
         except Exception as error:  # noqa: BLE001 - it goes to the caller, and must not end the worker
             failure = error
         with self._changed:
-            is_bad_block = batch[0].is_read and not isinstance(failure, DisconnectedError)
-            if failure is not None and not is_bad_block:
+            if failure is not None and (isinstance(failure, DisconnectedError) or not batch[0].is_awaited):
                 self._fail(failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}"))
             self._running, self._is_hung = [], False
             self.backlog -= sum(item.cost for item in batch)
@@ -320,7 +330,7 @@ class QueuedDevice:
                 else:
                     done.set_exception(failure)
             self._changed.notify_all()
-        if failure is not None or (waited_for and not batch[0].is_read):
+        if failure is not None or (waited_for and not batch[0].is_awaited):
             self.progressed()
         return True
 
