@@ -10,6 +10,7 @@ from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.replication.engine import GRACE_TICKS, Client, Engine, Result, Served
 from hammer2_cluster.replication.resync import sessions_by_epoch
+from hammer2_cluster.replication.soft import SoftMember
 from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_spec.protocol.resynchronization import target_tid
 
@@ -36,6 +37,8 @@ class Service(Engine[Threads]):
         super().__init__(
             self.threads, devices, clients=clients, grace=grace, faults=faults, trouble=trouble, label=label
         )
+        self.soft: Final = {n: SoftMember(self, n) for n in self.soft_types}
+        """The soft masters and soft slaves, by node."""
 
     def wait_for_nodes(self, seconds: float, progress: Callable[[], None] = lambda: None) -> list[int]:
         """Wait until all nodes are in step that are not away, as a session says: some client must have written.

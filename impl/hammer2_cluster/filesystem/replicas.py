@@ -14,7 +14,7 @@ from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.chain import table_in
 from hammer2_cluster.store.chains import dirhash
 from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.volume import Volume, entries_in
+from hammer2_cluster.store.volume import Volume, table_of
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, DIRHASH_VISIBLE, KEY_MAX, BrefType
 
 Copies = dict[int, Entry]
@@ -118,9 +118,8 @@ class Replicas:
             if not block.is_good:
                 unread.append((first, last) if table is top else (table.key, table.last))
                 continue
-            for entry in entries_in(table.type, block.data):
-                if entry.key <= last and first <= entry.last:
-                    (tables if entry.type == BrefType.INDIRECT else entries).append(entry)
+            for entry in table_of(table.type, block.data).between(first, last):
+                (tables if entry.type == BrefType.INDIRECT else entries).append(entry)
         return entries, unread
 
     async def roots(self, super_roots: Mapping[int, Entry]) -> dict[int, Copies]:

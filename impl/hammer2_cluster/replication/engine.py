@@ -40,7 +40,7 @@ from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.lineage import Receipt, read_receipt
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.members import NOT_THERE, in_one_line
-from hammer2_cluster.store.promises import EPOCH_BITS, read_promise
+from hammer2_cluster.store.promises import EPOCH_BITS, SOFT_WRITE, read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_cluster.store.write_digest import Journal
@@ -53,6 +53,7 @@ Result = TypeVar("Result")
 Scheduler = TypeVar("Scheduler", bound=Threads | Inline)
 GRACE_TICKS: Final = 200
 """What a node may take to answer before it is done without."""
+DIVERGED: Final = "it is a soft master with writes of its own"
 
 
 class _Opened(NamedTuple):
@@ -136,6 +137,10 @@ class Engine(Generic[Scheduler]):
         for n, why in enumerate(trouble):
             self.trouble[n] = why or self.trouble[n]
         self.chains: Final = StoredChains([None] * len(devices))
+        self.soft_types: Final[dict[int, int]] = {}
+        """The type of each soft member. The protocol treats them as slaves."""
+        self.diverged: Final[set[int]] = set()
+        """Soft masters with writes of their own."""
         self._successors: Final = Successors()
         self._label: Final = label
         try:
@@ -160,7 +165,7 @@ class Engine(Generic[Scheduler]):
         self.failures = Failures(
             self.control, shared, self.chains, root, inode, self._spoil, self.devices, self._successors
         )
-        self.failures.evidence = self._evidence
+        self.failures.evidence, self.failures.excluded = self._evidence, self.diverged
         for n, why in enumerate(self.trouble):
             if why:
                 self.failures.away.add(n)
@@ -233,9 +238,11 @@ class Engine(Generic[Scheduler]):
         for n, (chain, media) in (await self._at_nodes(on, roots, take)).items():
             root.array[n].chain = chain  # not of a node that answers too late: it will be mounted anew
             self._successors.learn(roots[n].mirror_tid, media)
-        for n in roots:
-            if self._successors.has_replaced(opened[n].volume):
-                self.trouble[n] = OLD_MEDIUM
+        for n, one in roots.items():
+            if n in self.soft_types and one.mirror_tid & SOFT_WRITE:
+                self.diverged.add(n)
+            if n in self.diverged or self._successors.has_replaced(opened[n].volume):
+                self.trouble[n] = DIVERGED if n in self.diverged else OLD_MEDIUM
                 self.runner.disconnect(n)
                 self.chains.volumes[n] = root.array[n].chain = None
         self._evidence = examine(
@@ -252,7 +259,9 @@ class Engine(Generic[Scheduler]):
         """The PFS as its newest root describes it. Raises UnavailableError unless masters come first."""
         types = [PfsType.MASTER if n < nmasters else PfsType.SLAVE for n in range(len(self.devices))]
         for n, root in roots.items():
-            if root.inode.pfs_type != types[n]:
+            if n >= nmasters and root.inode.pfs_type in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
+                self.soft_types[n] = root.inode.pfs_type
+            elif root.inode.pfs_type != types[n]:
                 raise UnavailableError(f"node {n} is of another type than its place says: masters come first")
         return Pfs(0, types + [PfsType.NONE] * (MAXCLUSTER - len(types)), nmasters)
 
@@ -334,6 +343,12 @@ class Engine(Generic[Scheduler]):
                 raise TimedOutError(f"timed out after {how.ticks * TICK_SECONDS:g} s; allow more time") from error
             raise
 
+    def leave_protocol(self, n: int) -> None:
+        """Stop all replication to and from a soft master, which is about to write on its own."""
+        self.diverged.add(n)
+        self.trouble[n] = DIVERGED
+        self.failures.disconnected(n)
+
     def has_quorum(self) -> bool:
         """Return whether a majority of the masters is connected and holds a version."""
         masters = self.control.state.nodes[: self.control.setup.masters]
@@ -385,7 +400,7 @@ class Engine(Generic[Scheduler]):
 
     def why(self, n: int) -> str:
         """Why a node is not in step: what the last attempt to bring it there met, or else what it has missed."""
-        if self.watchers[n].trouble:
+        if self.watchers[n].trouble and n not in self.diverged:
             return self.watchers[n].trouble
         if self.trouble[n] and not self.failures.is_mounted(n):
             return self.trouble[n]

@@ -6,7 +6,7 @@ whole: it is flushed no more, what is dirty in its memory is thrown away, and it
 they are; it is mounted anew as of its media, and its root is queued.
 """
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import replace
 from enum import Enum
 from typing import Final
@@ -123,6 +123,8 @@ class Failures:
         """The points below which elements of a node could not be read, whatever their tids say."""
         self.away: Final[set[int]] = set()
         """Nodes that nobody tries to reach before it is said that they are there again (L1383-1385, L1431-1433)."""
+        self.excluded: Collection[int] = set()
+        """Nodes that stay away for good."""
         self.making_room: Final[list[int]] = []
         """Nodes that give up a snapshot, one after the other."""
         self.evidence = Evidence()
@@ -207,7 +209,8 @@ class Failures:
 
     def returned(self, n: int) -> None:
         """A node that was away is there again: it is worth trying."""
-        self.away.discard(n)
+        if n not in self.excluded:
+            self.away.discard(n)
         self.another_chance()
 
     def another_chance(self) -> None:
@@ -225,7 +228,7 @@ class Failures:
         Raises BadVolumeError, DeviceError, UnavailableError.
         """
         device, node, was_away = self.devices[n], self._shared.nodes[n], n in self.away
-        if device is None:
+        if device is None or n in self.excluded:
             raise UnavailableError(f"node {n} is not there")
         while node.is_busy:
             one_tick = node.clock() + 1

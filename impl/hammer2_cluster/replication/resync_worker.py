@@ -37,7 +37,7 @@ class SynchronizationThread:
         """Why the last attempt failed."""
         self.has_given_up = False
         """Whether it does nothing before something happens elsewhere."""
-        self._is_at_work = False
+        self.is_at_work = False
         self._resync: Final = resync
         self._on: Final = resync.on
         self._target: Final = resync.target
@@ -47,7 +47,7 @@ class SynchronizationThread:
     @property
     def is_idle(self) -> bool:
         """Whether nothing will happen here before something has happened elsewhere."""
-        return self.has_given_up or not (self._is_at_work or self._may_go_on())
+        return self.has_given_up or not (self.is_at_work or self._may_go_on())
 
     @property
     def progress(self) -> Progress:
@@ -69,9 +69,9 @@ class SynchronizationThread:
     async def _watch(self) -> None:
         failed = 0
         while True:
-            self._is_at_work = False
+            self.is_at_work = False
             await self._on.wait(self._may_go_on, f"a failure of node {self._target}")
-            self._is_at_work = True
+            self.is_at_work = True
             removed = len(self._resync.removed_snapshots)
             try:
                 await self._synchronize()
@@ -80,7 +80,7 @@ class SynchronizationThread:
                 has_more_room = len(self._resync.removed_snapshots) > removed
                 self.trouble, failed = str(error), 0 if has_more_room else failed + 1
                 if failed >= ATTEMPTS:
-                    before, self.has_given_up = self._what_happened(), True
+                    before, self.has_given_up, self.is_at_work = self._what_happened(), True, False
                     with self._on.at_most(self._rest):
                         await self._on.wait(partial(self._is_news, before), f"another chance for node {self._target}")
                     self.has_given_up = False

@@ -334,7 +334,7 @@ class FrontEnd:
             self._nodes.overrun(n)
 
     def _remember(self, *clusters: Cluster) -> None:
-        if len(self._known) > 256:
+        if len(self._known) > 32:
             self._known = {n: known for n, known in self._known.items() if known.refs > 0 or known.late()}
         for cluster in clusters:
             self._known[cluster.id] = cluster

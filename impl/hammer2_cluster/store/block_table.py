@@ -5,8 +5,9 @@ A table is a view that reads and writes the bytes of its block directly.
 
 import struct
 from collections.abc import Iterator
+from itertools import takewhile
 
-from hammer2_cluster.store.blockref import KEY_AT, KEYBITS_AT, Entry, last_key, pack, unpack
+from hammer2_cluster.store.blockref import KEY_AT, KEYBITS_AT, Entry, data_offs, last_key, pack, unpack, unpack_all
 from hammer2_spec.vocabulary import BLOCKREF_BYTES
 
 _KEY = struct.Struct("<Q")
@@ -34,8 +35,16 @@ class BlockTable:
         return unpack(self._data, self._at(index))
 
     def __iter__(self) -> Iterator[Entry]:
-        for index in range(len(self)):
-            yield self[index]
+        return unpack_all(self._data[self._start : self._at(len(self))])
+
+    def references(self) -> list[int]:
+        """Return the media offset of each entry."""
+        return data_offs(self._data[self._start : self._at(len(self))])
+
+    def between(self, first: int, last: int) -> Iterator[Entry]:
+        """Yield the entries that overlap a range of keys."""
+        rest = unpack_all(self._data[self._at(self.first_from(first)) : self._at(len(self))])
+        return takewhile(lambda entry: entry.key <= last, rest)
 
     def first_from(self, key: int) -> int:
         """Return the index of the first entry that ends at or after ``key``, or len(self)."""

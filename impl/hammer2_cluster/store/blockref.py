@@ -1,6 +1,7 @@
 """The 64-byte block table entry, with the fields of hammer2_blockref."""
 
 import struct
+from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import slow_contracts
@@ -9,6 +10,8 @@ from hammer2_spec.vocabulary import BLOCKREF_BYTES, OFF_MASK_RADIX
 
 _FIELDS: Final = struct.Struct("<6B2x4Q24s")
 assert _FIELDS.size == BLOCKREF_BYTES  # noqa: S101 - the format must match the constant
+
+_DATA_OFF: Final = struct.Struct("<32xQ24x")
 
 KEYBITS_AT: Final = 3
 KEY_AT: Final = 8
@@ -99,3 +102,13 @@ def pack(entry: Entry) -> bytes:
 def unpack(table: bytes | bytearray, offset: int) -> Entry:
     """Parse the entry at an offset."""
     return Entry(*_FIELDS.unpack_from(table, offset))
+
+
+def unpack_all(entries: bytes | bytearray) -> Iterator[Entry]:
+    """Parse consecutive entries."""
+    return map(Entry._make, _FIELDS.iter_unpack(entries))
+
+
+def data_offs(entries: bytes | bytearray) -> list[int]:
+    """Return the media offsets in consecutive entries."""
+    return [data_off for (data_off,) in _DATA_OFF.iter_unpack(entries)]

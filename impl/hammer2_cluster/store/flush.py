@@ -13,7 +13,7 @@ from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.check_codes import check_code
 from hammer2_cluster.store.deletion import delete, destroy
 from hammer2_cluster.store.modification import clear, modify
-from hammer2_cluster.store.volume import Volume, entries_in, parent_of
+from hammer2_cluster.store.volume import Volume, parent_of, table_of
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, OFF_MASK, SET_COUNT, BrefType, ChainFlag, Delete, Error, Resolve
 
@@ -112,8 +112,8 @@ async def _write(chain: StoredChain, tid: int) -> None:
             raise ReadError(f"{chain.name} is modified and has no content")
         chain.check = check_code(chain.bref.methods, content)
         await volume.device.write(chain.entry().offset, content)
-        for entry in entries_in(chain.bref.type, content):
-            volume.freemap.hold(entry.data_off)
+        for data_off in table_of(chain.bref.type, content).references():
+            volume.freemap.hold(data_off)
     volume.holding.add(chain.bref.data_off)
     volume.buffered.pop(chain.id, None)
     chain.buffer = None
@@ -263,21 +263,21 @@ async def _count(volume: Volume, before: list[Entry]) -> None:
         freemap.give_back(entry.data_off)
         dead.append(entry)
     while dead:
-        entry = dead.pop()
-        dead.extend(below for below in await _entries_below(volume, entry) if freemap.release(below.data_off))
+        table = await _table_below(volume, dead.pop())
+        dead.extend(table[i] for i, data_off in enumerate(table.references()) if freemap.release(data_off))
     volume.tables.clear()
     volume.holding.clear()
     volume.dying.clear()
 
 
-async def _entries_below(volume: Volume, entry: Entry) -> list[Entry]:
+async def _table_below(volume: Volume, entry: Entry) -> BlockTable:
     """Return the entries of a freed block. If it is damaged, its subtree leaks, which fsck reports."""
     content: bytes | bytearray | None = volume.tables.get(entry.data_off & OFF_MASK)
     if content is None and entry.type in (BrefType.INODE, BrefType.INDIRECT):
         try:
             content, error = await volume.read(entry)
         except ReadError:
-            return []
+            error = Error.IO
         if error is not Error.NONE:
-            return []
-    return [] if content is None else entries_in(entry.type, content)
+            content = None
+    return BlockTable(b"", 0, 0) if content is None else table_of(entry.type, content)

@@ -148,12 +148,15 @@ class Freemap:
 
     def count(self, data_off: int) -> int:
         """Return an extent's reference count."""
-        return self.counts[offset_of(data_off) // UNIT_BYTES]
+        return self.counts[data_off // UNIT_BYTES]
 
     def _set(self, data_off: int, count: int) -> None:
-        units = units_of(data_off)
-        self.counts[units] = bytes((count,)) * (units.stop - units.start)
-        self._touched.add(offset_of(data_off) // ZONE_BYTES)
+        if data_off & OFF_MASK_RADIX == _RADIX_OF_UNIT:  # an inode: every flush counts all those of a directory block
+            self.counts[data_off // UNIT_BYTES] = count
+        else:
+            units = units_of(data_off)
+            self.counts[units] = bytes((count,)) * (units.stop - units.start)
+        self._touched.add(data_off // ZONE_BYTES)
 
     def hold(self, data_off: int) -> None:
         """Add a reference to an extent. Raises FullError at MOST_REFERENCES, which limits the number of snapshots."""

@@ -18,6 +18,8 @@ _MAGIC: Final = b"H2PROMIS"
 _EPOCH_BYTES: Final = 8
 EPOCH_BITS: Final = 32
 """A stored tid is its session's epoch followed by this many bits of sequence number."""
+SOFT_WRITE: Final = 1 << 31
+"""Set in the sequence number of a soft master that has writes of its own, so the mark is atomic with them."""
 
 
 async def read_promise(device: Device) -> int:

@@ -7,6 +7,7 @@ from typing import Final
 from hammer2_cluster.core.objects import Blockref, Pfs
 from hammer2_cluster.core.waiting import NeverWaits, Waiting
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DeviceError, FullError, ReadError, WriteError
+from hammer2_cluster.store.block_table import BlockTable
 from hammer2_cluster.store.blockref import Entry, bref_of, size_of
 from hammer2_cluster.store.chain import StoredChain, table_in
 from hammer2_cluster.store.check_codes import check_code, matches
@@ -311,8 +312,13 @@ def parent_of(chain: StoredChain) -> StoredChain | None:
     return parent
 
 
+def table_of(kind: int, content: bytes | bytearray) -> BlockTable:
+    """Return a block's table, which is empty for data and for an inode with embedded data."""
+    if kind not in (BrefType.INODE, BrefType.INDIRECT) or (kind == BrefType.INODE and is_direct(content)):
+        return BlockTable(b"", 0, 0)
+    return table_in(kind, content)
+
+
 def entries_in(kind: int, content: bytes | bytearray) -> list[Entry]:
     """Return the entries of a block's table, if it has one."""
-    if kind not in (BrefType.INODE, BrefType.INDIRECT) or (kind == BrefType.INODE and is_direct(content)):
-        return []
-    return list(table_in(kind, content))
+    return [*table_of(kind, content)]

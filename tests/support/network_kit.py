@@ -1,0 +1,96 @@
+"""Slow devices, simulated networks and node processes for tests."""
+
+import threading
+import time
+from contextlib import ExitStack, closing, contextmanager
+from random import Random
+
+from hammer2_cluster.api.cluster import Cluster
+from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.media import Devices, Opened
+from hammer2_cluster.device.queued import QueuedDevice
+from hammer2_cluster.network.node import ServedNode
+from hammer2_cluster.network.remote import RemoteNode
+from hammer2_cluster.network.simulated import SimulatedLink
+from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.volume_header import generations
+
+
+class GatedDevice:
+    """A device that blocks while ``open`` is clear."""
+
+    def __init__(self, below):
+        self.below, self.size, self.open = below, below.size, threading.Event()
+        self.open.set()
+
+    async def read(self, offset, length):
+        self.open.wait()
+        return await self.below.read(offset, length)
+
+    async def write(self, offset, data):
+        self.open.wait()
+        await self.below.write(offset, data)
+
+    async def sync(self):
+        self.open.wait()
+        await self.below.sync()
+
+    def close(self):
+        pass
+
+
+class Queued(Devices):
+    """Devices behind queues, as a directory opens its images."""
+
+    def __init__(self, devices, ports=None):
+        super().__init__(devices)
+        self.ports = ports or (lambda: self.devices)
+
+    @contextmanager
+    def open(self):
+        with ExitStack() as stack:
+            ports = enumerate(self.ports())
+            self.queues = [stack.enter_context(closing(QueuedDevice(it, f"disk {n}"))) for n, it in ports]
+            yield Opened([*self.queues], [""] * len(self.queues))
+
+
+class _LockedNode(ServedNode):
+    """Several clients' workers call it, where a server has one thread."""
+
+    def __init__(self, device, clock):
+        super().__init__(device, clock)
+        self._mutex = threading.Lock()
+
+    def handle(self, frame):
+        with self._mutex:
+            return super().handle(frame)
+
+
+class Network:
+    """Nodes in this process. Leases run out ``speed`` times as fast."""
+
+    def __init__(self, devices, seed=0, speed=1):
+        self.devices, self.speed, self.chance = devices, speed, Random(seed)
+        self.cluster_id = at_once(generations(devices[0])).newest.clid
+        self.nodes = [None] * len(devices)
+        for n in range(len(devices)):
+            self.restart(n)
+
+    def restart(self, n):
+        self.nodes[n] = _LockedNode(self.devices[n], lambda: self.speed * time.monotonic())
+
+    def client(self, fault_rate=0):
+        """Return a cluster, and its link to each node."""
+        links = [
+            SimulatedLink(lambda n=n: self.nodes[n], Random(self.chance.random()), fault_rate)
+            for n in range(len(self.nodes))
+        ]
+        media = Queued(self.devices, lambda: [RemoteNode(link, self.cluster_id) for link in links])
+        return Cluster(Connection(media), timeout=120), links
+
+
+def eventually(condition, seconds=120):
+    end = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < end, "the condition never held"
+        time.sleep(0.01)
