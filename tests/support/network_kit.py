@@ -55,15 +55,14 @@ class Queued(Devices):
 
 
 class _LockedNode(ServedNode):
-    """Several clients' workers call it, where a server has one thread."""
+    """Several clients' workers call it, where a server has one thread. Once restarted, it refuses everything."""
 
-    def __init__(self, device, clock):
-        super().__init__(device, clock)
-        self._mutex = threading.Lock()
+    mutex = threading.RLock()
+    is_dead = False
 
     def handle(self, frame):
-        with self._mutex:
-            return super().handle(frame)
+        with self.mutex:
+            return self.refusal("restarted") if self.is_dead else super().handle(frame)
 
 
 class Network:
@@ -77,7 +76,10 @@ class Network:
             self.restart(n)
 
     def restart(self, n):
-        self.nodes[n] = _LockedNode(self.devices[n], lambda: self.speed * time.monotonic())
+        with _LockedNode.mutex:
+            if self.nodes[n] is not None:
+                self.nodes[n].is_dead = True
+            self.nodes[n] = _LockedNode(self.devices[n], lambda: self.speed * time.monotonic())
 
     def client(self, fault_rate=0):
         """Return a cluster, and its link to each node."""

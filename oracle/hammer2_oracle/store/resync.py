@@ -64,7 +64,7 @@ def progress(service: Service) -> Iterator[Callable[[], None]]:
 
 
 def _in_words(node: Node) -> str:
-    state = "in step" if node.in_step else f"not in step: {node.why}"
+    state = "in sync" if node.in_step else f"not in sync: {node.why}"
     room = f"; snapshots removed to make room: {', '.join(node.removed_snapshots)}" if node.removed_snapshots else ""
     counts = f"{node.copied} blocks copied, {node.removed} removed, {node.skipped} skipped"
     return f"node {node.node}: {state}, {counts}{room}"

@@ -213,7 +213,7 @@ def test_a_node_that_lost_headers_stays_out_until_it_is_replaced(store: Path, ne
     assert (result.exit_code, result.stderr) == (0, f"hammer2-cluster: node 1 takes no part: {doubt}\n")
     assert run("get", store, "a").stdout_bytes == b"newer"
     result = run("resync", store)
-    assert (result.exit_code, result.stdout.splitlines()[1].startswith(f"node 1: not in step: {doubt}")) == (1, True)
+    assert (result.exit_code, result.stdout.splitlines()[1].startswith(f"node 1: not in sync: {doubt}")) == (1, True)
     assert run("replace", store, "1").exit_code == 0
     assert run("fsck", store).exit_code == 0
     assert len({node["tid"] for node in json.loads(good("status", store, "--json"))["nodes"][:3]}) == 1

@@ -68,7 +68,7 @@ def test_a_store_goes_on_through_a_failure_says_what_it_went_without_and_gets_ov
     good("reconnect", store, "1")
     result = run("resync", store)
     assert result.exit_code == 0, result.output
-    assert "node 1: in step, 1 blocks copied, 0 removed, 1 skipped" in result.stdout
+    assert "node 1: in sync, 1 blocks copied, 0 removed, 1 skipped" in result.stdout
     said = status(store)
     assert said["queue"] == []
     assert {node["tid"] for node in said["nodes"]} == {said["quorum"]["tid"]}
@@ -157,8 +157,8 @@ def test_on_a_terminal_a_resynchronization_shows_how_far_it_is(store: Path) -> N
     both.close()
     good("reconnect", store, "1")
     shown, printed = shown_on_a_terminal([str(COMMAND), "store", "resync", str(store)])
-    assert re.search(r"node 1: not in step: .*, [1-9]\d* blocks copied", shown)
-    assert "node 1: in step, 300 blocks copied" in printed
+    assert re.search(r"node 1: not in sync: .*, [1-9]\d* blocks copied", shown)
+    assert "node 1: in sync, 300 blocks copied" in printed
 
 
 def test_a_node_that_does_not_get_there_is_named_with_the_reason(store: Path) -> None:
@@ -166,7 +166,7 @@ def test_a_node_that_does_not_get_there_is_named_with_the_reason(store: Path) ->
     run("put", store, "-", "more", stdin=b"x")
     result = run("resync", store)
     assert result.exit_code == 1
-    assert "node 1: not in step: " in result.stdout
+    assert "node 1: not in sync: " in result.stdout
     assert "write error" in result.stdout
 
 
@@ -246,7 +246,7 @@ def test_what_a_node_could_not_read_is_queued_and_copied_to_it_anew(store: Path,
     good("fail", store, "2", "--how", "disconnect")
     result = run("resync", store)
     assert result.exit_code == 1, "a majority needs both"
-    assert "node 2: not in step: disconnected" in result.stdout
+    assert "node 2: not in sync: disconnected" in result.stdout
     good("reconnect", store, "2")
     good("resync", store)
     assert is_sound(store)

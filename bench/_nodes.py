@@ -1,0 +1,90 @@
+"""Node processes on loopback, and proxies that cut the links to them."""
+
+import signal
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+import hammer2_cluster
+
+
+class NodeProcess:
+    """One ``node serve``, which keeps its address across restarts."""
+
+    def __init__(self, image: Path, *options: str) -> None:
+        self._command = [sys.executable, "-m", "hammer2_oracle", "node", "serve", str(image), *options]
+        self.address = "127.0.0.1:0"
+        self.start()
+
+    def start(self) -> None:
+        """Start the process, and wait until it listens."""
+        self.process = subprocess.Popen([*self._command, "--listen", self.address], stdout=subprocess.PIPE, text=True)
+        with self.process.stdout or sys.stdin as output:
+            self.address = output.readline().split()[-1]
+
+    def kill(self) -> None:
+        """End the process with SIGKILL."""
+        self.process.send_signal(signal.SIGKILL)
+        self.process.wait()
+
+
+@contextmanager
+def served(directory: Path, size: int = 64 << 20, keys: Path | None = None) -> Iterator[list[NodeProcess]]:
+    """Create a store of three masters, and serve and attach each."""
+    hammer2_cluster.create(directory, size=size).close()
+    with ExitStack() as stack:
+        nodes = []
+        for n in range(3):
+            nodes.append(NodeProcess(directory / f"{n}.img", *(("--keys", str(keys)) if keys else ())))
+            stack.callback(nodes[n].kill)
+            hammer2_cluster.attach(directory, n, nodes[n].address, keys=keys)
+        yield nodes
+
+
+class Proxy:
+    """Forwards TCP connections. While a direction's event is clear, its bytes are held back, as in a partition."""
+
+    def __init__(self, target: str) -> None:
+        self._target = "127.0.0.1", int(target.rpartition(":")[2])
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self._listener.getsockname()[1]}"
+        self.requests, self.replies = threading.Event(), threading.Event()
+        self.heal()
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def heal(self) -> None:
+        """Forward in both directions."""
+        self.requests.set()
+        self.replies.set()
+
+    def close(self) -> None:
+        """Stop accepting connections."""
+        self.heal()
+        with self._listener, suppress(OSError):
+            self._listener.shutdown(socket.SHUT_RDWR)
+
+    def _accept(self) -> None:
+        with suppress(OSError):
+            while True:
+                threading.Thread(target=self._connect, args=(self._listener.accept()[0],), daemon=True).start()
+
+    def _connect(self, client: socket.socket) -> None:
+        with client, suppress(OSError), socket.create_connection(self._target) as node:
+            back = threading.Thread(target=_forward, args=(node, client, self.replies), daemon=True)
+            back.start()
+            _forward(client, node, self.requests)
+            back.join()
+
+
+def _forward(source: socket.socket, target: socket.socket, is_open: threading.Event) -> None:
+    with suppress(OSError):
+        target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        while data := source.recv(1 << 16):
+            is_open.wait()
+            target.sendall(data)
+    with suppress(OSError):
+        target.shutdown(socket.SHUT_RDWR)

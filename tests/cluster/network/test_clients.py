@@ -1,0 +1,122 @@
+"""Several clients on a simulated network."""
+
+import io
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from random import Random
+
+import pytest
+
+import hammer2_cluster as h2
+from hammer2_cluster.network.node import ServedNode
+from hammer2_cluster.network.turns import Turns
+from hammer2_oracle.history import History, check_history
+from tests.support.network_kit import Network
+from tests.support.sim_kit import devices_with
+
+
+def read_after_another_clients_write():
+    network = Network(devices_with(3), speed=20)
+    (reader, reader_links), (writer, writer_links) = network.client(), network.client()
+    with reader, writer:
+        reader.put("a", b"old")
+        assert reader.get("a") == b"old"
+        reader.status()
+        reader_links[0].drops_requests = writer_links[2].drops_requests = True
+        writer.put("a", b"new")
+        return reader.get("a")
+
+
+@pytest.mark.claims("C07")
+def test_a_client_serves_no_cached_version_after_another_has_written():
+    assert read_after_another_clients_write() == b"new"
+
+
+def test_it_would_without_asking_a_majority(monkeypatch):
+    monkeypatch.setattr(Turns, "keep", lambda *_: True)
+    assert read_after_another_clients_write() == b"old"
+
+
+def outcome_of_a_paused_writer():
+    """Return the outcome of a put during which another client has taken over, and the files afterwards."""
+    network = Network(devices_with(3), speed=100)
+    (paused, _), (other, _) = network.client(), network.client()
+    with paused, other:
+        paused.put("a", b"first")
+        pauses = iter([lambda: other.put("b", b"acknowledged")])
+        try:
+            outcome = paused.put("a", b"late", progress=lambda _: next(pauses, bool)())
+        except h2.ClusterError as error:
+            outcome = type(error)
+    with network.client()[0] as reader:
+        return outcome, (reader.get("a"), reader.get("b"))
+
+
+def test_a_paused_client_is_fenced():
+    outcome, files = outcome_of_a_paused_writer()
+    assert (outcome, files) in [
+        (h2.UnknownOutcomeError, (b"first", b"acknowledged")),
+        (None, (b"late", b"acknowledged")),
+    ]
+
+
+def test_the_promises_alone_fence_it_too(monkeypatch):
+    monkeypatch.setattr(ServedNode, "_require_lock", lambda *_: None)
+    assert outcome_of_a_paused_writer()[1][1] == b"acknowledged"
+
+
+def test_nodes_lost_during_a_read_are_no_damage():
+    cluster, links = Network(devices_with(3)).client()
+
+    def cut(_):
+        for link in links:
+            link.drops_replies = True
+
+    with cluster:
+        cluster.put("large", bytes(200_000))
+        cluster.resync()
+        with pytest.raises(h2.NoQuorumError, match="did not answer"):
+            cluster.download("large", io.BytesIO(), progress=cut)
+        for link in links:
+            link.drops_replies = False
+        assert cluster.get("large") == bytes(200_000)
+        assert cluster.status().healthy
+
+
+@pytest.mark.slow
+@pytest.mark.claims("C07", "C97")
+def test_histories_are_linearizable_when_messages_are_lost_delayed_and_repeated(run_seed, monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.network.turns.STRAGGLER_SECONDS", 0.02)
+    network, history = Network(devices_with(3), run_seed, speed=20), History()
+
+    def work(c):
+        chance, (cluster, links) = Random(f"{run_seed} {c}"), network.client(fault_rate=0.05 * (c + 1))
+        with cluster:
+            for step in range(40):
+                if chance.random() < 0.1:
+                    network.restart(chance.randrange(3))
+                if chance.random() < 0.3:
+                    for link in links:
+                        link.drops_requests, link.drops_replies = chance.random() < 0.1, chance.random() < 0.1
+                perform(cluster, f"{c}.{step}", chance.choice(["read", "write"]), chance.choice("xy"))
+
+    def perform(cluster, name, f, key):
+        history.invoke(name, f, key, name)
+        outcome, value = "ok", None
+        try:
+            with suppress(h2.NotFoundError):
+                value = cluster.put(key, name.encode()) if f == "write" else cluster.get(key).decode()
+        except h2.UnknownOutcomeError:
+            outcome = "info"
+        except h2.NoQuorumError:
+            outcome = "fail"
+        history.complete(name, outcome, value)
+
+    with ThreadPoolExecutor(3) as pool:
+        [*pool.map(work, range(3))]
+    with network.client()[0] as cluster:
+        assert all(node.in_step for node in cluster.resync())
+        for key in "xy":
+            perform(cluster, f"last {key}", "read", key)
+    assert sum(it.outcome == "ok" and it.f == "write" for it in history.operations) >= 5
+    assert check_history(history).linearizable

@@ -1,0 +1,170 @@
+"""`hammer2-cluster node`, and the store commands on real sockets."""
+
+import json
+import os
+import re
+import signal
+import subprocess
+import threading
+from concurrent.futures import Future
+from contextlib import ExitStack, closing, contextmanager, suppress
+
+import msgspec
+import pytest
+from click.testing import CliRunner
+
+import hammer2_cluster as h2
+from bench import partitions
+from hammer2_cluster.device.device import DisconnectedError
+from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.network import messages, sockets
+from hammer2_cluster.network.address import Address, load_keys, make_keys
+from hammer2_cluster.network.node import ServedNode
+from hammer2_oracle.cli import main
+from hammer2_oracle.history import check_history
+from tests.support.paths import ROOT
+from tests.support.store_command_kit import COMMAND, good, refused, run
+
+LOOPBACK = Address("127.0.0.1", 0)
+
+
+@contextmanager
+def serving(image, keys=None):
+    """Serve an image from a thread, and yield its address."""
+    address, stop = Future(), threading.Event()
+    with closing(ServedNode(FileDevice(image))) as node:
+        arguments = node, LOOPBACK, load_keys(keys, "node", LOOPBACK), address.set_result, len, stop.is_set
+        (thread := threading.Thread(target=sockets.serve, args=arguments)).start()
+        try:
+            yield str(address.result(60))
+        finally:
+            stop.set()
+            thread.join()
+
+
+@pytest.fixture
+def store(tmp_path):
+    good("init", tmp_path / "store", "--size", "1M")
+    return tmp_path / "store"
+
+
+def test_every_command_works_on_a_store_with_local_and_remote_nodes(store, tmp_path, monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.network.turns.STRAGGLER_SECONDS", 60)
+    with ExitStack() as stack:
+        for n in (1, 2):
+            (store / f"{n}.img").rename(tmp_path / f"{n}.img")
+            good("attach", store, str(n), stack.enter_context(serving(tmp_path / f"{n}.img")))
+        good("put", store, "-", "a", stdin=b"x" * 100_000)
+        good("snapshot", store, "monday")
+        good("fail", store, "1", "--how", "write")
+        assert "node 1" in run("rm", store, "a").stderr
+        good("reconnect", store, "1")
+        assert run("status", store, "--check").exit_code == 1
+        good("resync", store)
+        good("replace", store, "2", "--size", "2M")
+        assert [it["size"] for it in json.loads(good("status", store, "--check", "--json"))["nodes"]][1:] == [
+            1 << 20,
+            2 << 20,
+        ]
+        assert not (tmp_path / "2.img.old").exists()
+        good("fsck", store)
+        assert (good("ls", store), good("get", store, "a", "--snapshot", "monday")) == (b"", b"x" * 100_000)
+        assert run("rescue", store, "2", "a", "--snapshot", "monday").stdout == "x" * 100_000
+    assert "no quorum" in refused("ls", store)
+    good("detach", store, "1")
+    (tmp_path / "1.img").rename(store / "1.img")
+    assert run("ls", store).exit_code == 0
+
+
+def test_only_a_client_with_the_right_keys_is_served(store, tmp_path):
+    for name in ("right", "wrong", "stolen"):
+        make_keys(tmp_path / name)
+    (tmp_path / "stolen" / "node.public").write_bytes((tmp_path / "right" / "node.public").read_bytes())
+    with serving(store / "0.img", tmp_path / "right") as address:
+        for keys in ((), ("--keys", tmp_path / "wrong"), ("--keys", tmp_path / "stolen")):
+            assert "same keys" in refused("attach", store, "0", address, *keys)
+        good("attach", store, "0", address, "--keys", tmp_path / "right")
+        good("status", store, "--check")
+    assert (tmp_path / "right" / "node.secret").stat().st_mode & 0o077 == 0
+
+
+def test_a_node_refuses_strangers_and_bad_messages_and_keeps_serving(store, tmp_path):
+    good("init", tmp_path / "other", "--size", "1M")
+    with serving(store / "0.img") as address, closing(sockets.SocketLink(Address.parse(address))) as link:
+        assert "belongs to cluster" in refused("attach", tmp_path / "other", "0", address)
+        assert "serves node 0, not node 1" in refused("attach", store, "1", address)
+        for frame, cause in ((b"\xc1", "malformed"), (bytes(messages.MAX_MESSAGE_BYTES + 1), "the limit is")):
+            link.send(frame)
+            assert cause in msgspec.msgpack.decode(link.receive(60), type=messages.Reply).answer.cause
+        link.send(bytes(sockets.MAX_FRAME_BYTES + 1))
+        with pytest.raises(DisconnectedError):
+            link.receive(60)
+        good("attach", store, "0", address)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "cause"),
+    [
+        (["serve", "0.img", "--listen", "nowhere"], "not an address"),
+        (["serve", "0.img", "--listen", "127.0.0.1:65536"], "not an address"),
+        (["serve", "0.img", "--keys", "missing"], "node.public: No such file"),
+        (["serve", "missing.img"], "No such file"),
+        (["serve", "empty.img"], "not a volume"),
+        (["keys", "keys"], "exists already"),
+    ],
+)
+def test_bad_input_gets_one_line(store, monkeypatch, arguments, cause):
+    monkeypatch.chdir(store)
+    (store / "empty.img").write_bytes(bytes(1 << 20))
+    make_keys(store / "keys")
+    result = CliRunner().invoke(main, ["node", *arguments])
+    assert (result.exit_code, result.stderr.count("\n")) == (2, 1)
+    assert cause in result.stderr
+
+
+@pytest.mark.parametrize("text", ["0.0.0.0:1", "[::]:1", "192.0.2.1:1", "node.invalid:1"])
+def test_any_address_beyond_loopback_needs_keys(text):
+    for role in ("node", "client"):
+        with pytest.raises(ValueError, match="node keys"):
+            load_keys(None, role, Address.parse(text))
+    assert all(Address.parse(it).is_loopback for it in ("1", ":1", "localhost:1", "[::1]:1"))
+
+
+def test_a_damaged_node_file_costs_only_its_node(store):
+    (store / "1.node").write_text("{")
+    assert "attach the node again" in h2.status(store).nodes[1].problem
+    assert run("put", store, "-", "a").exit_code == 0
+
+
+@pytest.mark.slow
+def test_the_how_to_prints_what_it_shows(tmp_path):
+    page = (ROOT / "docs" / "how-to" / "run-nodes-on-the-network.md").read_text().partition("## Use several")[0]
+    lines = re.findall(r"^    (.*)$", page, re.MULTILINE)
+    script = "\n".join(it.removeprefix("$ ") for it in lines if it.startswith("$ "))
+    path = f"{COMMAND.parent}{os.pathsep}{os.environ['PATH']}"
+    with subprocess.Popen(
+        ["bash", "-c", script],  # noqa: S607 - the user's shell
+        cwd=tmp_path,
+        env=os.environ | {"PATH": path},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        text=True,
+        start_new_session=True,
+    ) as shell:
+        try:
+            printed = shell.communicate(timeout=300)[0]
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(shell.pid, signal.SIGKILL)
+    shown = "".join(f"{it}\n" for it in lines if not it.startswith("$ "))
+    assert re.sub(r"\d{3,}", "N", printed) == re.sub(r"\d{3,}", "N", shown)
+
+
+@pytest.mark.slow
+@pytest.mark.claims("C07", "C97")
+def test_two_client_processes_stay_linearizable_under_kills_stops_and_partitions(tmp_path, run_seed):
+    result = partitions.run(tmp_path, 0, int(run_seed))
+    assert {fault.f for fault in result.history.faults} == {*partitions.FAULTS}
+    assert min(result.acknowledged["read"], result.acknowledged["write"]) >= 5
+    assert result.is_healthy
+    assert check_history(result.history).linearizable
