@@ -153,7 +153,8 @@ def run(directory: Path, seconds: float, seed: int, log: Callable[[str], None] =
             pool = stack.enter_context(ThreadPoolExecutor(2))
             workers = [pool.submit(work, c) for c in range(2)]
             stack.callback(stop.set)
-            end, memory = time.monotonic() + seconds, []
+            end = time.monotonic() + seconds
+            memory: list[tuple[float, float]] = []
             while not memory or (time.monotonic() < end and not any(it.done() for it in workers)):
                 for fault in chance.sample(FAULTS, len(FAULTS)):
                     time.sleep(1)

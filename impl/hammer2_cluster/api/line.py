@@ -62,7 +62,7 @@ class Line:
                             f"unknown outcome, the change may still take effect: timed out after {seconds:g} s"
                         )
                     raise TimedOutError(f"timed out after {seconds:g} s while another thread used the cluster")
-                outcome = put is not None and put.outcome
+                outcome = False if put is None else put.outcome
                 if isinstance(outcome, UnknownOutcomeError):
                     raise outcome
                 if not outcome:

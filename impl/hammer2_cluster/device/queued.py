@@ -345,7 +345,8 @@ class QueuedDevice:
         if callable(first := steps[0]):
             return first()
         if self._batching is not None:
-            return self._batching.apply([step for step in steps if not callable(step)])
+            self._batching.apply([step for step in steps if not callable(step)])
+            return None
         return _finish(self.below.write(*first) if isinstance(first, Write) else self.below.sync())
 
 

@@ -75,7 +75,7 @@ class View:
 
     def is_intact(self, file: Copies) -> bool:
         """Return whether every copy of an inode can be read."""
-        return all(at_once(self.replicas.read(n, entry)).is_good for n, entry in file.items())
+        return all(at_once(self.replicas.content({n: entry})) is not None for n, entry in file.items())
 
     def lost_range(self, name: bytes) -> Range | None:
         """Return the keys of the lost directory block that the listing shows under this name, if any."""

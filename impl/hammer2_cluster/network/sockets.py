@@ -127,7 +127,7 @@ def serve(
                 socket.curve_server, socket.zap_domain = True, b"hammer2"
             socket.bind(f"tcp://{address}")
         except zmq.ZMQError as error:
-            raise DisconnectedError(f"cannot listen on {address}: {zmq.strerror(error.errno)}") from None
+            raise DisconnectedError(f"cannot listen on {address}: {zmq.strerror(error.errno or 0)}") from None
         listening(address._replace(port=int(socket.getsockopt_string(zmq.LAST_ENDPOINT).rpartition(":")[2])))
         poller = zmq.Poller()
         for one in (socket, gate, monitor):

@@ -7,7 +7,7 @@ protocol for good: the original defines no way to merge such writes.
 import threading
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import deref
@@ -18,7 +18,7 @@ from hammer2_cluster.filesystem.pfs import LABEL, find_root, root_chain
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.sequential import Straight
-from hammer2_cluster.runners.threaded import TICK_SECONDS
+from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.promises import SOFT_WRITE
@@ -41,7 +41,7 @@ class SoftWrite(NamedTuple):
 class SoftMember:
     """Access to one soft master or soft slave. Its files may be stale. Thread-safe."""
 
-    def __init__(self, engine: Engine[Any], node: int) -> None:
+    def __init__(self, engine: Engine[Threads], node: int) -> None:
         """Use a soft node of an engine."""
         self._engine: Final = engine
         self._node: Final = node
@@ -90,10 +90,9 @@ class SoftMember:
             raise UnavailableError(f"node {n}: {engine.why(n)}")
 
         with self._lock:
-            result: Result = (
-                engine.runner.run(self._on.me, ask()) if self.follows else look(View({0: self._mounted()[0]}))
-            )
-            return result
+            if self.follows:
+                return engine.runner.run(self._on.me, ask())
+            return look(View({0: self._mounted()[0]}))
 
     def _write(self, change: Callable[[Filesystem], Awaitable[None]]) -> SoftWrite:
         if self._engine.soft_types[self._node] != PfsType.SOFT_MASTER:
