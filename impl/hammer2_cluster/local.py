@@ -32,34 +32,34 @@ from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 Result = TypeVar("Result")
 Ids = Callable[[], bytes]
-"""16 bytes that nobody else has."""
+"""Returns 16 unique bytes."""
 
 LABEL: Final = pfs.LABEL
 
 
 class NodeStatus(NamedTuple):
-    """One node, as far as it can be known."""
+    """The known state of one node."""
 
     root: Root | None
-    """Of the PFS asked for."""
+    """The root of the requested PFS."""
     generation: int
     size: int
     """In bytes."""
     free: int
     """In bytes; the rest is used, or reserved."""
     trouble: str
-    """Why the node takes no part, or nothing."""
+    """Why the node takes no part, or the empty string."""
 
 
 class Store:
-    """The nodes of a cluster, and a straight runner on them."""
+    """The nodes of a cluster, with a sequential runner."""
 
     def __init__(
         self, volumes: Sequence[Volume | None], trouble: Sequence[str], ids: Ids, semantics: Semantics = REPAIRED_2
     ) -> None:
         self.volumes: Final = list(volumes)
         self.trouble: Final = list(trouble)
-        """For each node that takes no part: why."""
+        """Why each node takes no part, or the empty string."""
         self.chains: Final = StoredChains(volumes, uuids=lambda _hmp, _offset: ids())
         self._roots: Final[dict[int, Root]] = {}
         """The live PFS of each node when it was opened."""
@@ -77,10 +77,9 @@ class Store:
         indirect_radixes: Sequence[int] | None = None,
         semantics: Semantics = REPAIRED_2,
     ) -> "Store":
-        """A new, empty PFS on new volumes. What the devices held is lost.
+        """Format the devices, and create an empty PFS. Raises ValueError, DeviceError, FilesystemError.
 
-        types: MASTER, SLAVE, ... of each node. indirect_radixes: of each node, if they are not to be the default.
-        Raises ValueError, DeviceError, FilesystemError.
+        types: each node's PfsType. indirect_radixes: each node's size of indirect blocks, if not the default.
         """
         if not 1 <= len(devices) <= MAXCLUSTER or len(devices) != len(types):
             raise ValueError(f"a cluster has 1 to {MAXCLUSTER} nodes and a type for each, not {len(devices)}")
@@ -94,12 +93,12 @@ class Store:
 
     @classmethod
     def open(cls, devices: Sequence[Device | None], ids: Ids, semantics: Semantics = REPAIRED_2) -> "Store":
-        """The volumes on devices; those that cannot be opened take no part. Raises BadVolumeError if none can."""
+        """Open the volumes. One that cannot be opened takes no part. Raises BadVolumeError if none can."""
         return cls.of(at_once(members_of(devices)), ids, semantics)
 
     @classmethod
     def of(cls, members: Members, ids: Ids, semantics: Semantics = REPAIRED_2, *, must_settle: bool = True) -> "Store":
-        """As open. must_settle: as in open_volume."""
+        """Open the volumes of known members, as ``open`` does. For ``must_settle``, see ``open_volume``."""
         store = cls._of(members, ids, semantics, must_settle)
         if not (must_settle and cls._needs_recovery(store)):
             return store
@@ -139,7 +138,7 @@ class Store:
         return store
 
     def _leave_old_media_out(self) -> None:
-        """What has been replaced, and was put back, does not vote, as far as a node that is there knows of it (P11)."""
+        """Exclude any medium that a present node records as replaced (P11)."""
         successors = Successors()
         volumes = [volume for volume in self.volumes if volume is not None]
         for volume in volumes:
@@ -149,7 +148,7 @@ class Store:
                     self._roots[volume.hmp] = root
                     chain = at_once(root_chain(self.chains, volume, root, Pfs(0, [0] * MAXCLUSTER, 0)))
                     successors.learn(root.mirror_tid, at_once(recorded(chain)))
-                    self.chains.drop(chain)  # it is loaded anew as part of whatever cluster there will be
+                    self.chains.drop(chain)  # the mount reloads it as part of its cluster
         for n in (volume.hmp for volume in volumes if successors.has_replaced(volume)):
             self.volumes[n] = self.chains.volumes[n] = None
             self.trouble[n] = OLD_MEDIUM
@@ -160,7 +159,7 @@ class Store:
                 self._histories[volume.hmp] = History(root.mirror_tid, is_master, volume.header.lineage, receipt)
 
     def run(self, operation: Coroutine[Any, Any, Result]) -> Result:
-        """The result of an operation."""
+        """Run an operation, and return its result."""
         return self.on.run(operation)
 
     def mount(self, label: bytes = LABEL) -> Filesystem:
@@ -188,7 +187,7 @@ class Store:
         return sorted([*view.labels(), *others])
 
     def status(self, label: bytes = LABEL) -> list[NodeStatus]:
-        """Every node."""
+        """Return the state of every node."""
         nodes = []
         for volume, trouble in zip(self.volumes, self.trouble, strict=True):
             if volume is None:
@@ -205,7 +204,7 @@ class Store:
         return nodes
 
     def close(self) -> None:
-        """Close all devices. What was not flushed is lost. Raises WriteError."""
+        """Close all devices. Unflushed changes are lost. Raises WriteError."""
         for volume in self.volumes:
             if volume is not None:
                 at_once(close_volume(volume))

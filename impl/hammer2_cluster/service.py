@@ -41,10 +41,7 @@ class Service(Engine[Threads]):
         """The soft masters and soft slaves, by node."""
 
     def wait_for_nodes(self, seconds: float, progress: Callable[[], None] = lambda: None) -> list[int]:
-        """Wait until all nodes are in step that are not away, as a session says: some client must have written.
-
-        Returns those that are not.
-        """
+        """Wait until all reachable nodes are in sync, which needs a session. Return the nodes that are not."""
         end = time.monotonic() + seconds
         while True:
             progress()
@@ -62,7 +59,7 @@ class Service(Engine[Threads]):
             queue.stop()
 
     def _has_flushed(self, n: int) -> bool:
-        """Whether the last version is on a node's medium; while somebody writes, that may be the one before."""
+        """Return whether a node's medium has the last version, or its predecessor during a write."""
         if n in self.queues and (self.queues[n].backlog or self.queues[n].problem):
             return False
         state = self.control.state

@@ -296,7 +296,11 @@ class Connection:
                 raise UnavailableError(str(error)) from None
             raise
         except KeyboardInterrupt:
-            outcome = "while it was written: it is done as a whole, or not at all" if is_made else "nothing was changed"
+            outcome = (
+                "during the commit: the change takes effect as a whole, or not at all"
+                if is_made
+                else "nothing was changed"
+            )
             raise KeyboardInterrupt(outcome) from None
 
     def _left_out(self) -> dict[int, str]:
@@ -330,7 +334,7 @@ class Connection:
         unreadable = {n: it.unreadable for n, it in volumes.items() if it.unreadable}
         failed = {n: str(it.failed) for n, it in volumes.items() if isinstance(it.failed, WriteError) and it.is_settled}
         self.warnings.clear()
-        self.warnings.update({n: f"was not heard on everything: {why}" for n, why in unreadable.items()})
+        self.warnings.update({n: f"had read errors: {why}" for n, why in unreadable.items()})
         for n, why in self._left_out().items():
             self.warnings[n] = f"{'was not written' if n in failed else 'takes no part'}: {why}"
         self.media.note(notes.UNREADABLE, unreadable)

@@ -1,4 +1,4 @@
-"""A store in a directory: one image file per node, 0.img, 1.img, ... in slot order."""
+"""A store in a directory: for each node N, an image N.img or an address in N.node."""
 
 import os
 import re
@@ -29,7 +29,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 
 IMAGE: Final = re.compile(r"([0-7])\.img")
 UNFINISHED: Final = ".unfinished"
-"""Behind the name of an image that init is still making."""
+"""The suffix of an image that init has not finished."""
 
 
 def images(directory: Path) -> list[Path | None]:
@@ -39,7 +39,7 @@ def images(directory: Path) -> list[Path | None]:
     except OSError as error:
         raise StoreError(f"{directory}: {error.strerror}") from None
     if _is_unfinished({path.name for path in paths}):
-        raise StoreError(f"{directory}: init was interrupted here, or is at work; run it again")
+        raise StoreError(f"{directory}: init was interrupted here, or is still running; run it again")
     found = {
         int(match[1]): path for kind in (IMAGE, NODE_FILE) for path in paths if (match := kind.fullmatch(path.name))
     }
@@ -114,9 +114,9 @@ def _is_read_only(path: Path) -> bool:
 def initialize(
     directory: Path, types: Sequence[int], size: int, semantics: Semantics, warn: Callable[[str], None] = lambda _: None
 ) -> None:
-    """Make a store: a directory, an image of ``size`` bytes for each type. Raises StoreError with nothing made.
+    """Create a store with an image of ``size`` bytes for each type. Raises StoreError with nothing created.
 
-    The images have other names until all of them are complete; what an interrupted run has left is replaced.
+    The images get their names only when all are complete. The remains of an interrupted run are replaced.
     """
     if not 1 <= len(types) <= MAXCLUSTER:
         raise StoreError(f"a cluster has 1 to {MAXCLUSTER} nodes, not {len(types)}")
@@ -128,7 +128,7 @@ def initialize(
         _make_room(directory, warn)
         made.extend(FileDevice.make(directory / f"{slot}.img{UNFINISHED}", size) for slot in range(len(types)))
         Store.make(made, types, unique_id, semantics=semantics).close()
-        for device in reversed(made):  # 0.img is the last to appear: without it, the others are unfinished too
+        for device in reversed(made):  # 0.img appears last, and marks the store as complete
             device.path.replace(device.path.with_suffix(""))
         sync_directory(directory)
         for new in (directory.resolve(), *new_parents):
@@ -153,32 +153,32 @@ def _is_unfinished(names: set[str]) -> bool:
 
 
 def _make_room(directory: Path, warn: Callable[[str], None]) -> None:
-    """Take away what an init that was killed has left. Raises StoreError if there is a store, or an init at work."""
+    """Remove the remains of a killed init. Raises StoreError if there is a store, or an init is running."""
     names = {path.name for path in directory.iterdir()}
     there = sorted(name for name in names if IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name))
     unfinished = sorted(name for name in names if IMAGE.fullmatch(name.removesuffix(UNFINISHED)) and name not in there)
     if there and not _is_unfinished(names):
-        raise StoreError(f"{directory / there[0]}: is there already")
+        raise StoreError(f"{directory / there[0]}: exists already")
     for name in unfinished:
         try:
             FileDevice(directory / name).close()
         except BusyError as error:
             raise StoreError(str(error)) from None
         except DeviceError:
-            pass  # cut short: nobody has it open
+            pass  # truncated, so no process has it open
     if unfinished:
-        warn(f"{directory}: an init was interrupted here, what it left is replaced")
-    for name in (*there, *reversed(unfinished)):  # 0.img.unfinished says what the others are
+        warn(f"{directory}: replacing the remains of an interrupted init")
+    for name in (*there, *reversed(unfinished)):  # 0.img.unfinished goes last: it marks the others as remains
         (directory / name).unlink()
 
 
 def in_words(error: Exception) -> str:
-    """What went wrong; the original's own ways to end are named as such."""
-    return f"the original would not survive this: {error}" if isinstance(error, Fatal) else str(error)
+    """Describe an error, and say so if it is a panic or crash of the original."""
+    return f"the original would crash here: {error}" if isinstance(error, Fatal) else str(error)
 
 
 class Directory(Media):
-    """Image files in a directory."""
+    """The images and node addresses in a directory."""
 
     def __init__(self, path: Path, *, must_write: bool = True) -> None:
         """Use the store at a path. Unless ``must_write``, read-only images take part."""

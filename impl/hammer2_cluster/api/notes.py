@@ -15,9 +15,9 @@ from hammer2_cluster.store.layout import RESERVED_BYTES
 
 FILE: Final = "failures.json"
 CAUSES: Final = "causes.json"
-"""For nodes that have missed a write: what they missed the first one by."""
+"""For nodes that have missed a write: the cause of the first miss."""
 UNREADABLE: Final = "unreadable.json"
-"""For nodes that could not read something, though they are in step: the first of it (L1388-1393)."""
+"""For nodes with read errors: the first error (L1388-1393)."""
 
 
 UNWRITABLE: Final = "unwritable.json"
@@ -25,7 +25,7 @@ UNWRITABLE: Final = "unwritable.json"
 
 
 class How(Enum):
-    """In which way a node fails."""
+    """An injected failure."""
 
     DISCONNECT = "disconnect"
     READ = "read"
@@ -35,16 +35,16 @@ class How(Enum):
 
 
 ABSENT: Final[dict[How | None, str]] = {How.DISCONNECT: "disconnected", How.STALL: "it does not answer"}
-"""Those of which no command waits for anything, and what is said of them."""
+"""The failures that make a node absent, with their messages."""
 _FAULTS: Final = {
-    How.READ: Fault(Kind.READ_ERROR, range(RESERVED_BYTES, 2**64)),  # the headers can be read: it is known who it is
+    How.READ: Fault(Kind.READ_ERROR, range(RESERVED_BYTES, 2**64)),  # the headers stay readable
     How.WRITE: Fault(Kind.WRITE_ERROR),
     How.FULL: Fault(Kind.FULL),
 }
 
 
 def kept(directory: Path) -> dict[int, How]:
-    """The nodes that fail, and how. Raises ValueError if the file that says so was tampered with."""
+    """Return the injected failures. Raises ValueError if their file is invalid."""
     path = directory / FILE
     try:
         said = json.loads(path.read_text(encoding="utf-8"))
@@ -56,7 +56,7 @@ def kept(directory: Path) -> dict[int, How]:
 
 
 def change(directory: Path, node: int, how: How | None) -> None:
-    """Let a node fail like this from now on, or be well again if None. Raises OSError, and as kept."""
+    """Inject a failure into a node, or end it with None. Raises OSError, ValueError."""
     with _alone(directory):
         failures = {node: how.value for node, how in kept(directory).items()}
         failures.pop(node, None)
@@ -65,7 +65,7 @@ def change(directory: Path, node: int, how: How | None) -> None:
 
 @contextmanager
 def _alone(directory: Path) -> Iterator[None]:
-    """Nobody else changes what is kept with a store meanwhile; whoever wants to waits."""
+    """Lock the notes against other processes."""
     file = os.open(directory, os.O_RDONLY)
     try:
         fcntl.flock(file, fcntl.LOCK_EX)
@@ -84,7 +84,7 @@ def _write(path: Path, said: Mapping[int, str]) -> None:
 
 
 def remembered(directory: Path, file: str) -> dict[int, str]:
-    """What is known of nodes, in CAUSES or UNREADABLE. What cannot be read is not known."""
+    """Return the notes in a file, or none if it is unreadable."""
     try:
         said = json.loads((directory / file).read_text(encoding="utf-8"))
         return {int(node): str(why) for node, why in said.items()}
@@ -113,7 +113,7 @@ def _replace(directory: Path, file: str, changed: Callable[[dict[int, str]], dic
 
 
 def struck(device: Device, how: How | None) -> Device:
-    """The device as it is while its node fails so, but is there."""
+    """Wrap a device to inject a failure."""
     if how is None:
         return device
     fault = _FAULTS[how]

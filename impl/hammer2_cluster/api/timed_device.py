@@ -16,9 +16,9 @@ from hammer2_cluster.store.chains import at_once
 Result = TypeVar("Result")
 
 ANSWER_SECONDS: Final = 10.0
-"""A disk that has to spin up first takes as long."""
+"""Long enough for a disk to spin up."""
 SYNC_SECONDS: Final = 300.0
-"""A sync may have to write whatever the system has kept in memory until then."""
+"""A sync may have to write the system's whole page cache."""
 
 
 _DEADLINE: Final = ContextVar("deadline", default=math.inf)
@@ -35,7 +35,7 @@ def deadline(end: float) -> Iterator[None]:
 
 
 class TimedDevice:
-    """A device whose calls come to an end. One that did not answer in time is never asked again."""
+    """A device with timeouts. After one, every call fails."""
 
     def __init__(
         self,
@@ -45,29 +45,29 @@ class TimedDevice:
         answer_seconds: float = ANSWER_SECONDS,
         sync_seconds: float = SYNC_SECONDS,
     ) -> None:
-        """Open it.
+        """Open the device in the thread.
 
         Args:
-            make: opens the device below, none of whose calls waits for something that the caller would have to do.
-            name: what errors call it.
-            answer_seconds: how long it may take to be opened, or for a block.
-            sync_seconds: how long a sync may take.
+            make: opens the device below, whose calls may block but not suspend.
+            name: its name in errors.
+            answer_seconds: the limit for opening it, and for one block.
+            sync_seconds: the limit for a sync.
 
         Raises:
             DeviceError: it does not answer in time.
-            Exception: what make raises.
+            Exception: any error of ``make``.
         """
         self._name: Final = name
         self._answer_seconds: Final = answer_seconds
         self._sync_seconds: Final = sync_seconds
         self._hangs = ""
-        """What is wrong with it if it does."""
+        """The error message once it has hung."""
         self._due: float | None = None
         """When the call in progress counts as hung. It may have outlived its caller's deadline."""
         self._calls: Final[SimpleQueue[Callable[[], Any] | None]] = SimpleQueue()
         self._answers: Final[SimpleQueue[tuple[Any, BaseException | None]]] = SimpleQueue()
         self._turn: Final = threading.Lock()
-        """Whoever asks waits here for the answer to another thread's call."""
+        """Serializes the callers."""
         self._opened: Final[list[Device]] = []
         """The device below, once there is one."""
         threading.Thread(target=self._serve, name=name, daemon=True).start()
@@ -87,11 +87,11 @@ class TimedDevice:
         return self._below
 
     def _serve(self) -> None:
-        """In the thread: one call after the other. What hung is closed here, for that might hang as well."""
+        """Perform the calls in order. A hung device is closed in this thread, because closing may hang too."""
         while (call := self._calls.get()) is not None:
             try:
                 self._answers.put((call(), None))
-            except BaseException as error:  # noqa: BLE001 - the caller's affair
+            except BaseException as error:  # noqa: BLE001 - it goes to the caller
                 self._answers.put((None, error))
         if self._hangs:
             for device in self._opened:
@@ -111,7 +111,7 @@ class TimedDevice:
         result, error = self._answer(self._due, kind, seconds)
         if error is not None:
             raise error
-        return result  # type: ignore[no-any-return]  # what the call gave
+        return result  # type: ignore[no-any-return]  # the call's result
 
     def _answer(self, due: float, kind: type[DeviceError], seconds: float) -> tuple[Any, BaseException | None]:
         try:
@@ -121,7 +121,7 @@ class TimedDevice:
                 raise TimedOutError(f"timed out while waiting for {self._name}") from None
             self._hangs = f"{self._name}: did not answer within {seconds:g} s"
             raise kind(self._hangs) from None
-        except BaseException:  # Ctrl-C: an answer that comes later is no answer to the next call
+        except BaseException:  # Ctrl-C: the late answer must not be taken for that of the next call
             self._hangs = f"{self._name}: was not waited for"
             raise
         self._due = None
@@ -136,19 +136,19 @@ class TimedDevice:
         return self._below.size
 
     async def read(self, offset: int, length: int) -> bytes:
-        """As Device.read."""
+        """See ``Device``."""
         return self._run(lambda: self._below.read(offset, length), ReadError, self._answer_seconds)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        """As Device.write."""
+        """See ``Device``."""
         self._run(lambda: self._below.write(offset, data), WriteError, self._answer_seconds)
 
     async def sync(self) -> None:
-        """As Device.sync."""
+        """See ``Device``."""
         self._run(self._below.sync, WriteError, self._sync_seconds)
 
     def close(self) -> None:
-        """As Device.close. A device that hangs is left to its thread."""
+        """See ``Device``. A hung device is closed by its thread."""
         if self._due is not None and not self._hangs:
             with suppress(DeviceError), deadline(math.inf):
                 self._answer(min(self._due, time.monotonic() + 1), DeviceError, 1)

@@ -42,7 +42,7 @@ class NeverWaits:
     async def until(self, ready: Callable[[], bool], why: str) -> None:
         """Raise WouldWaitError unless ``ready()`` already holds."""
         if not ready():
-            raise WouldWaitError(f"the straight runner cannot wait for {why}")
+            raise WouldWaitError(f"the sequential runner cannot wait for {why}")
 
     async def ticks(self, count: int) -> None:
         """Advance the clock."""
@@ -50,4 +50,4 @@ class NeverWaits:
 
     async def for_ever(self, why: str) -> None:
         """Raise WouldWaitError."""
-        raise WouldWaitError(f"the straight runner cannot wait for {why}")
+        raise WouldWaitError(f"the sequential runner cannot wait for {why}")

@@ -358,7 +358,7 @@ class Filesystem:
     async def remove_snapshot(self, label: bytes) -> None:
         """Delete a snapshot. Raises FilesystemError, NotFoundError, UnavailableError."""
         if label == self.label:
-            raise FilesystemError(f"{shown(label)} is no snapshot")
+            raise FilesystemError(f"{shown(label)} is not a snapshot")
         async with self._own_write():
             known = await self.read_catalog()
             if (key := known.key_of(label)) is None:

@@ -1,9 +1,8 @@
-"""How far a resynchronization has come, on the target's medium: what a crash cuts short is taken up there.
+"""Resync checkpoints, which let a copy resume after a crash of its target.
 
-The root of the PFS leads to the old version until the copy is complete. A checkpoint is an inode beside it, with the
-block table that the root has in memory; it shares blocks with the old version as a snapshot does. Its key is that of no
-name, so nobody mounts it, lists it, or takes it for a version. It has the mirror_tid of the version beside it, and is
-worth nothing beside another one.
+The PFS root leads to the old version until the copy is complete. A checkpoint is an inode beside it that holds the
+root's in-memory block table, and shares blocks like a snapshot. No name hashes to its key, so it is never mounted or
+listed. It is valid only while it has the root's mirror_tid.
 """
 
 from typing import Final
@@ -21,18 +20,18 @@ from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefType, Chai
 
 _TABLE: Final = slice(TABLE_AT, INODE_BYTES)
 NAME: Final = b"resynchronization under way"
-"""For whoever looks at the medium."""
+"""Only for readers of the medium."""
 
 
 def _key(root: StoredChain) -> int:
-    """Where the checkpoint of a PFS stands below the super-root."""
+    """Return the key of a PFS's checkpoint in the super-root."""
     return root.bref.key & ~DIRHASH_VISIBLE
 
 
 async def save(root: StoredChain, path: Path, tid: int) -> None:
-    """Make durable what has been copied below a root in memory; the version on the medium stays what it was.
+    """Make the copy so far durable, leaving the node's version unchanged. Raises DeviceError.
 
-    path: of the inode that is being copied. tid: of the version. Raises DeviceError.
+    path: the inode being copied. tid: the copied version.
     """
     volume = root.volume
     for depth in range(len(path)):
@@ -54,10 +53,7 @@ async def save(root: StoredChain, path: Path, tid: int) -> None:
 
 
 async def take_up(root: StoredChain) -> None:
-    """Let a root whose node was mounted, and has copied nothing since, have in memory what its checkpoint has.
-
-    Raises DeviceError.
-    """
+    """Load the checkpoint's block table into a freshly mounted root. Raises DeviceError."""
     volume = root.volume
     async with tree_diff.inode_at(deref(volume.super_root), ()) as item:
         saved = await tree_diff.below(item, _key(root), Lookup.ALWAYS)
@@ -77,17 +73,17 @@ async def take_up(root: StoredChain) -> None:
 
 
 def is_as_mounted(root: StoredChain) -> bool:
-    """Whether a locked root has in memory what is on the medium; one that is new there is made in memory, and empty."""
+    """Return whether a locked root is unchanged since its mount. A new medium's root is modified, but empty."""
     return not len(root.children) and (not root.flags & ChainFlag.MODIFIED or not len(root.table()))
 
 
 async def remove(root: StoredChain) -> bool:
-    """Take the checkpoint away, in memory; False if there is none. Raises ReadError, WriteError."""
+    """Remove the checkpoint in memory, and return whether there was one. Raises ReadError, WriteError."""
     return await tree_diff.remove(deref(root.volume.super_root), (), _key(root))
 
 
 async def give_up(root: StoredChain) -> bool:
-    """Take the checkpoint away for the room that it needs, durably; False if there is none. Raises DeviceError."""
+    """Remove the checkpoint durably to free its space, and return whether there was one. Raises DeviceError."""
     is_there = await remove(root)
     if is_there:
         await flush.sync_beside(root.volume)

@@ -1,7 +1,7 @@
-"""Do nodes that are synchronized have the same? What is on their media is compared, file by file; nothing is written.
+"""Compare the media of synchronized nodes file by file, without writing.
 
-Copies of a PFS at the same mirror_tid must have the same elements; only their block tables may differ (L35-38). Data
-blocks are told apart by the check codes that stand in the tables: whether a block has what its code says, fsck sees.
+Copies of a PFS at one mirror_tid must have the same elements; only their block tables may differ (L35-38). Data blocks
+are compared by their check codes, which fsck verifies.
 """
 
 from collections.abc import Iterable, Mapping
@@ -22,7 +22,7 @@ _DIGEST_BYTES: Final = 16
 
 
 class Copy(NamedTuple):
-    """A version of a PFS, of which every node that has it must have the same."""
+    """A version of a PFS, which must be equal on all nodes that hold it."""
 
     label: bytes
     clid: bytes
@@ -30,33 +30,33 @@ class Copy(NamedTuple):
 
 
 class File(NamedTuple):
-    """A file as one node has it."""
+    """One node's copy of a file."""
 
     name: bytes
     digest: bytes
-    """Of all that is in it, but for block tables."""
+    """Covers everything except block tables."""
 
 
 class Difference(NamedTuple):
-    """A file that is not the same on nodes that should have the same."""
+    """A file that differs between nodes at the same version."""
 
     of: Copy
     name: bytes
     groups: list[list[int]]
-    """Nodes that have the same, or none of that name; the largest group first."""
+    """The nodes with equal copies, or with none; the largest group first."""
 
 
 async def files_on(device: Device, confirmed_tid: int) -> dict[Copy, dict[int, File]]:
-    """The files of every PFS of a node, by key; those that cannot be read are left out.
+    """Return the readable files of every PFS on a node, by key. Raises BadVolumeError, ReadError.
 
-    confirmed_tid: the highest one that some node has confirmed. Raises BadVolumeError, ReadError.
+    confirmed_tid: the highest tid that any node has confirmed.
     """
     volume = Volume(device, (await generations(device)).current(confirmed_tid))
     read = partial(content_of, volume)
     found: dict[Copy, dict[int, File]] = {}
     for super_root in BlockTable(bytes(volume.header.sroot), 0, SET_COUNT):
         for root in await entries_below(read, super_root.type, await read(super_root)):
-            if not root.key & DIRHASH_VISIBLE:  # a checkpoint: no version yet
+            if not root.key & DIRHASH_VISIBLE:  # a checkpoint
                 continue
             content = await read(root)
             inode = InodeData.read(bytearray(content))
@@ -71,7 +71,7 @@ async def files_on(device: Device, confirmed_tid: int) -> dict[Copy, dict[int, F
 
 
 async def _digest(read: Read, entry: Entry) -> bytes:
-    """Of an element and all below it. Raises ReadError."""
+    """Return the digest of an element and everything below it. Raises ReadError."""
     told = blake2b(repr(element_of(entry)).encode(), digest_size=_DIGEST_BYTES)
     if entry.type == BrefType.DATA:
         told.update(repr((entry.methods, entry.check)).encode())
@@ -84,7 +84,7 @@ async def _digest(read: Read, entry: Entry) -> bytes:
 
 
 def differences(nodes: Mapping[int, Mapping[Copy, Mapping[int, File]]]) -> Iterable[Difference]:
-    """What is not the same on nodes that have the same version. nodes: what files_on says of each."""
+    """Yield the files that differ between nodes at the same version, given each node's ``files_on``."""
     for of in sorted({of for copies in nodes.values() for of in copies}):
         having = {n: copies[of] for n, copies in nodes.items() if of in copies}
         for key in sorted({key for files in having.values() for key in files}):

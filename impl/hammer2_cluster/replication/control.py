@@ -1,10 +1,8 @@
-"""The control state of the nodes and clients of a cluster: the protocol's own, changed by the protocol's own actions.
+"""The control state of a running cluster, which is the state of the protocol model.
 
-The action functions of ``hammer2_spec.protocol`` are called here as they stand, guard and update; nothing else makes a
-new state but ``learn``, which completes the first one, and a state cannot be changed in place. The protocol counts
-epochs and sequence numbers in a few bits, for only their order matters: when numbers run out they are replaced by their
-ranks, as the exploration does in every state. What stands on media are tids of 64 bits; this is where each number of
-the one has its tid of the other.
+It changes through the action functions of ``hammer2_spec.protocol``, guards included. The only exceptions are ``learn``
+and ``forget``, which correct the record of a disconnected node. The model counts epochs and sequence numbers in a few
+bits, and replaces them by their ranks when they run out. This module maps them to the 64-bit tids on media.
 """
 
 from collections import Counter
@@ -34,32 +32,32 @@ STEPS: Final[dict[str, Callable[..., State | None]]] = {
     action.name: action.step for action in (*ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, *SPACE)
 }
 REPLACEMENTS: Final = 1000
-"""So many while one control state lasts; each has a bit in the contents."""
+"""The most media replacements during one control state. Each takes a bit of the ghost content."""
 ROOM: Final = 3
-"""Numbers that an action may need."""
+"""The most new numbers that one action needs."""
 
 
 class Copying(NamedTuple):
-    """The turn of a resynchronization that was overtaken: clients let it copy first, if it does not take for ever."""
+    """The turn of an overtaken resync, for which clients wait a limited time."""
 
     target: int
 
 
 Turn = int | Copying
-"""Of a client, by its number, or of a resynchronization."""
+"""A client's number, or a resync."""
 
 
 class Moment(NamedTuple):
-    """A state, and what stands on media for its numbers."""
+    """A state, with the values on media of its epoch and tid numbers."""
 
     state: State
     epochs: dict[int, int]
-    """For each number of an epoch."""
+    """The epoch on media for each epoch number."""
     tids: dict[int, int]
 
 
 class Refused(RuntimeError):
-    """An action whose guard does not hold."""
+    """Raised for an action whose guard does not hold."""
 
 
 class Control:
@@ -77,17 +75,17 @@ class Control:
         judged: bool = False,
         mutex: AbstractContextManager[Any] | None = None,
     ) -> None:
-        """Nodes that have been opened, and clients without a session.
+        """Start with the opened nodes, and with clients that have no session.
 
         Args:
-            media_tids: for each node, the masters first, the tid of its media; None if it is not there.
-            masters: how many masters the PFS has.
-            clients: how many there can be.
-            promised: for each node the epoch that its media says it has promised itself to; none if that is not given.
-            writes: how many writes are told apart in the ghost content; those beyond are not.
+            media_tids: the tid on each node's medium, masters first; None for an absent node.
+            masters: the number of masters of the PFS.
+            clients: the number of clients.
+            promised: the epoch that each node has promised, if known.
+            writes: how many writes the ghost content tells apart.
             replacements: how many media may be replaced.
             judged: check the protocol's invariants after every action.
-            mutex: held during an action, where there are several threads.
+            mutex: held during each action, if there are several threads.
         """
         everybody = (1 << len(media_tids)) - 1
         self.setup: Final = Setup(
@@ -106,17 +104,17 @@ class Control:
         self.taken: Final[Counter[str]] = Counter()
         """How often each action was taken."""
         self.writers: Final[list[Turn]] = []
-        """Who writes, or waits for it, in the order in which they came; no part of the protocol, only fair."""
+        """The present turn and the waiting ones, in order. This serves fairness, and is not part of the protocol."""
         self.cut_off: Final[Counter[Turn]] = Counter()
-        """How often each of the writers has had too little time since it last had enough; as fair."""
+        """How often each turn was preempted since it last completed."""
         self.is_half_done = False
-        """Whether the last session ended in the middle of a write: nodes may have some of it in memory."""
+        """Whether the last session ended during a write, so that nodes may hold part of it in memory."""
         self.changed: Callable[[], None] = lambda: None
-        """Called after every action: whoever waits for a change looks again."""
+        """Called after every action, to wake waiting clients."""
         self._judged: Final = judged
         self._mutex: Final = nullcontext() if mutex is None else mutex
         self._unknown: Final = {n for n, tid in enumerate(media_tids) if tid is None}
-        promise = max(promised[:masters], default=0)  # whoever has promised less may promise as much: fewer numbers
+        promise = max(promised[:masters], default=0)  # raising every promise to the highest is safe, and saves numbers
         epochs, tids = _numbered((tid for tid in media_tids if tid is not None), [promise])
         numbers = _Numbers.of(epochs, tids)
         state = State(
@@ -137,23 +135,20 @@ class Control:
 
     @property
     def now(self) -> Moment:
-        """The state with its numbers, which other threads may change at any time: both are of one moment."""
+        """A consistent snapshot of the state and its numbers, which other threads may replace at any time."""
         return self._now
 
     @property
     def state(self) -> State:
-        """The state, which cannot be changed."""
+        """The present state, which is immutable."""
         return self._now.state
 
     def may(self, action: str, *indices: int) -> bool:
-        """Whether an action's guard holds."""
+        """Return whether an action's guard holds."""
         return STEPS[action](self.setup, self.state, *indices) is not None
 
     def attempt(self, action: str, *indices: int, when: Callable[[], bool] = lambda: True) -> bool:
-        """Take an action if its guard holds; False if it does not.
-
-        when: what must hold besides, with nothing happening in between.
-        """
+        """Take an action if its guard and ``when`` hold, atomically. Return whether it was taken."""
         with self._mutex:
             after = STEPS[action](self.setup, self.state, *indices) if when() else None
             if after is None:
@@ -172,11 +167,11 @@ class Control:
             raise Refused(f"{action}{indices} cannot be taken now")
 
     def take_first(self, *actions: tuple[str, int]) -> str | None:
-        """Take the first of these whose guard holds; None if there is none."""
+        """Take the first action whose guard holds, and return its name, or None."""
         return next((action for action, index in actions if self.attempt(action, index)), None)
 
     def leave(self, turn: Turn) -> None:
-        """One of the writers waits no more, or has done; somebody else may have sent it away at the same moment."""
+        """Remove a turn from the writers, unless it was preempted already."""
         with suppress(ValueError):
             self.writers.remove(turn)
         self.changed()
@@ -189,7 +184,7 @@ class Control:
     # ---- the numbers of the state, and the tids of the media
 
     def knows(self, n: int) -> bool:
-        """Whether it is known what stands on the media of a node."""
+        """Return whether the tid on a node's medium is known."""
         return n not in self._unknown
 
     def forget(self, n: int) -> None:
@@ -204,10 +199,10 @@ class Control:
             self._unknown.add(n)
 
     def learn(self, n: int, media_tid: int, promised: int) -> None:
-        """What stands on the media of a node that was not there when all began, and has been disconnected ever since.
+        """Record the tid and the promise on the medium of a disconnected node that was unknown.
 
-        It has stood there all the time, and no action depends on what a disconnected node has: so the state becomes
-        what it would be had this been known from the beginning. As in Control for the arguments.
+        No action depends on a disconnected node's medium, so the result is the state that knowing it from the start
+        would have given.
         """
         promised = promised if n < self.setup.masters else 0
         with self._mutex:
@@ -237,7 +232,7 @@ class Control:
         self.changed()
 
     def _name_what_is_new(self, after: State) -> Moment:
-        """New epochs and tids get their place on media behind those that they follow."""
+        """Assign values on media to new epochs and tids, after their predecessors."""
         _, epochs, tids = self._now
         for client in after.clients:
             if client.phase == Phase.IDLE:
@@ -252,7 +247,7 @@ class Control:
         return Moment(after, epochs, tids)
 
     def _with_room(self, now: Moment) -> Moment:
-        """The same, with the state's numbers replaced by their ranks if they come near the end of their range."""
+        """Replace the state's numbers by their ranks if they are close to the end of their range."""
         state, epochs, tids = now
         near_the_end = any(
             epoch >= EPOCHS - ROOM or any(sequence_of(tid) >= SEQUENCES - ROOM for tid in them)
@@ -273,7 +268,7 @@ class Control:
 
 
 def _is_half_done(before: Sequence[Client], after: Sequence[Client], was: bool) -> bool:
-    """As Control.is_half_done, after an action. Before a session is ready, it sees to it that no node has any of it."""
+    """Return ``Control.is_half_done`` after an action. A session clears all partial writes before it is ready."""
     serving = [client.epoch for client in before if client.phase in (Phase.READY, Phase.WRITE)]
     for one, then in zip(before, after, strict=True):
         if one.phase is Phase.RECOVER and then.phase is Phase.READY:
@@ -284,7 +279,7 @@ def _is_half_done(before: Sequence[Client], after: Sequence[Client], was: bool) 
 
 
 def _numbered(tids: Iterable[int], epochs: Iterable[int]) -> tuple[dict[int, int], dict[int, int]]:
-    """Numbers for epochs and tids of the media, in their order: what stands on media for each of them."""
+    """Number the epochs and tids of the media in order, and return the value of each number."""
     known = sorted({0, *tids})
     numbered = dict(enumerate(sorted({tid >> EPOCH_BITS for tid in known} | {*epochs})))
     return numbered, {
@@ -295,14 +290,14 @@ def _numbered(tids: Iterable[int], epochs: Iterable[int]) -> tuple[dict[int, int
 
 
 class _Numbers(NamedTuple):
-    """The numbers of epochs and tids of the media."""
+    """The model's number for each epoch and tid on media."""
 
     epochs: dict[int, int]
     tids: dict[int, int]
 
     @classmethod
     def of(cls, epochs: Mapping[int, int], tids: Mapping[int, int]) -> "_Numbers":
-        """Given what stands on media for each number."""
+        """Invert the maps from numbers to values on media."""
         return cls({epoch: number for number, epoch in epochs.items()}, {tid: number for number, tid in tids.items()})
 
 
@@ -321,7 +316,7 @@ def _renumbered_client(client: Client, epoch: Callable[[int], int], tid: Callabl
 
 
 def _numbers(state: State) -> Iterator[tuple[int, tuple[int, ...]]]:
-    """The epochs and tids that a state mentions, always in the same order."""
+    """Yield the epochs and tids in a state, always in the same order."""
     for node in state.nodes:
         copied = (node.snapshot_tid,) if syncing(node) else ()
         yield node.promised, (node.durable_tid, node.volatile_tid, *copied)

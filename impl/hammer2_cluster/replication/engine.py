@@ -52,12 +52,12 @@ Result = TypeVar("Result")
 
 Scheduler = TypeVar("Scheduler", bound=Threads | Inline)
 GRACE_TICKS: Final = 200
-"""What a node may take to answer before it is done without."""
+"""How long a node may take to answer before it is evicted."""
 DIVERGED: Final = "it is a soft master with writes of its own"
 
 
 class _Opened(NamedTuple):
-    """What one node has."""
+    """The result of opening one node."""
 
     volume: Volume
     promised: int
@@ -66,10 +66,10 @@ class _Opened(NamedTuple):
 
 
 class Served(Filesystem):
-    """What a client sees: its session makes durable what is written, and nobody else."""
+    """A client's filesystem, whose changes only its session commits."""
 
     async def flush(self) -> None:
-        """Raises FilesystemError."""
+        """Raise FilesystemError: the session flushes."""
         raise FilesystemError("a service flushes each write by itself")
 
     @asynccontextmanager
@@ -78,7 +78,7 @@ class Served(Filesystem):
 
 
 class Client(NamedTuple):
-    """One client of a service."""
+    """One client of an engine."""
 
     on: FrontEnd
     session: Session
@@ -87,7 +87,7 @@ class Client(NamedTuple):
 
 
 class Engine(Generic[Scheduler]):
-    """The nodes of a store at work. Must be closed."""
+    """The running nodes of a store. Must be closed."""
 
     def __init__(
         self,
@@ -102,15 +102,15 @@ class Engine(Generic[Scheduler]):
         semantics: Semantics = REPAIRED_2,
         must_settle: bool = True,
     ) -> None:
-        """Open what is there; a node that does not answer in time takes no part.
+        """Open the nodes. One that does not answer within the grace period takes no part.
 
         Args:
             runner: runs the nodes and the clients.
-            devices: of each node, masters first; None where there is none.
-            clients: how many can work at once.
+            devices: each node's device, masters first; None for an absent node.
+            clients: the number of concurrent clients.
             grace: ticks that a node may take to answer.
-            faults: what goes wrong with each device, from the beginning.
-            trouble: why a node has no device, where that is known.
+            faults: faults to inject into each device from the start.
+            trouble: why a node has no device, if known.
             label: the PFS.
             semantics: the repairs in force for the clients' operations.
             must_settle: False admits nodes that can only be read.
@@ -133,7 +133,7 @@ class Engine(Generic[Scheduler]):
             if device is not None:
                 device.faults.extend(struck)
         self.trouble: Final = [NOT_THERE if device is None else "" for device in devices]
-        """For each node: why it could not be opened, or nothing."""
+        """Why each node could not be opened, or the empty string."""
         for n, why in enumerate(trouble):
             self.trouble[n] = why or self.trouble[n]
         self.chains: Final = StoredChains([None] * len(devices))
@@ -169,7 +169,7 @@ class Engine(Generic[Scheduler]):
         for n, why in enumerate(self.trouble):
             if why:
                 self.failures.away.add(n)
-            if tids[n] is None and self.failures.is_mounted(n):  # or its medium is new: its own thread will mount it
+            if tids[n] is None and self.failures.is_mounted(n):  # its resync worker will mount it
                 self.runner.disconnect(n)
         self.clients = [self._client(c, root) for c in range(clients)]
         self._connect_queues()
@@ -201,7 +201,7 @@ class Engine(Generic[Scheduler]):
         return max(map(tids.count, tids), default=0) >= majority(self.control.setup)
 
     async def _mount(self, on: FrontEnd) -> tuple[Cluster, InodeData, list[int]]:
-        """The roots of the PFS on the nodes that have it, the newest one's inode, and what each node has promised."""
+        """Open the nodes, and return the PFS's root cluster, the newest root inode, and each node's promise."""
         there = [n for n, device in enumerate(self.devices) if device is not None]
         found = await self._at_nodes(on, there, lambda n: generations(self._device(n)))
         confirmed = confirmed_tid(found.values())
@@ -236,7 +236,7 @@ class Engine(Generic[Scheduler]):
             return chain, await recorded(chain)
 
         for n, (chain, media) in (await self._at_nodes(on, roots, take)).items():
-            root.array[n].chain = chain  # not of a node that answers too late: it will be mounted anew
+            root.array[n].chain = chain  # a node that answered too late is remounted instead
             self._successors.learn(roots[n].mirror_tid, media)
         for n, one in roots.items():
             if n in self.soft_types and one.mirror_tid & SOFT_WRITE:
@@ -256,13 +256,13 @@ class Engine(Generic[Scheduler]):
         return root, inode, [opened[n].promised if n in opened else 0 for n in range(len(self.devices))]
 
     def _pfs(self, roots: dict[int, Root], nmasters: int) -> Pfs:
-        """The PFS as its newest root describes it. Raises UnavailableError unless masters come first."""
+        """Return the PFS that the newest root describes. Raises UnavailableError unless the masters come first."""
         types = [PfsType.MASTER if n < nmasters else PfsType.SLAVE for n in range(len(self.devices))]
         for n, root in roots.items():
             if n >= nmasters and root.inode.pfs_type in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
                 self.soft_types[n] = root.inode.pfs_type
             elif root.inode.pfs_type != types[n]:
-                raise UnavailableError(f"node {n} is of another type than its place says: masters come first")
+                raise UnavailableError(f"node {n} has the wrong type for its number: masters must come first")
         return Pfs(0, types + [PfsType.NONE] * (MAXCLUSTER - len(types)), nmasters)
 
     def _device(self, n: int) -> FaultyDevice:
@@ -271,7 +271,7 @@ class Engine(Generic[Scheduler]):
     async def _at_nodes(
         self, on: FrontEnd, nodes: Collection[int], step: Callable[[int], Awaitable[Result]]
     ) -> dict[int, Result]:
-        """What each node says to something; who does not answer, or says that it cannot, is in trouble."""
+        """Run a step at each node, and return the results. Disconnect the nodes that fail or do not answer."""
         handle = self.chains.kmalloc()
         handle.pmp = Pfs(0, [PfsType.MASTER] * MAXCLUSTER, len(self.devices))
         said: dict[int, Result] = {}
@@ -319,7 +319,7 @@ class Engine(Generic[Scheduler]):
         if isinstance(client, int):
             self._journals[client].spoil(n)
 
-    # ---- at work
+    # ---- operations
 
     def run(
         self,
@@ -328,9 +328,10 @@ class Engine(Generic[Scheduler]):
         patience: Patience | None = None,
         lost: tuple[type[Exception], ...] = (UnavailableError,),
     ) -> Result:
-        """An operation of a client, in this thread. patience: by default it fails when no quorum is in sight.
+        """Run a client's operation in this thread, and return its result.
 
-        Raises what it raises. lost: what that is without a quorum.
+        patience: the retry policy; by default it fails once no quorum can be reached.
+        lost: the errors that mean a lost quorum.
         """
         on = self.clients[c].on
         how = Patience(again=False, ticks=self.grace * 20) if patience is None else patience
@@ -355,7 +356,7 @@ class Engine(Generic[Scheduler]):
         return sum(node.connected and not node.blank for node in masters) >= majority(self.control.setup)
 
     def write(self, c: int, change: Callable[[], Awaitable[Result]], patience: Patience | None = None) -> Result:
-        """A change of a client, durable on a majority of the masters when this returns. As run, and Session.write."""
+        """Commit a change on a majority of the masters. See ``run`` and ``Session.write``."""
         session = self.clients[c].session
         attempt = session.writing(change)
 
@@ -367,19 +368,19 @@ class Engine(Generic[Scheduler]):
         return self.run(c, write, patience, LOST)
 
     def read(self, c: int, look: Callable[[], Awaitable[Result]], patience: Patience | None = None) -> Result:
-        """What a client finds, and nobody can lose any more. As run, and Session.read."""
+        """Read a version that can no longer be lost. See ``run`` and ``Session.read``."""
         return self.run(c, lambda: self.clients[c].session.read(look), patience)
 
     @contextmanager
     def as_of(self, c: int, prefer: int | None = None) -> Iterator[Served]:
-        """What a client sees through one node that is in step, whatever becomes of the quorum (L333-342).
+        """Yield a read-only view through one node in sync, which outlives a lost quorum (L333-342).
 
-        To be read with ``run``; it cannot be written. prefer: this node, if it is in step and answers within its grace,
-        such as a slave nearby. Raises UnavailableError if there is none.
+        Read it with ``run``. Raises UnavailableError if no node is in sync.
+        prefer: a node to use if it is in sync and answers in time, such as a nearby slave.
         """
         client = self.clients[c]
         if not any(map(self.in_step, range(len(self.devices)))):
-            self.run(c, client.session.record_replacements)  # which lets a session say who is
+            self.run(c, client.session.record_replacements)  # opens a session, which decides which nodes are in sync
 
         async def narrow() -> Cluster | None:
             with client.on.at_most(self.grace):
@@ -387,19 +388,19 @@ class Engine(Generic[Scheduler]):
 
         view = self.run(c, narrow)
         if view is None:
-            raise UnavailableError("no node is in step")
+            raise UnavailableError("no node is in sync")
         try:
             yield Served(client.on, self.chains, self._label, view, [])
         finally:
             self.run(c, lambda: life_cycle.drop(client.on, view))
 
     def in_step(self, n: int) -> bool:
-        """Whether a node has the last version, and takes the next; and nothing is left to mend from another one."""
+        """Return whether a node has the last version, takes the next, and has no damage left to repair."""
         is_whole = n not in self.failures.queue or len(self.devices) == 1
         return self.failures.is_mounted(n) and not is_out_of_step(self.control, n) and is_whole
 
     def why(self, n: int) -> str:
-        """Why a node is not in step: what the last attempt to bring it there met, or else what it has missed."""
+        """Return why a node is not in sync: the last error of its resync, or else the cause of its lag."""
         if self.watchers[n].trouble and n not in self.diverged:
             return self.watchers[n].trouble
         if self.trouble[n] and not self.failures.is_mounted(n):
@@ -407,10 +408,7 @@ class Engine(Generic[Scheduler]):
         return self.failures.causes.get(n, Cause.BEHIND).value
 
     def close(self) -> None:
-        """Stop. What clients are at is cancelled, and what was not acknowledged may be lost; the devices stay open.
-
-        A node whose device is slow may be at something still; it writes nothing more.
-        """
+        """Cancel all operations and stop writing. Unacknowledged writes may be lost. The devices stay open."""
         self.runner.close()
         for queue in self.queues.values():
             queue.is_spare = bool

@@ -1,9 +1,8 @@
-"""What a failure does to its node (L1374-1418).
+"""The effect of a failure on its node (L1374-1418).
 
-An unreadable or wrong chain costs a node that one element: it leaves the clusters concerned, and the highest
-point that covers all such elements is queued for resynchronization. Whatever makes a node miss a write disables it as a
-whole: it is flushed no more, what is dirty in its memory is thrown away, and its media, mirror_tid included, stay as
-they are; it is mounted anew as of its media, and its root is queued.
+An unreadable or wrong chain leaves its clusters, and the lowest point that covers all such chains is queued for resync.
+A missed write disables the whole node: its dirty state is discarded, its medium stays unchanged, and it is remounted
+with its root queued.
 """
 
 from collections.abc import Callable, Collection, Hashable, Sequence
@@ -37,24 +36,24 @@ from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag
 
 Point = tuple[int, ...]
-"""Where to resynchronize: the keys of the inodes on the way down from the PFS's root, which is ()."""
+"""A place to resync: the keys of the inodes on the path from the PFS root, which is ()."""
 ROOT: Final[Point] = ()
 
 
 class Cause(Enum):
-    """Why a node needs resynchronization (L1378-1386)."""
+    """Why a node needs a resync (L1378-1386)."""
 
-    READ = "a read failed, or something else was found than a quorum has"
+    READ = "a read failed, or disagreed with the quorum"
     WRITE = "a write failed"
     FULL = "no space was left"
     DISCONNECT = "it was disconnected"
     STALL = "it did not answer"
-    BEHIND = "it has not the last version"
+    BEHIND = "it lacks the last version"
     REPLACED = "its medium is new"
 
 
 def point_above(chain: Chain) -> Point:
-    """The inode above a chain that failed: its parent is flagged too (L1388-1390); nothing is above the PFS's root."""
+    """Return the inode above a failed chain, since its parent is flagged too (L1388-1390), or the root itself."""
     keys: list[int] = []
     above = None if chain.bref.flags & BrefFlag.PFSROOT else chain.parent
     while above is not None and not above.bref.flags & BrefFlag.PFSROOT:
@@ -65,7 +64,7 @@ def point_above(chain: Chain) -> Point:
 
 
 def common(one: Point, other: Point) -> Point:
-    """The lowest point that covers both."""
+    """Return the lowest point that covers both."""
     keys: list[int] = []
     for a, b in zip(one, other, strict=False):
         if a != b:
@@ -75,12 +74,12 @@ def common(one: Point, other: Point) -> Point:
 
 
 def overlap(one: Point, other: Point) -> bool:
-    """Whether one of them covers the other."""
+    """Return whether one point covers the other."""
     return common(one, other) in (one, other)
 
 
 class Failures:
-    """Who has failed, why, and from where on it needs resynchronization."""
+    """The failed nodes, their causes, and the points from which they need a resync."""
 
     def __init__(
         self,
@@ -93,17 +92,17 @@ class Failures:
         devices: Sequence[Device | None],
         successors: Successors | None = None,
     ) -> None:
-        """What failures act on.
+        """Connect to the nodes' failure callbacks.
 
         Args:
             control: the cluster's control state.
             shared: the nodes.
             chains: their volumes.
-            root: that of the PFS which is mounted, on the nodes that have it.
-            inode: the root as one of the nodes has it.
-            spoil: what a client has written at a node is not complete.
-            devices: of each node, if it has one.
-            successors: what is known of media that are not the first of their nodes.
+            root: the mounted PFS root, on the nodes that have it.
+            inode: the root inode of any one node.
+            spoil: marks a client's write as incomplete at a node.
+            devices: each node's device, if it has one.
+            successors: the known replacements of media.
         """
         self._control: Final = control
         self._shared: Final = shared
@@ -116,23 +115,23 @@ class Failures:
         self._roots: Final = dict(root.members())
         self._inode: Final = inode
         self.queue: Final[dict[int, Point]] = {}
-        """Work for resynchronization: for each node the highest point."""
+        """For each node that needs a resync: the point to start from."""
         self.causes: Final[dict[int, Cause]] = {}
-        """For each node in the queue."""
+        """For each node in the queue: the cause."""
         self.unreadable: Final[dict[int, Point]] = {}
-        """The points below which elements of a node could not be read, whatever their tids say."""
+        """For each node with read errors: the point below which tids cannot be trusted."""
         self.away: Final[set[int]] = set()
-        """Nodes that nobody tries to reach before it is said that they are there again (L1383-1385, L1431-1433)."""
+        """Nodes that are not retried until ``returned`` is called (L1383-1385, L1431-1433)."""
         self.excluded: Collection[int] = set()
         """Nodes that stay away for good."""
         self.making_room: Final[list[int]] = []
-        """Nodes that give up a snapshot, one after the other."""
+        """Nodes that wait to drop a snapshot, one at a time."""
         self.evidence = Evidence()
         """Lower bounds on the version to serve."""
         self.resumes_queues = True
         """False leaves a failed queue to the owner of the engine, which may have to lock the node first."""
         self.chances = 0
-        """How often nodes that nobody tries any more were given another chance."""
+        """Counts the requests to retry nodes whose resync has given up."""
         shared.report = self.chain_failed
         shared.cannot_read = self._cannot_read
         shared.root_of = self._roots.get
@@ -144,7 +143,7 @@ class Failures:
             self.causes[n] = cause
 
     def chain_failed(self, client: Hashable, chain: Chain) -> None:
-        """A chain has failed a client and left the cluster; the node stays active (L1388-1393)."""
+        """Report a chain that failed a client and left the cluster. Its node stays active (L1388-1393)."""
         self._spoil(client, own(chain).volume.hmp)
         self._cannot_read(chain)
 
@@ -152,13 +151,13 @@ class Failures:
         self.cannot_be_read(own(chain).volume.hmp, point_above(chain))
 
     def cannot_be_read(self, n: int, point: Point) -> None:
-        """Something below a point cannot be read at a node, which stays active; it is mended from the others."""
-        self.unreadable[n] = common(self.unreadable.get(n, point), point)  # first, for stamped looks there
+        """Queue a point of a node for repair from the others. The node stays active."""
+        self.unreadable[n] = common(self.unreadable.get(n, point), point)  # set first, because stamped() reads it
         self._enqueue(n, Cause.READ, point)
         self._control.changed()
 
     def write_failed(self, c: int, n: int) -> None:
-        """A node has not done all of a client's write (L1395-1401)."""
+        """Disable a node that has not performed all of a client's write (L1395-1401)."""
         cause = self._why_not_written(n)
         action = "NoSpace" if cause is Cause.FULL else "WriteFail"
         if self._control.attempt(action, c, n) or self._control.attempt("Disconnect", n):
@@ -169,19 +168,19 @@ class Failures:
         return Cause.FULL if isinstance(volume.failed or volume.refused, FullError) else Cause.WRITE
 
     def left_behind(self, c: int, n: int) -> None:
-        """A slave is never written: what a client writes is brought to it by resynchronization alone."""
+        """Queue a slave for resync. Clients never write to it directly."""
         if self._control.attempt("WriteFail", c, n):
             self._enqueue(n, Cause.BEHIND, ROOT)
 
     def flush_failed(self, n: int) -> None:
-        """A flush came to an error: nothing of it counts (L1409-1414)."""
+        """Disable a node whose flush has failed (L1409-1414)."""
         if self._control.attempt("FlushFail", n):
             self._disable(n, self._why_not_written(n))
 
     def disconnected(self, n: int, cause: Cause = Cause.DISCONNECT, when: Callable[[], bool] = lambda: True) -> bool:
-        """A node went away, or is given up; as if a write had failed (L1403). Whether that took it out of service.
+        """Disable a node that is unreachable or evicted (L1403), and return whether it was in service.
 
-        when: what must hold besides for it to be taken out, with nothing happening in between.
+        when: a further condition, checked atomically with the action.
         """
         if cause is Cause.DISCONNECT:
             self.away.add(n)
@@ -199,33 +198,30 @@ class Failures:
                     self.disconnected(n, self._why_not_written(n) if queue.has_lost_writes else Cause.STALL)
 
     def _overrun(self, n: int) -> None:
-        """A node that cannot keep up is given up, and has to be mounted anew: what it owes will never be done."""
+        """Evict a node that cannot keep up. Its queued steps are dropped, so it must be remounted."""
         if not self.disconnected(n, Cause.STALL):
             self._shared.disconnect(n)
 
     def is_mounted(self, n: int) -> bool:
-        """Whether a node takes part; one that was given up does not, even if it is connected."""
+        """Return whether a node takes part. An evicted node does not, even if it is reachable."""
         return self._shared.nodes[n].connected
 
     def returned(self, n: int) -> None:
-        """A node that was away is there again: it is worth trying."""
+        """Report that an unreachable node is back."""
         if n not in self.excluded:
             self.away.discard(n)
         self.another_chance()
 
     def another_chance(self) -> None:
-        """Whoever has given up a node tries it again."""
+        """Let the resync workers retry the nodes that they have given up."""
         self.chances += 1
         self._control.changed()
 
     async def mount_again(self, n: int) -> None:
-        """A node that is there takes part again, as of its media; it is not in step until a session says so.
+        """Remount a node from its medium. It is in sync only once a session or a resync says so.
 
-        A flush that came to its end after the node had been given up counts for nobody: it is undone. Of a node that
-        could not be opened when all began, the control state learns now what it has. One whose medium is new has none
-        (P10): its root, empty, is made in its memory, and becomes durable with what is copied below it.
-
-        Raises BadVolumeError, DeviceError, UnavailableError.
+        A flush that completed after the node's eviction is undone. A new medium gets an empty root in memory, which
+        becomes durable with the copy (P10). Raises BadVolumeError, DeviceError, UnavailableError.
         """
         device, node, was_away = self.devices[n], self._shared.nodes[n], n in self.away
         if device is None or n in self.excluded:
@@ -244,7 +240,7 @@ class Failures:
             queue.drop_cache()
         is_known, (state, _, on_media) = control.knows(n), control.now
         tids = [on_media[it.durable_tid] for it in state.nodes]
-        is_certain = is_known and not state.nodes[n].blank  # else the medium may be another one again
+        is_certain = is_known and not state.nodes[n].blank  # a blank medium may have been replaced again
         volume = await open_volume(
             device,
             n,
@@ -263,12 +259,12 @@ class Failures:
             raise UnavailableError(f"node {n}: {OLD_MEDIUM}")
         if (n in self.away and not was_away) or self.devices[n] is not device:
             raise UnavailableError(f"node {n} went away while it was mounted")
-        has_forgotten = is_certain and root.mirror_tid < tids[n]  # a version that was durable: no better than a new one
+        has_forgotten = is_certain and root.mirror_tid < tids[n]  # it lost a durable version: treat it as new
         self._leave_old_media_out()
         if not is_known:
             control.learn(n, chain.bref.mirror_tid, await read_promise(device))
         if is_new:
-            chain.pmp = self._pmp  # what the super-root has made belongs to no PFS before it is loaded again
+            chain.pmp = self._pmp  # a chain created below the super-root has no PFS until it is reloaded
             chain.flags |= ChainFlag.PFSBOUNDARY
         if is_new or has_forgotten:
             self._lose_media(n, volume)
@@ -276,19 +272,19 @@ class Failures:
         self._roots[n] = chain
         control.attempt("Reconnect", n)
         self._shared.reconnect(n)
-        if not control.state.nodes[n].connected:  # another thread has given it up at this moment
+        if not control.state.nodes[n].connected:  # another thread has just evicted it
             self._shared.disconnect(n)
 
     def _leave_old_media_out(self) -> None:
-        """What has been mounted while nobody was there who knows of its successor does not stay."""
+        """Evict any replaced medium that was mounted before its successor was known."""
         for n, volume in enumerate(self._chains.volumes):
             if volume is not None and self.is_mounted(n) and self.successors.has_replaced(volume):
                 self.disconnected(n, Cause.BEHIND)
 
     async def _new_root(self, on: Straight, n: int, volume: Volume) -> Root:
-        """That of an empty PFS, in the memory of a node; its identity is its own (L1425-1447).
+        """Create an empty PFS root with its own identity in a node's memory (L1425-1447).
 
-        Raises UnavailableError if the medium is not new, for it has other PFSs.
+        Raises UnavailableError if the medium has other PFSs, and so is not new.
         """
         if await roots_of(on, self._chains, volume):
             raise UnavailableError(f"node {n} has no {shown(self._label)}")
@@ -302,9 +298,9 @@ class Failures:
         lambda self, n: n >= self._control.setup.masters or self._control.state.nodes[n].blank, "and has no vote"
     )
     def _lose_media(self, n: int, new: Volume) -> None:
-        """A master whose medium is new does not vote before the replacement is recorded (P11); a slave never does.
+        """Mark a node's medium as new. A master cannot vote until the replacement is recorded (P11).
 
-        One that is replaced before it was filled is recorded once more, for a record tells which medium is the node's.
+        A second replacement before the first is filled is recorded too, since a record names the node's medium.
         """
         if n < self._control.setup.masters:
             before = self._chains.volumes[n]
@@ -317,28 +313,28 @@ class Failures:
         self._enqueue(n, Cause.REPLACED, ROOT)
 
     def root(self, n: int) -> StoredChain:
-        """The root of the PFS in a node's memory. Raises UnavailableError if the node is not there."""
+        """Return the PFS root in a node's memory. Raises UnavailableError if the node is absent."""
         if n not in self._roots:
             raise UnavailableError(f"node {n} is not there")
         return own(self._roots[n])
 
     def stamped(self, n: int) -> None:
-        """A session has found that a node has the last version: it has missed nothing."""
+        """Take a node off the queue because a session found the last version there, unless it has read errors."""
         if n not in self.unreadable:
             self.queue.pop(n, None)
             self.causes.pop(n, None)
 
     def in_step(self, n: int, mended: Point | None) -> None:
-        """A node has been resynchronized, and takes part again. What could not be read is done as far as it is mended.
+        """Take a resynchronized node off the queue, unless it has read errors that the resync did not cover.
 
-        mended: below which point everything was looked at, if anything was.
+        mended: the point below which the resync checked every block, if any.
         """
         left = self.unreadable.get(n)
         if left == mended:
             self.unreadable.pop(n, None)
             self.queue.pop(n, None)
             self.causes.pop(n, None)
-        elif left is not None:  # told since
+        elif left is not None:  # reported during the resync
             self.queue[n], self.causes[n] = left, Cause.READ
 
     def _disable(self, n: int, cause: Cause) -> None:

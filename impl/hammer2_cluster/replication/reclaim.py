@@ -1,4 +1,4 @@
-"""Room on a full node (L1436-1438): older snapshots are removed, but none that too few others have."""
+"""Free space on a full node by dropping old snapshots that a majority holds elsewhere (L1436-1438)."""
 
 from collections.abc import Iterable, Sequence
 
@@ -13,7 +13,7 @@ from hammer2_spec.vocabulary import PfsSubtype
 
 
 async def snapshots_on(chains: StoredChains, volume: Volume) -> list[Root]:
-    """Those of a node that nobody has mounted there, the oldest first. Raises UnavailableError."""
+    """Return a node's unmounted snapshots, the oldest first. Raises UnavailableError."""
     roots = await roots_of(Straight(chains, REPAIRED_2), chains, volume)
     unlocked = [root for root in roots if root.key not in volume.pfs]
     snapshots = [root for root in unlocked if root.inode.pfs_subtype == PfsSubtype.SNAPSHOT]
@@ -21,10 +21,7 @@ async def snapshots_on(chains: StoredChains, volume: Volume) -> list[Root]:
 
 
 def oldest_to_spare(mine: Iterable[Root], elsewhere: Sequence[Sequence[Root]]) -> Root | None:
-    """The first of a node's snapshots that a quorum of its masters has on other nodes; None if there is none.
-
-    elsewhere: the snapshots on each of the others.
-    """
+    """Return the first snapshot that a majority holds ``elsewhere``, which lists each other node's, or None."""
     for root in mine:
         holders = sum(any(_is_copy(root, other) for other in roots) for roots in elsewhere)
         if holders >= majority(root.inode.pfs_nmasters):
@@ -37,6 +34,6 @@ def _is_copy(root: Root, other: Root) -> bool:
 
 
 async def remove_snapshot(chains: StoredChains, volume: Volume, root: Root) -> None:
-    """Take a snapshot off a node, durably; the node's version stays as it is. Raises DeviceError, UnavailableError."""
+    """Remove a snapshot from a node durably, leaving its version unchanged. Raises DeviceError, UnavailableError."""
     await remove_pfs(Straight(chains, REPAIRED_2), chains, volume, root.inode.name)
     await flush.sync_beside(volume)

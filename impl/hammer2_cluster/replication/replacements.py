@@ -1,8 +1,8 @@
-"""The write that records that the medium of a master is new (P11).
+"""The write that records a master's new medium (P11).
 
-It commits without that master. So whoever has not heard of it, and would fill the new medium with what the old one had
-acknowledged something else than, is refused by a majority. What it writes is an inode where no name belongs: for each
-node one that is called as the node's medium. An older medium of that node, put back, is told by it, and takes no part.
+It commits without that master. A majority then refuses any session that would fill the new medium with a version that
+contradicts the old medium's acknowledgements. The record is a hidden inode named after the medium's id, so a replaced
+medium that is put back is recognized and takes no part.
 """
 
 from collections.abc import Mapping
@@ -25,38 +25,38 @@ from hammer2_spec.protocol.state import Client, replacement
 from hammer2_spec.protocol.writing import replacement_pending
 from hammer2_spec.vocabulary import MAXCLUSTER, Lookup, OpFlag
 
-OLD_MEDIUM: Final = "its medium is an old one, another one has replaced it; it needs a new one"
+OLD_MEDIUM: Final = "its medium was replaced by a newer one; put that one back, or replace the node"
 
 
 class _Record(NamedTuple):
-    """Of the medium that a node has."""
+    """The recorded medium of a node."""
 
     tid: int
-    """Of the root that says so."""
+    """The tid of the root that holds the record."""
     medium: bytes
 
 
 class Successors:
-    """The media that took the places of others, as the newest root says that has been read."""
+    """The replacement media, according to the newest root read so far."""
 
     def __init__(self) -> None:
-        """None is known."""
+        """Start without records."""
         self._known: Final[dict[int, _Record]] = {}
 
     def learn(self, tid: int, media: Mapping[int, bytes]) -> None:
-        """What a root of this tid says: for nodes the ids of their media."""
+        """Add the records of a root at this tid: the medium id of each replaced node."""
         for n, medium in media.items():
             record = _Record(tid, medium)
             self._known[n] = max(record, self._known.get(n, record))
 
     def has_replaced(self, volume: Volume) -> bool:
-        """Whether another medium has taken the place of this one."""
+        """Return whether another medium has replaced this one."""
         known = self._known.get(volume.hmp)
         return known is not None and known.medium != volume.header.volume_id
 
 
 async def recorded(root: StoredChain) -> dict[int, bytes]:
-    """What can be read of the records below a PFS's root, at one node."""
+    """Return the readable records below one node's PFS root."""
     found: dict[int, bytes] = {}
     async with tree_diff.inode_at(root, ()) as item:
         for n in range(MAXCLUSTER):
@@ -70,7 +70,7 @@ async def recorded(root: StoredChain) -> dict[int, bytes]:
 
 
 def is_pending(control: Control, c: int) -> bool:
-    """Whether a client has to record a replacement before it writes anything else."""
+    """Return whether a client must record a replacement before any other write."""
     return replacement_pending(control.setup, control.state, c)
 
 
@@ -78,13 +78,13 @@ def is_pending(control: Control, c: int) -> bool:
     lambda control, result: all(n < control.setup.masters for n in result), "only the media of masters are recorded"
 )
 def to_record(client: Client, control: Control) -> list[int]:
-    """The nodes whose new medium the write records that a client has begun."""
+    """Return the nodes whose new media the client's present write records."""
     fresh = client.content & ~client.prior_content
     return [n for n, node in enumerate(control.state.nodes) if replacement(control.setup, node.media_lost) & fresh]
 
 
 async def record(on: Runner, root: Cluster, media: Mapping[int, bytes]) -> None:
-    """Below the PFS's root: the ids of the media that nodes have now. Raises UnavailableError, NoSpaceError."""
+    """Store the nodes' medium ids below the PFS root. Raises UnavailableError, NoSpaceError."""
     for n, volume_id in media.items():
         cparent = await lock_again(on, root, 0)
         try:

@@ -1,11 +1,10 @@
-"""Resynchronization (L1421-1447): one task per node copies a virtual snapshot of the good nodes to it.
+"""Resync (L1421-1447): one task for each node copies a virtual snapshot of the good nodes to it.
 
-A pass is incremental: what has the mirror_tid of the source is as it is there, with all below it, and is not visited.
-An element gets the source's mirror_tid when everything below it has been copied, and not before, and has none until
-then; so a pass that is interrupted is taken up where it was, as long as the target keeps its memory. On the media the
-old version stays until the last flush makes the new one out of it as a whole.
+A pass is incremental: it skips every subtree that has the source's mirror_tid. An element gets that tid only after
+everything below it was copied, so an interrupted pass can resume. The medium keeps the old version until the last flush
+switches to the new one atomically.
 
-A target that is full gives up a snapshot, the oldest that it need not keep, before the next pass begins.
+A full target drops its oldest dispensable snapshot before the next pass.
 """
 
 from collections.abc import Awaitable, Callable, Iterator
@@ -44,12 +43,12 @@ from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, BrefType,
 Result = TypeVar("Result")
 
 CHECKPOINT_EVERY: Final = 1000
-"""So many blocks may be copied before they are made durable: what a crash of the target costs at most."""
+"""Blocks copied between two checkpoints, which is the most work that a crash of the target loses."""
 
 
 @dataclass(slots=True)
 class Progress:
-    """What a resynchronization has done so far."""
+    """The work of a resync so far."""
 
     passes: int = 0
     copied: int = 0
@@ -61,18 +60,18 @@ class Progress:
 
 
 def sessions_by_epoch(control: Control) -> list[int]:
-    """The clients that serve or recover, the latest session first."""
+    """Return the clients that serve or recover, the latest session first."""
     return [*_by_epoch(control.state.clients)]
 
 
-@lru_cache(maxsize=1)  # every synchronization thread asks after every step
+@lru_cache(maxsize=1)  # every resync worker calls this after every step
 def _by_epoch(clients: tuple[Client, ...]) -> tuple[int, ...]:
     active = [c for c, client in enumerate(clients) if client.phase not in (Phase.IDLE, Phase.ELECT)]
     return tuple(sorted(active, key=lambda c: -clients[c].epoch))
 
 
 def is_out_of_step(control: Control, n: int) -> bool:
-    """Whether a node has to be resynchronized: it takes no writes, or has missed some of the latest session."""
+    """Return whether a node needs a resync: it is ineligible, or has missed writes of the latest session."""
     state = control.state
     node, sessions = state.nodes[n], _by_epoch(state.clients)
     return needs_sync(state.clients[sessions[0]], node) if sessions else not node.eligible
@@ -83,19 +82,19 @@ def _may_be_a_snapshot(entry: Entry, root: StoredChain) -> bool:
 
 
 class Interrupted(UnavailableError):
-    """A pass ended before its end: its source, its target or its session is gone. It can be begun again."""
+    """Raised when a pass loses its source, its target or its session. It can be started again."""
 
 
 class _Overtaken(Interrupted):
-    """The session wrote on, and what was copied is not what is wanted; the next pass has less to do."""
+    """Raised when a write has outdated the copy. The next pass copies only the difference."""
 
 
 class _Refused(Interrupted):
-    """The node has promised to a session that is yet to come, or waits for that one's stamp."""
+    """Raised when the target has promised a later epoch, or waits for that session's restamp."""
 
 
 class _Unreadable(Interrupted):
-    """The source cannot read a block. The next pass reads from all nodes."""
+    """Raised when the source cannot read a block. The next pass reads from all nodes."""
 
 
 @dataclass(slots=True)
@@ -105,7 +104,7 @@ class _Sources:
     volumes: dict[int, Volume] = field(default_factory=dict)
     super_roots: dict[int, Entry] = field(default_factory=dict)
     lineage: bytes = b""
-    """Of the version that is copied."""
+    """The lineage of the copied version."""
     are_all: bool = False
     """Whether every mounted node was asked, so that a block without a good copy is lost."""
     has_snapshots: bool = False
@@ -114,7 +113,7 @@ class _Sources:
 
 
 class Resync:
-    """The task of one node."""
+    """The resync task of one node."""
 
     def __init__(
         self,
@@ -127,26 +126,26 @@ class Resync:
         patience: int,
         checkpoint_every: int = CHECKPOINT_EVERY,
     ) -> None:
-        """A task that has not begun.
+        """Create an idle task.
 
         Args:
-            on: a client of its own, which takes its locks.
+            on: a client of its own, which holds its locks.
             target: the node.
             pmp: the PFS.
             chains: all nodes' volumes.
             control: the cluster's control state.
-            failures: who knows the roots, and is told.
-            patience: the ticks after which a node is given up that has to do something, and whose device does nothing.
-            checkpoint_every: so many blocks copied, at least 1, what is there of the copy is made durable.
+            failures: provides the nodes' roots, and receives failures.
+            patience: ticks after which a node whose device is inactive is evicted.
+            checkpoint_every: blocks copied between two checkpoints, at least 1.
         """
         self.progress = Progress()
-        """Of the run that goes on, or of the last one."""
+        """The progress of the present or the last run."""
         self.removed_snapshots: Final[list[bytes]] = []
-        """Labels of those that the target has given up to make room."""
+        """The labels of the snapshots that the target has dropped to free space."""
         self._begun: _Sources | None = None
         """The pass that is under way."""
         self._has_room = True
-        """For checkpoints; not after the target was full, before it is in step."""
+        """False from the time the target is full until it is in sync. No checkpoints are written then."""
         self._unsaved = 0
         """Blocks that were copied since the last checkpoint."""
         self._reads_all = False
@@ -165,7 +164,7 @@ class Resync:
     @icontract.require(lambda self: self._begun is None, "one pass at a time")
     @icontract.ensure(lambda self: self._begun is None and not self._has_turn(), "writers no longer wait for it")
     async def run(self) -> Progress:
-        """Passes, as part of whatever session there is, until the node is in step. Raises Interrupted."""
+        """Run passes within the present session until the node is in sync. Raises Interrupted."""
         self.progress = Progress()
         self._reads_all = False
         if self.control.state.nodes[self.target].full:
@@ -180,11 +179,11 @@ class Resync:
         return self.progress
 
     async def _passes(self) -> Point | None:
-        """Until the node is in step. Returns below which point everything was looked at. Raises Interrupted."""
+        """Run passes, and return the point below which every block was checked, if any. Raises Interrupted."""
         mended = None
         while is_out_of_step(self.control, self.target):
             doubtful = self.failures.unreadable.get(self.target)
-            before = self.control.state  # what happens while a pass is refused may be what it would wait for
+            before = self.control.state  # taken before the pass, so that no change during it is missed
             try:
                 await self._pass()
                 mended = doubtful
@@ -201,10 +200,7 @@ class Resync:
         return self.control.state is not before or not is_out_of_step(self.control, self.target)
 
     async def _at(self, n: int, step: Callable[[], Awaitable[Result]]) -> Result:
-        """Something that happens at a node. Raises Interrupted if the node goes away meanwhile, and what the step does.
-
-        It may take long, as to free the blocks of many files does, while the device is at work.
-        """
+        """Run a step at a node, for as long as its device is active. Raises Interrupted, or the step's error."""
         await self.on.wait(lambda: not self.on.has_news_of(n), f"news of node {n}")
         handle = self.on.chains.kmalloc()
         handle.pmp = self._pmp
@@ -212,7 +208,7 @@ class Resync:
         async def perform(_: int) -> Result | DeviceError | UnavailableError:
             try:
                 return await step()
-            except (DeviceError, UnavailableError) as error:  # an answer, which nobody hears if it is late
+            except (DeviceError, UnavailableError) as error:  # returned, so that a late one is dropped
                 return error
 
         async for _, answer in self.on.ask(handle, perform, slots=[n], even_empty=True):
@@ -224,9 +220,9 @@ class Resync:
         raise Interrupted(f"node {n} does not answer")
 
     async def _at_target(self, step: Callable[[], Awaitable[Result]]) -> Result:
-        """A step of a pass at the target. Raises _Overtaken if the pass is over: a later session may have stamped it.
+        """Run a step at the target. Raises _Overtaken if the pass is over.
 
-        Whoever stamps a node holds the same lock, and leaves alone what is dirty: so one of the two comes too late.
+        A later session restamps under the same lock and skips dirty nodes, so only one of the two succeeds.
         """
 
         async def while_it_lasts() -> Result:
@@ -241,7 +237,7 @@ class Resync:
             raise _Overtaken
 
     def _sources(self) -> Iterator[tuple[int, int]]:
-        """Sessions, and nodes whose media have their version, with nothing newer in memory; the best first."""
+        """Yield each session with the nodes that hold exactly its version, the latest session first."""
         state = self.control.state
         for c in sessions_by_epoch(self.control):
             client = state.clients[c]
@@ -255,12 +251,12 @@ class Resync:
             yield from ((c, n) for n in good if n != self.target)
 
     def _somebody_writes(self) -> bool:
-        """Whether there would be a node to copy from, if the latest session wrote no more."""
+        """Return whether the latest session is writing, which leaves no source for the moment."""
         clients = self.control.state.clients
         return any(clients[c].phase is Phase.WRITE for c in sessions_by_epoch(self.control)[:1])
 
     def _knows_of_a_source(self) -> bool:
-        """Or needs none any more."""
+        """Return whether there is a source, or none is needed any more."""
         needs_one = self.failures.is_mounted(self.target) and is_out_of_step(self.control, self.target)
         return not needs_one or any(self._sources())
 
@@ -268,14 +264,14 @@ class Resync:
         return self._turn in self.control.writers
 
     def _wants_turn(self) -> bool:
-        """Whether those who write should wait, if not for ever: who is always overtaken is never in step (P16).
+        """Return whether writers should wait for this resync, which they could otherwise starve (P16).
 
-        Not when the session has ended, for there will be nothing to copy before somebody has another one.
+        Without a session there is nothing to copy, so no turn is held then.
         """
         return bool(sessions_by_epoch(self.control)) if self._has_turn() else self._somebody_writes()
 
     async def _pass(self) -> None:
-        """Copy one snapshot. Raises Interrupted."""
+        """Copy one virtual snapshot. Raises Interrupted."""
         self.progress.passes += 1
         while not self._knows_of_a_source():
             if not self._wants_turn():
@@ -288,7 +284,7 @@ class Resync:
         if not self.failures.is_mounted(self.target):
             raise Interrupted(f"node {self.target} is gone")
         if not is_out_of_step(self.control, self.target):
-            raise _Overtaken  # a session has stamped it
+            raise _Overtaken  # a session has restamped it
         if (found := next(self._sources(), None)) is None:
             raise Interrupted("there is no node to copy from")
         c, source = found
@@ -301,7 +297,7 @@ class Resync:
             if is_full := self._is_full(error):
                 self.control.attempt("NoSpaceForCopy", self.target)
             self.control.take_first(("SyncRefused", self.target), ("SyncInterrupt", self.target))
-            if is_full or self._root().volume.failed:  # what it has in memory cannot become durable any more
+            if is_full or self._root().volume.failed:  # its memory can no longer be flushed
                 self.failures.disconnected(self.target, Cause.FULL if is_full else Cause.WRITE)
             raise
         finally:
@@ -310,29 +306,26 @@ class Resync:
                 volume.pins.pop(self, None)
 
     async def _take_up(self) -> None:
-        """At the target: go on where the last pass was. Raises Interrupted if a write has left something in memory.
+        """Resume from the last pass or checkpoint. Runs at the target.
 
-        Its tids would be those of the old version, so nobody would look there: it has to be mounted anew.
+        Raises Interrupted if a write has left changes in memory: they carry the old tids, so a pass would skip them.
         """
         root = self._root()
         if not root.volume.is_copied_to:
             if root.flags & CHAIN_FLUSH_MASK and not checkpoint.is_as_mounted(root):
                 self.failures.disconnected(self.target, Cause.STALL)
-                raise Interrupted(f"node {self.target} has some of a write that is over")
+                raise Interrupted(f"node {self.target} holds part of an abandoned write")
             root.volume.is_copied_to = True
         if self._begun is not None and (above := deref(root.volume.super_root)).data is not None:
             self._begun.has_snapshots |= any(_may_be_a_snapshot(entry, root) for entry in above.table())
         await checkpoint.take_up(root)
 
     def _is_full(self, error: BaseException) -> bool:
-        """Whether an error, or what the target had before, is that it has no space left."""
+        """Return whether an error, or an earlier failure of the target, is a lack of space."""
         return isinstance(self._root().volume.failed or error.__cause__, FullError)
 
     async def _make_room(self) -> None:
-        """Let the target give up its checkpoint, or else a snapshot if it can (L1431-1438).
-
-        What has become free elsewhere will be seen. Raises Interrupted, UnavailableError.
-        """
+        """Free space on the target: drop its checkpoint, or else a snapshot (L1431-1438). Raises UnavailableError."""
         volume, self._has_room = self._root().volume, False
         try:
             if not await self._at(self.target, partial(checkpoint.give_up, self._root())):
@@ -344,9 +337,9 @@ class Resync:
         self.control.attempt("FreeSpace", self.target)
 
     async def _give_up_snapshot(self, volume: Volume) -> None:
-        """Let the target remove the oldest one that it need not keep, if there is one.
+        """Drop the target's oldest dispensable snapshot, if there is one.
 
-        One node after the other: two that did so at once would each count on the other's copy.
+        Nodes do this one at a time, or two could each rely on the other's copy.
         """
         waiting = self.failures.making_room
         waiting.append(self.target)
@@ -365,7 +358,7 @@ class Resync:
             self.removed_snapshots.append(spare.inode.name)
 
     async def _snapshots_on(self, n: int) -> list[Root]:
-        """Those of another node; none if they cannot be known."""
+        """Return another node's snapshots, or none if they cannot be read."""
 
         async def look() -> list[Root]:
             volume = self.failures.root(n).volume  # it may have a new medium by now
@@ -377,7 +370,7 @@ class Resync:
             return []
 
     async def _snapshot(self, c: int, source: int, begun: _Sources) -> Entry:
-        """At the source: the version on its media, which stays readable (L1440-1443). begun: for which pass."""
+        """Pin the source's flushed version for a pass, and return its root (L1440-1443). Runs at the source."""
         root = self.failures.root(source)
         async with to_be_flushed(root):
             if begun is not self._begun:
@@ -430,7 +423,7 @@ class Resync:
 
         async def read() -> Block:
             if self.failures.root(n).volume is not volume:  # the pin went with the node's memory
-                raise Interrupted(f"node {n} was mounted anew")
+                raise Interrupted(f"node {n} was remounted")
             try:
                 data, error = await volume.read(entry)
             except DisconnectedError:
@@ -571,7 +564,7 @@ class Resync:
         await self._at_target(partial(tree_diff.put_placeholder, self._root(), path, entry, content))
 
     async def _elements_at(self, path: Path) -> dict[int, Found] | None:
-        """All that the target has right below an inode, by key; None if not all of it can be read."""
+        """Return the target's elements directly below an inode by key, or None if some are unreadable."""
         found: dict[int, Found] = {}
         first = 0
         while True:
@@ -581,12 +574,12 @@ class Resync:
             found |= some
             if len(some) < tree_diff.MOST_AT_ONCE:
                 return found
-            first = max(some) + 1  # an element that covers this key too is met again
+            first = max(some) + 1  # an element that spans this key is found twice, which is harmless
 
     async def _copy_one(self, path: Path, copies: Copies, found: Found | None) -> bool:
         """Copy one element without those below it. Return False if no source has a good copy."""
         if self._has_room and self._unsaved >= self._checkpoint_every:
-            # Before a copy: so all that is above it is written once more, when it is complete and has its tid.
+            # Before a copy, so that its ancestors are written again once they are complete and have their tids.
             state, _, tids = self.control.now
             root, tid = self._root(), tids[state.nodes[self.target].snapshot_tid]
 
@@ -606,7 +599,7 @@ class Resync:
         return True
 
     def _is_doubtful(self, path: Path) -> bool:
-        """Whether something at a path, or above or below it, could not be read at the target, whatever its tid says."""
+        """Return whether the target had a read error at, above or below a path."""
         point = self.failures.unreadable.get(self.target)
         return point is not None and overlap(point, path)
 
@@ -614,12 +607,12 @@ class Resync:
         return self.failures.root(self.target)
 
     async def _finish(self, c: int, lineage: bytes, snapshots: SnapshotCopy | None) -> None:
-        """At the target: the copy becomes its version, durably and at once, if nobody minds."""
+        """Switch the target to the copied version, atomically and durably, unless the pass was overtaken."""
         root = self._root()
         control, n = self.control, self.target
 
         def is_overtaken() -> bool:
-            """Whether a write came in between, and the node would have to take it."""
+            """Return whether a write has begun since the version was pinned."""
             client = control.state.clients[c]
             return control.state.nodes[n].snapshot_tid == client.prior_tid != client.tid
 
@@ -645,7 +638,7 @@ class Resync:
                 if root.volume.failed is not None:
                     raise root.volume.failed
                 if not self._admit(root, tid, lambda: not is_overtaken()):
-                    self.failures.disconnected(n, Cause.STALL)  # what was flushed is undone when it is mounted
+                    self.failures.disconnected(n, Cause.STALL)  # the remount undoes this flush
                     raise _Overtaken
 
         await self._at(n, flush_all)

@@ -1,8 +1,7 @@
-"""The synchronization thread of one node (L1425-1438): it starts by itself when the node has failed or is behind.
+"""The resync worker of one node (L1425-1438), which starts when the node has failed or lags.
 
-It waits for a disconnected node to come back, mounts the node as of its media, and resynchronizes it. A full one gives
-up snapshots; where that does not help, it waits for room. A client of its own does the work, so that several nodes can
-be resynchronized at once.
+It waits for the node to be reachable, remounts it, and resynchronizes it. Each worker is a client of its own, so
+several nodes can be resynchronized at once.
 """
 
 from collections.abc import Sequence
@@ -19,24 +18,24 @@ from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.protocol.state import Phase, majority
 
 ATTEMPTS: Final = 3
-"""So many in a row may fail. Then one more is made whenever something has happened elsewhere, or after a rest."""
+"""Failures in a row after which a worker retries only on new activity, or after a pause."""
 
 
 class SynchronizationThread:
-    """That of one node."""
+    """The resync worker of one node."""
 
     def __init__(self, resync: Resync, rest: int | None = None) -> None:
-        """A thread that begins with ``run``.
+        """Create a worker, which ``run`` starts.
 
         Args:
-            resync: what it does, again and again.
-            rest: ticks after which it tries a node again that it has given up, whatever happens; None for never.
+            resync: the task to repeat.
+            rest: ticks after which a failed node is retried without new activity, or None for never.
         """
         self._rest: Final = rest
         self.trouble = ""
         """Why the last attempt failed."""
         self.has_given_up = False
-        """Whether it does nothing before something happens elsewhere."""
+        """Whether it waits for new activity before it retries."""
         self.is_at_work = False
         self._resync: Final = resync
         self._on: Final = resync.on
@@ -46,21 +45,21 @@ class SynchronizationThread:
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing will happen here before something has happened elsewhere."""
+        """Whether it will do nothing until there is new activity."""
         return self.has_given_up or not (self.is_at_work or self._may_go_on())
 
     @property
     def progress(self) -> Progress:
-        """Of the resynchronization that runs, or of the last one."""
+        """The progress of the present or the last resync."""
         return self._resync.progress
 
     @property
     def removed_snapshots(self) -> Sequence[bytes]:
-        """Labels of the snapshots that the node has given up to make room."""
+        """The labels of the snapshots that the node has dropped to free space."""
         return self._resync.removed_snapshots
 
     async def run(self) -> None:
-        """For ever, or until its client is cancelled."""
+        """Work until the client is cancelled."""
         try:
             await self._watch()
         except Cancelled:
@@ -86,7 +85,7 @@ class SynchronizationThread:
                     self.has_given_up = False
 
     def _what_happened(self) -> tuple[object, ...]:
-        """What changes when there are new writes or sessions, a node is there again, or one is missed."""
+        """Return a value that changes with each write, session, and request to retry."""
         control = self._control
         return control.taken["Acknowledge"], control.taken["Ready"], self._failures.chances
 
@@ -103,13 +102,13 @@ class SynchronizationThread:
         return n in self._failures.queue and self._enough_without()
 
     def _enough_without(self) -> bool:
-        """Whether the node can be spared: enough others are in step.
+        """Return whether the node can leave service for a repair, because enough others are in sync.
 
-        One of two masters never can; it is mended between two writes, if another node can read what it cannot.
+        One of two masters is always needed. It is repaired between two writes, if another node can read its bad blocks.
         """
         setup, state = self._control.setup, self._control.state
         if any(state.clients[c].phase is Phase.RECOVER for c in sessions_by_epoch(self._control)[:1]):
-            return False  # it would be stamped again before any pass, and its flush may be the one that is needed
+            return False  # the recovery would restamp it again, and may need its flush
         others = [n for n in range(len(state.nodes)) if n != self._target]
         in_step = [n for n in others if self._failures.is_mounted(n) and state.nodes[n].eligible]
         if setup.masters > 2:
@@ -118,15 +117,15 @@ class SynchronizationThread:
         return is_calm and any(self._can_mend(n) for n in in_step)
 
     def _can_mend(self, source: int) -> bool:
-        """Whether a node can read what this one cannot, as far as anybody knows."""
+        """Return whether a source has no known read errors where this node has."""
         mine, theirs = (self._failures.unreadable.get(n) for n in (self._target, source))
         return mine is None or theirs is None or not overlap(mine, theirs)
 
     async def _synchronize(self) -> None:
-        """Mount it if need be, and bring it into step. Raises as mount_again; Interrupted, TooLate."""
+        """Remount the node if necessary, and resync it. Raises as ``mount_again`` does, Interrupted, TooLate."""
         n = self._target
         if self._failures.is_mounted(n) and not is_out_of_step(self._control, n):
-            # In step, but for elements that cannot be read (L1388-1393); such nodes go one after the other.
+            # The node is in sync apart from read errors (L1388-1393). Such nodes are repaired one at a time.
             if not self._failures.disconnected(n, Cause.READ, self._enough_without):
                 return
         if not self._failures.is_mounted(n):

@@ -1,8 +1,7 @@
-"""A client's session: it recovers the last version, and writes new ones that a majority makes durable (L79-91).
+"""A client's session: it recovers the last version, and commits new ones on a majority (L79-91).
 
-The order of things is the protocol's. What a session adds is where they happen: a promise, a delivery or a flush is a
-step at its node, behind all that the session has sent there before. So a node delivers a write when it has performed
-all of it; whether it has, its journal tells, compared with what a majority of the masters did.
+The protocol fixes the order of actions. The session runs each promise, delivery and flush as a step at its node, after
+all steps that it sent there before. A node delivers a write if its journal matches that of a majority of the masters.
 """
 
 from collections import Counter
@@ -42,47 +41,47 @@ Result = TypeVar("Result")
 
 
 RECOVERIES: Final = 10
-"""How many times the grace of one step a session has for its recovery, which may have to copy."""
+"""The time for a recovery, which may have to copy, as a multiple of the grace period."""
 OPENING: Final = 3
-"""How many times the grace of a write a client has for the opening of its session, while others wait."""
+"""The time for opening a session while other clients wait, as a multiple of the grace period."""
 DOUBLINGS: Final = 8
-"""How often the grace of a client is doubled that is cut off again and again."""
+"""How often the grace period doubles for a client that is preempted repeatedly."""
 DOUBLINGS_OF_A_COPY: Final = 3
-"""The same for a resynchronization: writes wait for it that would have their quorum without its node."""
+"""The same for a resync. It is lower, because the waiting writes do not need the resync's node."""
 
 
 def _is_not_first(writers: list[Turn], one: Turn) -> bool:
-    return writers[:1] != [one]  # another thread may ask when the client has gone on, and nobody is left
+    return writers[:1] != [one]  # the list may be empty by the time another thread asks
 
 
 class Unwritten(FilesystemError):
-    """A write ended without being acknowledged: perhaps it will be seen, perhaps not. Nobody repeats it unasked."""
+    """Raised when a write was not acknowledged and may still take effect. It is not retried automatically."""
 
 
 class Doubtful(Unwritten):
-    """Too few masters have written it. Its client can find out what became of it, once there is a quorum again."""
+    """Raised when too few masters have flushed a write. The client can learn the outcome once a quorum is back."""
 
 
 LOST: Final = (UnavailableError, Doubtful)
-"""What a write raises without a quorum: ``Session.writing`` may be attempted again."""
+"""The errors of a lost quorum, after which ``Session.writing`` may be attempted again."""
 
 
 class Session:
-    """One client's sessions, one after the other."""
+    """The successive sessions of one client."""
 
     def __init__(
         self, on: FrontEnd, c: int, root: Cluster, journal: Journal, control: Control, failures: Failures, grace: int
     ) -> None:
-        """A client that has no session yet.
+        """Create a client without a session.
 
         Args:
-            on: its runner, on the journal.
-            c: its number in the control state.
-            root: the PFS's root, which the runner keeps.
-            journal: the chain layer that the runner's operations change.
+            on: the client's runner, on top of the journal.
+            c: the client's number in the control state.
+            root: the PFS root, which the runner keeps.
+            journal: the chain layer that records the client's changes.
             control: the cluster's control state.
-            failures: where nodes that fail are reported.
-            grace: the ticks that a node may owe a write after which it is done without.
+            failures: receives reports of failed nodes.
+            grace: ticks after which a node that has not taken a write is evicted.
         """
         self._on: Final = on
         self._c: Final = c
@@ -101,7 +100,7 @@ class Session:
         return self._control.state.clients[self._c]
 
     def _epoch(self) -> int:
-        """That of the client, as it stands on media; the state's own numbers change now and then."""
+        """Return the client's epoch as stored on media. The control state renumbers its own."""
         state, epochs, _ = self._control.now
         return epochs[state.clients[self._c].epoch]
 
@@ -109,9 +108,9 @@ class Session:
         return self._control.state.nodes[i]
 
     def _may_change(self, n: int, epoch: int) -> bool:
-        """Whether a write that was begun in an epoch may change a node: its session lasts, for that node too.
+        """Return whether a write begun in an epoch may still change a node.
 
-        One that takes no writes any more is perhaps copied to, and what comes late would be part of the copy.
+        An ineligible node may be the target of a resync, where a late change would become part of the copy.
         """
         state, epochs, _ = self._control.now
         client, node = state.clients[self._c], state.nodes[n]
@@ -127,9 +126,9 @@ class Session:
     @icontract.ensure(lambda self: is_promised(self._control, self._c), "a majority has promised the epoch")
     @icontract.ensure(lambda self: is_durable(self._control, self._c), "the recovered version is on a majority")
     async def open(self, brought: dict[int, int] | None = None) -> None:
-        """Be promised an epoch by a majority, and bring the last version into it. Raises UnavailableError.
+        """Collect promises from a majority, and restamp the last version with the new epoch. Raises UnavailableError.
 
-        brought: told then, for the tid that the version has in that epoch, which one it had before that of any epoch.
+        brought: gains an entry from the version's new tid to its tid before any restamping.
         """
         control, c, on, root = self._control, self._c, self._on, self._root
         on.join(range(root.nchains))
@@ -144,17 +143,17 @@ class Session:
         epoch = self._epoch()
 
         def is_asked_for() -> bool:
-            """A promise that comes late is none to the session that the client asks for by then."""
+            """Return whether the client still asks for this epoch. A late promise must not count for a later one."""
             return self._epoch() == epoch
 
         async def promise(i: int) -> None:
             volume = own(deref(root.array[i].chain)).volume
-            async with volume.promising():  # of two, the higher one is the last on the medium
+            async with volume.promising():  # so that the higher of two promises is written last
                 if i >= control.setup.masters or not (is_asked_for() and control.may("Promise", c, i)):
                     return
                 try:
                     await write_promise(volume.device, epoch)
-                except WriteError as error:  # it has not promised, and what it could write is not known
+                except WriteError as error:  # the medium's promise is now unknown
                     volume.fail(error)
                     self._failures.disconnected(i, Cause.WRITE)
                 else:
@@ -163,9 +162,9 @@ class Session:
         with on.at_most(self._patience):  # a node may have a write to flush first
             async for _ in on.ask(root, promise, until=self._has_enough_promises):
                 pass
-        if not control.may("Win", c) and not on.is_out_of_patience():  # or nobody has waited for them
+        if not control.may("Win", c) and not on.is_out_of_patience():  # otherwise the late nodes had no time to answer
             for i in root.late():
-                self._failures.disconnected(i, Cause.STALL)  # it may answer when it has been mounted anew
+                self._failures.disconnected(i, Cause.STALL)  # it may answer after a remount
         if control.may("Win", c) and (best := self._prior_tid()) < self._failures.evidence.committed:
             self.end()
             self._failures.evidence.require(best)
@@ -180,10 +179,10 @@ class Session:
             if not control.may("Restamp", c, i):
                 return
             chain = own(deref(root.array[i].chain))
-            async with chain.volume.settling(), to_be_flushed(chain):  # nobody is in the middle of a change then
+            async with chain.volume.settling(), to_be_flushed(chain):  # excludes any change in progress
                 if self._has_leftovers(chain):
-                    self._failures.disconnected(i, Cause.STALL)  # it never heard the end of a write
-                if not control.attempt("Restamp", c, i, when=lambda: self._tid() == tid):  # of no later session
+                    self._failures.disconnected(i, Cause.STALL)  # it holds part of an unfinished write
+                if not control.attempt("Restamp", c, i, when=lambda: self._tid() == tid):  # of this session
                     return
                 self._failures.stamped(i)
                 await self._stamp(chain, tid)
@@ -192,14 +191,14 @@ class Session:
         def is_decided() -> bool:
             return control.may("Ready", c) or control.may("GiveUp", c)
 
-        # Who is not stamped before the session serves needs a resynchronization, if only of length zero.
-        # Where too few have the last version, it is copied to others meanwhile, or nodes come back that have it.
+        # A node that is not restamped before the session serves needs a resync, even an empty one. If too few nodes
+        # have the last version, wait for a copy of it or for more nodes.
         with on.at_most(self._patience):
             while True:
                 with on.at_most(on.spare(self._grace)):
                     async for _ in on.ask(root, restamp):
                         pass
-                if self._enough_may_come_back():  # who had some of an unfinished write is being mounted anew
+                if self._enough_may_come_back():  # nodes with part of an unfinished write are being remounted
                     with on.at_most(self._grace):
                         await on.wait(lambda: not control.may("GiveUp", c), "nodes that come back")
                 await on.wait(lambda: is_decided() or self._somebody_can_be_stamped(), "a resynchronization")
@@ -236,21 +235,21 @@ class Session:
         await self._on.tell(self._root, note)
 
     def _end_lost_sessions(self) -> bool:
-        """Epochs that are told apart are few, and a client that has lost its session needs none any more."""
+        """End other clients' lost sessions to free epoch numbers, which are scarce. Return whether one was ended."""
         others = range(len(self._control.state.clients))
         return any(self._control.attempt("GiveUp", c) for c in others if c != self._c)
 
     def _enough_are_there(self) -> bool:
         setup, masters = self._control.setup, self._root.array[: self._control.setup.masters]
         there = [i for i, item in enumerate(masters) if item.chain is not None and not self._on.has_news_of(i)]
-        return sum(not self._node(i).blank for i in there) >= majority(setup)  # new media promise nothing
+        return sum(not self._node(i).blank for i in there) >= majority(setup)  # a blank medium cannot promise
 
     def _enough_may_come_back(self) -> bool:
         setup = self._control.setup
         return setup.masters - sum(n < setup.masters for n in tuple(self._failures.away)) >= majority(setup)
 
     def _holds_or_is_hopeless(self, condition: Callable[[], bool]) -> bool:
-        """Where most masters are known to be away, it is for the client's patience to say whether it waits (L85-88)."""
+        """Return whether to stop waiting. If most masters are unreachable, the retry policy decides (L85-88)."""
         return condition() or not self._enough_may_come_back()
 
     def _somebody_can_be_stamped(self) -> bool:
@@ -271,20 +270,19 @@ class Session:
             raise UnavailableError(otherwise)
 
     def end(self) -> None:
-        """The session ends; what it was writing may appear later, or not."""
+        """End the session. A write in progress may or may not take effect."""
         self._control.take_first(("GiveUp", self._c), ("CrashClient", self._c))
 
     # ---- reading
 
     async def read(self, look: Callable[[], Awaitable[Result]]) -> Result:
-        """What a look at the last version finds, which cannot be lost any more (finding P06).
+        """Run read-only operations on a version that can no longer be lost, and return their result (finding P06).
 
-        look: operations that change nothing. What they find without this may be taken back, if another client is at it.
-        Raises what it raises; UnavailableError, Cancelled.
+        Raises UnavailableError, Cancelled, or an error of ``look``.
         """
         async with self._turn():
             begun, began = self._writes_begun(), self._on.clock()
-            if not self._is_safe():  # nobody knows what will become of what nodes have in memory
+            if not self._is_safe():  # the nodes' memory may hold an undecided write
                 self.end()
                 await self.open()
             if not await self._is_on_media(partial(quorum_answers, self._control.setup)):
@@ -293,14 +291,14 @@ class Session:
 
             def must_last() -> None:
                 if self._writes_begun() != begun:
-                    raise UnavailableError("others write on")
+                    raise UnavailableError("other clients keep writing")
 
             held = self._on.held()
             with self._on.as_long_as(must_last):
                 found = await look()
-            self._on.release_since(held)  # of a listing, or a file, that was not read to its end
+            self._on.release_since(held)  # an unfinished listing or read still holds locks
             must_last()
-            if self._on.clock() - began > self._grace:  # it has had more time, and needs it no longer
+            if self._on.clock() - began > self._grace:  # its extended grace period was enough, so reset it
                 del self._control.cut_off[self._c]
             self._control.attempt("Read")
             return found
@@ -309,7 +307,7 @@ class Session:
         return sum(self._control.taken[action] for action in ("Begin", "BeginAgain", "BeginReplacement"))
 
     def _is_safe(self) -> bool:
-        """Whether a majority of the masters has flushed what it has, and nobody is at changing it."""
+        """Return whether a majority of the masters has flushed one version, and no write is in progress."""
         setup, (state, _, tids), evidence = self._control.setup, self._control.now, self._failures.evidence
         told = [answer_tid(setup, node) for i, node in enumerate(state.nodes) if quorum_answers(setup, state, i)]
         return (
@@ -322,23 +320,22 @@ class Session:
     # ---- writing
 
     async def write(self, change: Callable[[], Awaitable[Result]]) -> Result:
-        """Perform a change, and make it durable on a majority of the masters. Returns what the change returns.
+        """Perform a change, commit it on a majority of the masters, and return its result.
 
-        change: operations on the root and below. Raises what it raises, and nothing of it will be seen then; Unwritten
-        if the change was made and may appear later, or not; UnavailableError if it was not begun.
+        Raises Unwritten if the outcome is unknown. After UnavailableError or an error of ``change``, it has no effect.
         """
         return await self.writing(change)()
 
     def writing(self, change: Callable[[], Awaitable[Result]]) -> Callable[[], Coroutine[Any, Any, Result]]:
-        """The same, to be attempted again and again for as long as it raises one of LOST.
+        """Return a function that attempts a write, and may be called again while it raises one of LOST.
 
-        The change is kept until it is known what became of it (L1416-1418), and performed again only if nothing is left
-        of it: a new session has the version then that was there before.
+        The change is kept until its outcome is known (L1416-1418). It is performed again only if a new session recovers
+        the version before it.
         """
         made: list[tuple[int, Result]] = []
-        """The tid of a version of which that is not known, and what the change has returned."""
+        """The tid of the version whose outcome is unknown, and the change's result."""
         brought: dict[int, int] = {}
-        """What sessions since then have made of versions, even if they were not opened."""
+        """The original tid of each version that later sessions restamped, even if they failed to open."""
 
         async def note() -> Result:
             result = await change()
@@ -350,9 +347,9 @@ class Session:
                 async with self._turn():
                     if made:
                         await self.open(brought)
-                        (tid, result), found = made.pop(), brought[max(brought)]  # that of the latest session
+                        (tid, result), found = made.pop(), brought[max(brought)]  # as recovered by the latest session
                         if found > tid:
-                            raise Unwritten("others have written since; it is there, or not")
+                            raise Unwritten("another client has written since; the outcome is unknown")
                         if found == tid:
                             del self._control.cut_off[self._c]
                             return result
@@ -362,36 +359,36 @@ class Session:
                     return result
             except UnavailableError as error:
                 if made:
-                    raise Doubtful(f"{error}; it may appear later, or not") from error
+                    raise Doubtful(f"{error}; the outcome is unknown") from error
                 raise
 
         return attempt
 
     async def record_replacements(self) -> None:
-        """Record that media of nodes that are there are new, if that is so. Raises UnavailableError, Cancelled."""
+        """Record any new media in the replicated tree. Raises UnavailableError, Cancelled."""
         async with self._turn():
             await self._recorded()
 
     @asynccontextmanager
     async def _turn(self) -> AsyncIterator[None]:
-        """Clients write in the order in which they come; one that takes longer than its grace is cut off.
+        """Wait for the client's turn. Turns go in order of arrival, and one that exceeds its grace period is preempted.
 
-        It has twice as long when it tries again, or a big write would never be done beside small ones.
+        The period doubles with each preemption, so that small writes cannot starve a large one.
         """
         try:
             await self._wait_for_others(self._control.writers)
             yield
         except Cancelled:
             if self.client.phase is not Phase.READY:
-                self.end()  # others would wait for the end of what nobody goes on with
+                self.end()  # or other clients would wait for an abandoned write
             raise
         finally:
             self._control.leave(self._c)
 
     async def _wait_for_others(self, writers: list[Turn]) -> None:
-        """Whoever is the first may take its grace, and has to wait for another turn then."""
+        """Wait until this client is first, preempting any client that exceeds its grace period."""
         while (first := next(iter(writers), None)) != self._c:
-            if first is None or self._c not in writers:  # it has just come, or did not take its turn in time
+            if first is None or self._c not in writers:  # it has just arrived, or was preempted
                 writers.append(self._c)
                 continue
             times, is_opening = self._control.cut_off[first], self._is_opening(first)
@@ -399,20 +396,20 @@ class Session:
             with self._on.at_most(self._time_for(first, times, is_opening)):
                 await self._on.wait(goes_on, "the writes of others")
             if self._on.is_out_of_patience() and _is_not_first(writers, self._c):
-                raise UnavailableError("others write")
+                raise UnavailableError("timed out behind other clients")
             if not goes_on():
-                self._control.cut_off[first] = times + 1  # whoever else has waited as long counts it once
+                self._control.cut_off[first] = times + 1  # assigned, so that several waiters count it once
                 self._control.leave(first)
 
     def _time_for(self, first: Turn, times: int, is_opening: bool) -> int:
-        """The ticks that others leave to who is the first, and was cut off so many times before."""
+        """Return the grace period in ticks of a turn that was preempted so many times."""
         if isinstance(first, Copying):
             copies = sum(isinstance(turn, Copying) for turn in tuple(self._control.writers))
             return self._on.spare(self._grace << min(times, DOUBLINGS_OF_A_COPY), copies)
         return OPENING * self._grace if is_opening else self._grace << min(times, DOUBLINGS)
 
     def _is_opening(self, turn: Turn) -> bool:
-        """Whether it is a client's that has no session yet: nodes that are slow keep it waiting."""
+        """Return whether a turn is that of a client that is opening its session, which slow nodes delay."""
         return isinstance(turn, int) and self._control.state.clients[turn].phase in (Phase.ELECT, Phase.RECOVER)
 
     def _goes_on(self, writers: list[Turn], first: Turn, is_opening: bool) -> bool:
@@ -426,21 +423,21 @@ class Session:
             try:
                 media = await self._written(self._record, "BeginReplacement", or_nothing=False)
             except Unwritten as error:
-                raise UnavailableError(f"that a medium is new could not be recorded: {error}") from None
+                raise UnavailableError(f"a new medium could not be recorded: {error}") from None
             state, _, tids = self._control.now
             self._failures.successors.learn(tids[state.clients[self._c].tid], media)
 
     async def _record(self) -> dict[int, bytes]:
-        """Record the media that were new when the write began; one that has been replaced since is for the next one."""
+        """Record the media that were new when the write began. A later replacement is left to the next write."""
         nodes = replacements.to_record(self.client, self._control)
         media = {n: self._failures.root(n).volume.header.volume_id for n in nodes}
         await replacements.record(self._on, self._root, media)
         return media
 
     async def _written(self, change: Callable[[], Awaitable[Result]], *begins: str, or_nothing: bool = True) -> Result:
-        """Write what a change changes.
+        """Begin a write, perform the change, and commit it.
 
-        or_nothing: one that fails, and has changed nothing, is a write of nothing; otherwise the session ends there.
+        or_nothing: commit an empty write if the change fails before changing anything, instead of ending the session.
         """
         await self._begin(begins)
         held = self._on.held()
@@ -455,7 +452,7 @@ class Session:
             self._take_back()
             raise UnavailableError(str(fenced)) from None
         except Exception as error:
-            self._on.release_since(held)  # a flush locks what is above
+            self._on.release_since(held)  # before the flush, which locks the parents
             if isinstance(error, UnavailableError) and self._is_cut_off():
                 self._take_back()
                 raise UnavailableError("another session has begun") from error
@@ -470,12 +467,12 @@ class Session:
         return result
 
     def _is_cut_off(self) -> bool:
-        """Whether a majority has promised itself to a later session."""
+        """Return whether a majority has promised a later epoch."""
         setup, state = self._control.setup, self._control.state
         return sum(node.promised > self.client.epoch for node in state.nodes[: setup.masters]) >= majority(setup)
 
     def _takes_part(self, i: int) -> bool:
-        """Whether this write is for a node: not if it was mounted meanwhile, or stamped by a later session."""
+        """Return whether a node takes part in this write: it was neither remounted nor restamped by a later session."""
         state = self._control.state
         node = state.nodes[i]
         return node.eligible and epoch_of(node.volatile_tid) <= state.clients[self._c].epoch
@@ -483,13 +480,13 @@ class Session:
     @icontract.require(lambda self: self.client.phase in (Phase.WRITE, Phase.IDLE), "a write has begun, or was cut off")
     @icontract.ensure(lambda self: is_durable(self._control, self._c), "an acknowledged write is on a majority")
     async def _commit(self, decided: bytes | None) -> None:
-        """Deliver and flush on the nodes that have done what a majority did, and acknowledge. Raises Unwritten."""
+        """Deliver and flush on the nodes whose journal matches a majority's, and acknowledge. Raises Unwritten."""
         epoch, tid = self._epoch(), self._tid()
 
         sent_to = tuple(filter(self._takes_part, range(self._control.setup.masters)))
 
         def lasts() -> bool:
-            """What a node comes to late would else be taken for the version of the client's next session."""
+            """Return whether the session is still the same. A late delivery must not count for the next one."""
             return self._epoch() == epoch
 
         async def commit(i: int) -> None:
@@ -499,26 +496,26 @@ class Session:
                 self._failures.write_failed(self._c, i)
             elif self._control.attempt("Deliver", self._c, i, when=lasts):
                 await self._write_out(i, tid, sent_to)
-            elif decided != NOTHING:  # the session has ended meanwhile: what is dirty here is nobody's
+            elif decided != NOTHING:  # the session has ended, so its changes must be discarded
                 self._failures.disconnected(i, Cause.STALL)
 
         async for _ in self._on.ask(self._root, commit, until=self._may("Acknowledge")):
             pass
         if not await self._take_durably("Acknowledge"):
             self.end()
-            raise Doubtful("too few masters have written it; it may appear later, or not")
+            raise Doubtful("too few masters have written it; the outcome is unknown")
 
     async def _begin(self, begins: Sequence[str]) -> None:
-        """Begin a new version on the nodes that have the last one; the others are left out (L1397-1401).
+        """Begin a new version on the nodes that have the last one, and leave out the others (L1397-1401).
 
-        begins: by the first of these actions that can be taken.
+        begins: protocol actions, of which the first enabled one is taken.
         """
         await self._wait_for_the_last_write(begins)
-        if not self._may_begin(begins):  # too few have it: what they have can be recovered by a new session
+        if not self._may_begin(begins):  # too few nodes have the last version; a new session recovers
             self.end()
             await self.open()
         if self._control.take_first(*((begin, self._c) for begin in begins)) is None:
-            raise UnavailableError("too few masters are in step")
+            raise UnavailableError("too few masters are in sync")
         for i in range(self._control.setup.masters, self._root.nchains):
             if self._on.semantics.believed_writes:  # the original writes to slaves too (F20)
                 self._failures.left_behind(self._c, i)
@@ -533,12 +530,12 @@ class Session:
                 self._on.chains.drop(deref(self._root.array[i].chain))
                 self._root.array[i].chain = None
 
-        self._journal.forget()  # who does not hear of the beginning has done nothing, whatever it did before
+        self._journal.forget()  # a node that misses the begin step must show no changes
         self._on.join(range(self._root.nchains))
         await self._on.tell(self._root, begin, fills=self._root)
 
     async def _wait_for_the_last_write(self, begins: Sequence[str]) -> None:
-        """Let all nodes that are in step take it. One that does not within its grace is done without."""
+        """Wait until all nodes in sync have taken the last write. Evict those that exceed the grace period."""
         may_begin = partial(self._may_begin, begins)
         with self._on.at_most(self._on.spare(self._grace)):
             await self._on.wait(partial(self._holds_or_is_hopeless, may_begin), "the last write to reach all nodes")
@@ -548,12 +545,12 @@ class Session:
                     self._failures.disconnected(i, Cause.STALL)
 
     def _may_begin(self, begins: Sequence[str]) -> bool:
-        return self._control.may(begins[-1], self._c)  # Begin asks for more: a write that is told apart
+        return self._control.may(begins[-1], self._c)  # the last one has the weakest guard
 
     def _take_back(self) -> None:
-        """Throw away what the nodes have in memory of a write that will not be: each is as its media say then.
+        """Discard an abandoned write by disabling the nodes that hold part of it, and end the session.
 
-        A node that a later session has stamped has nothing of it any more; one that has only promised to it does.
+        A node that a later session has restamped no longer holds any of it; one that has only promised may.
         """
         for i in range(self._root.nchains):
             if self._takes_part(i) and self._journal.digest(i) != NOTHING:
@@ -561,7 +558,7 @@ class Session:
         self.end()
 
     async def _what_was_done(self) -> bytes | None:
-        """The digest of what a majority of the masters did; None if there is none."""
+        """Return the journal digest that a majority of the masters shares, or None."""
         votes: Counter[bytes] = Counter()
         needed = majority(self._control.setup)
 
@@ -577,17 +574,17 @@ class Session:
         return next((said for said, n in votes.items() if n >= needed), None)
 
     def _tid(self) -> int:
-        """That of the client's version, as it stands on media."""
+        """Return the tid of the client's version as stored on media."""
         state, _, tids = self._control.now
         return tids[state.clients[self._c].tid]
 
     def _is_stamped(self, i: int, tid: int) -> bool:
-        """Whether a later session has stamped a node, whose own flush is to come."""
+        """Return whether a later session has restamped a node, and will flush it."""
         state, _, tids = self._control.now
         return state.nodes[i].eligible and tids[state.nodes[i].volatile_tid] > tid
 
     async def _write_out(self, i: int, tid: int, sent_to: Collection[int]) -> None:
-        """At a node: make durable what it has in memory, as this version, whatever the node is said to have by now."""
+        """Make a node's memory durable as version ``tid``. Runs at the node."""
         chain = own(deref(self._root.array[i].chain))
         async with to_be_flushed(chain):
             if self._is_stamped(i, tid):
@@ -598,12 +595,12 @@ class Session:
         await self._sync(i, chain.volume, tid)
 
     async def _flush(self, chain: StoredChain, tid: int) -> None:
-        """What is in memory goes to the medium, where it does not count yet."""
+        """Write the modified blocks. They count only once a header leads to them."""
         await modify(chain)
         await flush.flush(chain, tid)
 
     async def _sync(self, i: int, volume: Volume, tid: int) -> None:
-        """Now it counts, unless a later session has stamped the node meanwhile."""
+        """Write the headers, and take the Flush action unless a later session has restamped the node."""
 
         def is_latest() -> bool:
             return not self._is_stamped(i, tid)
@@ -613,4 +610,4 @@ class Session:
             if volume.failed is not None:
                 self._failures.flush_failed(i)
             elif not self._control.attempt("Flush", i, when=is_latest) and is_latest():
-                self._failures.disconnected(i, Cause.STALL)  # given up meanwhile, or copied to: it is nobody's
+                self._failures.disconnected(i, Cause.STALL)  # evicted or being copied to: undo the flush

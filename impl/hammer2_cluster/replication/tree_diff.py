@@ -1,4 +1,4 @@
-"""What a resynchronization reads at its source and changes at its target: elements by key, told apart by mirror_tid."""
+"""The reads at a resync's source and the changes at its target. Elements are matched by key and mirror_tid."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -23,15 +23,15 @@ from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Delete, Error, Lookup, Resolve
 
 Path = tuple[int, ...]
-"""The keys of the inodes on the way down from the PFS's root, which is ()."""
+"""The keys of the inodes on the path from the PFS root, which is ()."""
 
 
 Read = Callable[[Entry], Awaitable[bytes]]
-"""How a block is read."""
+"""Reads a block."""
 MOST_AT_ONCE: Final = 1000
-"""Elements that are looked at in one step: a node that is at it does nothing else."""
+"""The most elements listed in one step, during which the node does nothing else."""
 UNDER_WAY: Final = 2**64 - 1
-"""The mirror_tid of an element whose copying has begun, and is not complete: no source has it."""
+"""The mirror_tid of a partly copied element. No source has it."""
 
 
 class Found(NamedTuple):
@@ -43,25 +43,25 @@ class Found(NamedTuple):
     """The check code; of an inode it covers the node's own block table."""
 
     def is_as(self, entry: Entry) -> bool:
-        """Whether the source has the same, with all below it.
+        """Return whether the source's element and everything below it equal this one.
 
-        The tid alone does not tell of data: blocks of two files that were written together have the same, and one file
-        may have taken the name of the other since.
+        Data is also compared by check code: two files written together share a tid, and one may have taken the other's
+        name.
         """
         is_same_data = entry.type != BrefType.DATA or self.check == entry.check != NO_CHECK
         return (self.what, self.tid) == (element_of(entry), entry.mirror_tid) and is_same_data
 
 
 def element_of(entry: Entry) -> Element:
-    """What a table entry of the source says of an element."""
+    """Return the element that a source's table entry describes."""
     return Element(entry.type, entry.key, entry.keybits, entry.length)
 
 
-# ---- at the source: from the media, so that nothing that is in memory or locked matters
+# ---- at the source: read from the medium, without locks
 
 
 async def content_of(volume: Volume, entry: Entry) -> bytes:
-    """A block of the snapshot. Raises ReadError if it cannot be believed."""
+    """Read a block. Raises ReadError, also for a wrong check code."""
     data, error = await volume.read(entry)
     if error is not Error.NONE:
         raise ReadError(f"{volume.name}: block {entry.data_off:#x}: check code is wrong")
@@ -69,7 +69,7 @@ async def content_of(volume: Volume, entry: Entry) -> bytes:
 
 
 async def entries_below(read: Read, kind: int, content: bytes) -> list[Entry]:
-    """The elements right below a block, whatever indirect blocks lead to them. Raises what read raises."""
+    """Return the elements directly below a block, following indirect blocks. Raises the errors of ``read``."""
     found: list[Entry] = []
     left = entries_in(kind, content)
     while left:
@@ -86,7 +86,7 @@ async def entries_below(read: Read, kind: int, content: bytes) -> list[Entry]:
 
 @asynccontextmanager
 async def inode_at(root: StoredChain, path: Path) -> AsyncIterator[ClusterItem]:
-    """The inode at a path, locked meanwhile; the slot may move to an indirect block below. Raises ReadError."""
+    """Lock the inode at a path. A lookup may move the slot to an indirect block below it. Raises ReadError."""
     volume, item = root.volume, ClusterItem(root)
     await volume.lock(root, Resolve.ALWAYS)
     try:
@@ -102,15 +102,15 @@ async def inode_at(root: StoredChain, path: Path) -> AsyncIterator[ClusterItem]:
 
 
 async def below(item: ClusterItem, key: int, flags: int = Lookup.NODATA) -> StoredChain | None:
-    """The element at a key right below an inode, locked; with its content only if the flags say so."""
+    """Lock and return the element at a key directly below an inode. The flags say whether to load it."""
     chain, _ = await lookup.lookup(item, 0, key, key, flags)
     return chain
 
 
 async def elements_at(root: StoredChain, path: Path, first: int = 0) -> dict[int, Found] | None:
-    """The elements below the inode at a path, by key; None if not all of them can be read. Raises ReadError.
+    """Return up to MOST_AT_ONCE elements below an inode, from key ``first`` on. Raises ReadError.
 
-    first: the key from which on they are looked for; there are more behind them if there are MOST_AT_ONCE.
+    Return None if some are unreadable.
     """
     found: dict[int, Found] = {}
     async with inode_at(root, path) as item:
@@ -119,13 +119,13 @@ async def elements_at(root: StoredChain, path: Path, first: int = 0) -> dict[int
             tid = chain.bref.mirror_tid if chain.stamp is None else chain.stamp
             found[chain.bref.key] = Found(element(chain), tid, chain.check)
             chain, _ = await lookup.next_entry(item, chain, 0, KEY_MAX, Lookup.NODATA)
-        if chain is not None:  # one too many, or the inode: it is found below itself if it has embedded data
+        if chain is not None:  # the first of the next batch, or an inode with embedded data, which finds itself
             root.volume.unlock(chain)
         return None if lookup.stored(item).error else found
 
 
 async def is_readable(root: StoredChain, path: Path, key: int) -> bool:
-    """Whether the element at a key below the inode at a path can be believed. Raises ReadError."""
+    """Return whether an element below the inode at a path passes its check code. Raises ReadError."""
     async with inode_at(root, path) as item:
         chain = await below(item, key, Lookup.ALWAYS)
         if chain is None:
@@ -135,13 +135,13 @@ async def is_readable(root: StoredChain, path: Path, key: int) -> bool:
 
 
 async def remove(root: StoredChain, path: Path, key: int) -> bool:
-    """Take away what is at a key below the inode at a path; False if there is none. Raises ReadError, WriteError."""
+    """Remove an element below the inode at a path, and return whether it existed. Raises ReadError, WriteError."""
     async with inode_at(root, path) as item:
         return await remove_at(item, key)
 
 
 async def empty(root: StoredChain) -> None:
-    """Take away all that is below a PFS's root, for some of it cannot be read. Raises ReadError, WriteError."""
+    """Remove everything below a PFS root whose tables are partly unreadable. Raises ReadError, WriteError."""
     async with inode_at(root, ()) as item:
         if root.error:
             raise ReadError("its root cannot be read")
@@ -150,7 +150,7 @@ async def empty(root: StoredChain) -> None:
 
 
 async def remove_at(item: ClusterItem, key: int) -> bool:
-    """Take away the element at a key right below a locked inode; False if there is none. Raises WriteError."""
+    """Remove an element directly below a locked inode, and return whether it existed. Raises WriteError."""
     return await _remove_first(item, key, key, Lookup.NODATA)
 
 
@@ -166,9 +166,9 @@ async def _remove_first(item: ClusterItem, key: int, last: int, flags: int) -> b
 
 
 async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, before: Found | None) -> None:
-    """Make an element what it is at the source, all but its block table. Raises ReadError, WriteError.
+    """Copy an element from the source, except for its block table. Raises ReadError, WriteError.
 
-    before: what the target has at this key. PFS identity is never copied, for the root is never replaced.
+    before: the target's element at this key. The root is never replaced, so each node keeps its PFS identity.
     """
     async with inode_at(root, path) as item:
         if before is not None and before.what != element_of(entry):
@@ -185,7 +185,7 @@ async def replace(root: StoredChain, path: Path, entry: Entry, content: bytes, b
             await modify(chain)
         try:
             if chain.error:
-                raise root.volume.failed or WriteError(f"{root.volume.name}: what is to be copied cannot be written")
+                raise root.volume.failed or WriteError(f"{root.volume.name}: a copied block cannot be written")
             copy_edited(REPAIRED_2, Edited(entry.type, entry.length, bytearray(content)), deref(chain.data))
             chain.bref.methods, chain.check = entry.methods, entry.check
             chain.stamp = UNDER_WAY
@@ -227,26 +227,26 @@ async def put_placeholder(root: StoredChain, path: Path, entry: Entry, content: 
 
 
 def _loses_its_blocks(chain: StoredChain, entry: Entry, content: bytes) -> bool:
-    """Whether it is an inode with a block table that is to hold its data itself: no place is left for what is below."""
+    """Return whether an inode changes from a block table to embedded data, which leaves no place for its children."""
     direct_then = entry.type == BrefType.INODE and is_direct(content)
     return direct_then and chain.data is not None and not is_direct(chain.data)
 
 
 async def new_element(item: ClusterItem, pmp: Pfs | None, bref: Blockref, size: int) -> StoredChain:
-    """A locked one right below a locked inode, where a search for its key has ended. Raises ReadError, FullError."""
+    """Create a locked element where a lookup of its key has ended. Raises ReadError, FullError."""
     above = lookup.stored(item)
     if above.error:
-        raise ReadError(f"{above.volume.name}: what is above it cannot be read")
+        raise ReadError(f"{above.volume.name}: the parent block cannot be read")
     _, chain = await create(item, None, pmp, bref, size)
     if chain is None:
-        raise FullError(f"{above.volume.name}: no room for what is to be copied, beside what it has")
+        raise FullError(f"{above.volume.name}: no room for the copy beside the old version")
     return chain
 
 
 async def stamp(root: StoredChain, path: Path, tid: int) -> None:
-    """Let the element at a path have this mirror_tid from the next flush on. Raises ReadError.
+    """Set the mirror_tid that an element gets at the next flush. Raises ReadError.
 
-    tid: the source's, if it and all below it are as they are there; or else UNDER_WAY.
+    tid: the source's if the whole subtree was copied, else UNDER_WAY.
     """
     *above, key = path
     async with inode_at(root, tuple(above)) as item:

@@ -1,13 +1,12 @@
-"""A client's end of the cluster: what it asks goes to all nodes at once, and enough answers are enough (L44-108).
+"""A client's runner: it sends each step to all nodes at once, and continues when a quorum has answered (L44-108).
 
-The bodies of the operations run here unchanged. What the rules of ``runner`` come to where nodes answer late:
+The cluster operations run here unchanged. Late nodes are handled by four rules:
 
-- slots are registers of their node: a step looks at its slot when its turn comes there, and nobody else writes it;
-- a slot whose node owes an answer counts as absent, but further steps are sent to it all the same and queue behind, so
-  that what is locked late is unlocked later, by the order of the queue alone;
-- when a cluster was decided, its late members are told. One that found something else leaves the cluster: it releases
-  what the cluster held of it, and is reported;
-- a node that was disconnected answers nothing any more, and its slots are empty.
+- A slot belongs to its node. A step reads the slot when it runs there, and no other party writes it.
+- A slot with an outstanding answer counts as absent. Later steps still queue behind that one, so a late lock is
+followed by its unlock.
+- Once a cluster is resolved, each late member compares itself with the focus. If it differs, it leaves the cluster.
+- A disconnected node sends no more answers, and its slots are empty.
 """
 
 from collections import Counter, deque
@@ -35,7 +34,7 @@ from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
 Result = TypeVar("Result")
 
 LONGEST_PAUSE: Final = 64
-"""Ticks between two attempts of an operation, while nodes come and go and sessions begin all the time."""
+"""The most ticks between two attempts of an operation."""
 
 _TELLING: Final = ChainFlag.DELETED | ChainFlag.MODIFIED
 """Flags that all members of a locked cluster have in common."""
@@ -43,12 +42,12 @@ _TELLING: Final = ChainFlag.DELETED | ChainFlag.MODIFIED
 
 @dataclass(slots=True, eq=False)
 class _Question(Generic[Answer]):
-    """One fan-out, and what has come of it."""
+    """The state of one fan-out."""
 
     client: "FrontEnd"
     until: Until | None
     outstanding: dict[int, int] = field(default_factory=dict)
-    """Slot -> node."""
+    """The node of each slot that has not answered."""
     answered: list[int] = field(default_factory=list)
     arrived: deque[tuple[int, Answer]] = field(default_factory=deque)
 
@@ -70,7 +69,7 @@ class _Question(Generic[Answer]):
 
 
 class FrontEnd:
-    """One client's runner: one flow of control, the owner of the locks that it takes."""
+    """One client's runner, and the owner of that client's locks."""
 
     def __init__(
         self,
@@ -79,27 +78,27 @@ class FrontEnd:
         chains: ChainLayer,
         semantics: Semantics = REPAIRED_2,
     ) -> None:
-        """One more client.
+        """Create a client.
 
         Args:
-            me: whom locks belong to; no two clients of the same nodes are equal.
-            nodes: what the clients share.
-            chains: the layer below.
-            semantics: which repairs are in force. Those of lookups and writes must be.
+            me: identifies the client as a lock owner; unique among the clients of these nodes.
+            nodes: the state that the clients share.
+            chains: the chain layer.
+            semantics: the repairs in force, which must include those of lookups and writes.
         """
         self.me: Final = me
         self.semantics: Final = semantics
         self.chains: Final = chains
         self.owed: Final[Counter[int]] = Counter()
-        """Answers that each node owes to this client."""
+        """The number of outstanding answers from each node."""
         self._nodes: Final = nodes
         self._question: _Question[Any] | None = None
         self._known: dict[int, Cluster] = {}
-        """The clusters that something was sent for, by id; those without references are forgotten now and then."""
+        """The clusters for which steps were sent, by id. Unreferenced ones are pruned periodically."""
         self.may_join = True
-        """Whether nodes that come back take part at once, or only in the next operation."""
+        """Whether a returning node joins at once, or only with the next operation."""
         self.longest_step: int | None = None
-        """Ticks after which a node is given up if the client has to wait for it; None for never."""
+        """Ticks after which a node that holds up the client is evicted, or None for no limit."""
         self._deadline: int | None = None
         self._must_last: Callable[[], None] | None = None
         self._times_lost = [node.times_lost for node in nodes.nodes]
@@ -119,7 +118,7 @@ class FrontEnd:
         fills: Cluster | None = None,
         until: Until | None = None,
     ) -> AsyncIterator[tuple[int, Answer]]:
-        """As Runner.ask: sent to all at once, answered in whatever order."""
+        """Send a step to all slots at once, and yield the answers as they arrive. See ``Runner.ask``."""
         self.no_longer_asks(self._question)
         question: _Question[Answer] = _Question(self, until)
         self._question = question
@@ -128,7 +127,7 @@ class FrontEnd:
         return question
 
     def no_longer_asks(self, question: _Question[Any] | None) -> None:
-        """A question is over: what else is heard of it, such as that a node is fenced, is of no interest."""
+        """End a fan-out, so that later answers to it are ignored, including a Fenced error."""
         if question is self._question:
             self._question = None
             if isinstance(self._raised, Fenced):
@@ -142,12 +141,12 @@ class FrontEnd:
         slots: Iterable[int] | None = None,
         fills: Cluster | None = None,
     ) -> None:
-        """As Runner.tell: sent, and that is all."""
+        """Send a step without waiting. See ``Runner.tell``."""
         uncertain = () if fills is None else (fills,)
         self._send(cluster, step, range(cluster.nchains) if slots is None else slots, False, uncertain, None)
 
     def quorum_of(self, cluster: Cluster, without: Collection[int] = ()) -> Until | None:
-        """As Runner.quorum_of. A soft master, a soft slave or a super-root decides alone, so it is waited for."""
+        """See ``Runner.quorum_of``. A soft member or a super-root decides alone, so its answer is always awaited."""
         pmp = cluster.pmp
         if pmp is None or SOFT_AND_SUPROOT.intersection(pmp.pfs_types):
             return None
@@ -163,7 +162,7 @@ class FrontEnd:
         return enough
 
     async def known(self, *clusters: Cluster) -> None:
-        """As Runner.known, but no longer than the client has patience."""
+        """See ``Runner.known``. The wait ends at the operation's deadline."""
         for cluster in clusters:
             enough = self.quorum_of(cluster)
             if enough is not None and not enough(()) and not self.is_out_of_patience():
@@ -172,10 +171,7 @@ class FrontEnd:
                 resolve(self, cluster)
 
     def decided(self, cluster: Cluster) -> None:
-        """As Runner.decided: members that are late compare themselves with the focus when their turn comes.
-
-        One that cannot be read leaves (L1388-1391), as one that found something else.
-        """
+        """Let late members compare themselves with the focus. One that differs or is unreadable leaves (L1388-1391)."""
         focus = cluster.focus
         doubtful = sorted({*cluster.late(), *(i for i, chain in cluster.members() if chain.error)})
         if focus is None or focus.error:
@@ -196,10 +192,10 @@ class FrontEnd:
 
         self._send(cluster, compare, doubtful, False, (cluster,), None)
 
-    # ---- operations from beginning to end
+    # ---- whole operations
 
     def keep(self, cluster: Cluster) -> None:
-        """A PFS's root, that the client holds between operations; nodes that come back join it again."""
+        """Hold a PFS root between operations. Returning nodes rejoin it."""
         self._kept.append(cluster)
         self._remember(cluster)
 
@@ -209,19 +205,19 @@ class FrontEnd:
         lost: type[Exception] | tuple[type[Exception], ...],
         patience: Patience = WAIT,
     ) -> Result:
-        """An operation, and what the client's patience says if the quorum is lost under it.
+        """Run an operation, and retry it according to ``patience`` if the quorum is lost.
 
-        Whatever it raises, nothing that it locked or referenced stays so, on any node that ever answers. What it had
-        written stays, on some nodes: only a write that ends well may be flushed.
+        After an error, all locks and references of the operation are released. Its changes may remain in the memory of
+        some nodes, so only a successful write may be flushed.
 
         Args:
-            operation: begins it; again, if it has to be performed again.
-            lost: what it raises without a quorum.
-            patience: when to give up.
+            operation: starts one attempt.
+            lost: the errors that mean a lost quorum.
+            patience: the retry policy.
 
         Raises:
-            Cancelled: somebody has called ``cancel``.
-            Exception: what the operation raises; of type ``lost`` only if it is not performed again.
+            Cancelled: ``cancel`` was called.
+            Exception: any error of the operation that is not retried.
         """
         self._deadline = None if patience.ticks is None else self._nodes.clock() + patience.ticks
         pause = 1
@@ -246,11 +242,11 @@ class FrontEnd:
             self._deadline = None
 
     def held(self) -> dict[int, tuple[int, bool]]:
-        """What the client holds: for each cluster its references, and whether it is locked."""
+        """Return the reference count and the lock state of each cluster that the client holds."""
         return {n: (known.refs, is_locked(known)) for n, known in self._known.items() if known.refs > 0}
 
     def release_since(self, before: dict[int, tuple[int, bool]]) -> None:
-        """Release what was not held before. It queues behind all that was sent, so it meets what that has locked."""
+        """Release everything acquired since ``held`` returned ``before``. The release queues behind all sent steps."""
         self.no_longer_asks(self._question)
         for cluster in list(self._known.values()):
             refs, was_locked = before.get(cluster.id, (0, False))
@@ -282,19 +278,16 @@ class FrontEnd:
     # ---- sending and receiving
 
     def clock(self) -> int:
-        """The ticks that have passed."""
+        """Return the present tick."""
         return self._nodes.clock()
 
     def is_out_of_patience(self) -> bool:
-        """Whether the operation has taken as long as it may."""
-        deadline = self._deadline  # read once: other threads ask, too
+        """Return whether the operation's deadline has passed."""
+        deadline = self._deadline  # read once: other threads call this too
         return deadline is not None and self._nodes.clock() >= deadline
 
     def spare(self, ticks: int, others: int = 1) -> int:
-        """How many of these ticks the operation can wait for each of so many others that it could do without.
-
-        It keeps as much of its patience for itself as it gives to any of them.
-        """
+        """Return how many of ``ticks`` to wait for each of ``others`` nodes, keeping an equal share of the deadline."""
         if self._deadline is None:
             return ticks
         return min(ticks, max(0, self._deadline - self._nodes.clock()) // (others + 1))
@@ -321,7 +314,7 @@ class FrontEnd:
                 accepted, is_news = node.accept(errand), node.times_lost != self._times_lost[n]
                 if not accepted and not node.connected and not is_news:
                     continue
-                for owing in uncertain:  # where it was not accepted: until the node is known to be gone
+                for owing in uncertain:  # a rejected step stays outstanding until the Gone message arrives
                     owing.array[i].owes += 1
                 if not accepted:
                     overrun += [] if is_news else [n]
@@ -340,7 +333,7 @@ class FrontEnd:
             self._known[cluster.id] = cluster
 
     async def wait(self, ready: Callable[[], bool], why: str) -> None:
-        """Suspend until it is ready, or patience is at its end. Raises Cancelled, or what a step has raised."""
+        """Suspend until ``ready`` holds or the deadline passes. Raises Cancelled, or a step's error."""
 
         def go_on() -> bool:
             return self._cancelled or self._raised is not None or ready()
@@ -355,10 +348,10 @@ class FrontEnd:
             self._must_last()
 
     async def hear(self, ready: Callable[[], bool], late: Callable[[], Collection[int]]) -> None:
-        """Wait until answers of nodes are enough. Raises as wait.
+        """Wait for answers until ``ready`` holds. Raises as ``wait`` does.
 
-        late: those that have not answered yet. One whose device does nothing for too long is given up, unless a step
-        waits there for somebody else's lock.
+        late: returns the nodes that have not answered. One whose device stays inactive for ``longest_step`` is evicted,
+        unless it waits for another client's lock.
         """
         while True:
             why = f"answers of nodes {', '.join(map(str, sorted(late())))}"
@@ -377,7 +370,7 @@ class FrontEnd:
 
     @contextmanager
     def at_most(self, ticks: int | None) -> Iterator[None]:
-        """Whatever is waited for meanwhile is waited for no longer than so many ticks in all, if not None."""
+        """Limit all waits in the block to so many ticks in total. None adds no limit."""
         before = self._deadline
         if ticks is not None:
             end = self._nodes.clock() + ticks
@@ -389,7 +382,7 @@ class FrontEnd:
 
     @contextmanager
     def as_long_as(self, must_last: Callable[[], None]) -> Iterator[None]:
-        """Whenever the client has waited meanwhile this is called, and ends the operation with what it raises."""
+        """Call ``must_last`` after each wait in the block. It raises to end the operation."""
         self._must_last = must_last
         try:
             yield
@@ -397,15 +390,15 @@ class FrontEnd:
             self._must_last = None
 
     def begin(self) -> None:
-        """An operation begins: whoever cancelled one before meant another."""
+        """Start an operation, and clear any earlier cancellation."""
         self._cancelled = False
 
     def cancel(self) -> None:
-        """Let the operation that runs end where it waits."""
+        """Cancel the running operation at its next wait."""
         self._cancelled = True
 
     def receive(self, mail: Mail) -> None:
-        """Take an answer, or the news that a node is gone. To be called where the operations run, between two steps."""
+        """Process an answer or a change of a node's connection. Call it in the client's thread, between steps."""
         if isinstance(mail, Gone):
             self._forget_node(mail.node)
             self._times_lost[mail.node] = mail.times_lost
@@ -415,7 +408,7 @@ class FrontEnd:
                 self.join([mail.node])
             return
         if mail.times_lost != self._times_lost[mail.node]:
-            return  # posted while its node was disconnected: all that it owed is forgotten by now
+            return  # sent before a disconnect, which has cleared the node's outstanding answers
         self.owed[mail.node] -= not mail.is_silent
         for cluster in mail.uncertain:
             cluster.array[mail.slot].owes -= 1
@@ -430,10 +423,10 @@ class FrontEnd:
                 question.arrived.append((mail.slot, mail.answer))
 
     def ignores(self, errand: Errand) -> bool:
-        """Whether the moment at which a step ends makes no difference here, nor to anybody but its node.
+        """Return whether the time at which a step completes is invisible outside its node.
 
-        Nobody waits for it, and the slots that owe its end owe more, or nobody looks at them any more. Steps on what is
-        kept between operations are another matter: sessions send them, and they see what the clients share.
+        That holds if no fan-out awaits the step, and its slots are unused or have further answers outstanding. Steps on
+        kept clusters never qualify, because sessions send them and they read shared state.
         """
         awaited = errand.question is not None and errand.question is self._question
         return not awaited and all(
@@ -442,14 +435,11 @@ class FrontEnd:
         )
 
     def has_news_of(self, n: int) -> bool:
-        """Whether a node was disconnected, and this client has not taken note of it yet: it would not listen now."""
+        """Return whether a node has disconnected without this client having processed that yet."""
         return self._times_lost[n] != self._nodes.nodes[n].times_lost
 
     def join(self, nodes: Collection[int]) -> None:
-        """Let these nodes' roots be members again of the clusters that are kept, where they are not.
-
-        Of one that is locked only with the next operation: all its members are.
-        """
+        """Add these nodes' roots to the kept clusters that lack them. A locked cluster is left unchanged."""
         for root in self._kept:
             if not is_locked(root):
                 missing = [n for n in nodes if root.array[n].chain is None and not root.array[n].owes]
@@ -466,11 +456,11 @@ class FrontEnd:
         self._nodes.cannot_read(deref(cluster.array[i].chain))
 
     def left(self, chain: Chain) -> None:
-        """As Runner.left."""
+        """See ``Runner.left``."""
         self._nodes.report(self.me, chain)
 
     def _forget_node(self, n: int) -> None:
-        """Its chains are gone. What had one of them as its focus has none until it is decided again."""
+        """Empty a disconnected node's slots. A cluster whose focus was there has none until it is resolved again."""
         self.owed[n] = 0
         if self._question is not None:
             outstanding = self._question.outstanding
@@ -489,6 +479,6 @@ def _late_nodes(cluster: Cluster) -> list[int]:
 
 
 def _node_of(cluster: Cluster, i: int) -> int:
-    """The node that serves a slot. Clusters of the super-root topology have one member, of any node."""
+    """Return the node that serves a slot. A super-root cluster has one member, which may be on any node."""
     chain = cluster.array[i].chain
     return i if cluster.pmp is not None or chain is None or chain.hmp is None else chain.hmp

@@ -1,4 +1,4 @@
-"""Loading data from whichever member is first (L295-297, L1278-1342): load_async where members answer by themselves."""
+"""Load data from the first member that delivers it: load_async for concurrent members (L295-297, L1278-1342)."""
 
 from collections.abc import Callable, Collection
 
@@ -10,10 +10,10 @@ from hammer2_spec.vocabulary import Error, Resolve
 
 
 async def load_first(on: Runner, cluster: Cluster, callback: Callable[[Iocb], None], ptr: object = None) -> None:
-    """Call back once, with the first validated data, or without a chain if there is none.
+    """Call back once with the first valid data, or without a chain if there is none.
 
-    Data that some member has already is delivered at once, with no I/O. Otherwise all members that may be believed
-    read; those that come later finish by themselves, and are ignored. The cluster is locked, and the caller's alone.
+    Data that is in memory is delivered without I/O. Otherwise all trusted members read, and later results are ignored.
+    The caller must hold the cluster's lock.
     """
     slots = members_to_load(on, cluster)
     ready = [i for i in slots if is_resolved(on, deref(cluster.array[i].chain))]
@@ -25,7 +25,7 @@ async def load_first(on: Runner, cluster: Cluster, callback: Callable[[Iocb], No
     async def read(i: int) -> int:
         chain = deref(cluster.array[i].chain)
         on.chains.adjreadcounter(chain)
-        # Recursive: the data stays while the cluster is locked. Shared: the cluster's may be, and others' beside it.
+        # A recursive lock keeps the data while the cluster is locked. It is shared, because the cluster's may be.
         await on.chains.lock(chain, Resolve.ALWAYS | Resolve.SHARED)
         on.chains.unlock(chain)
         return chain.error
@@ -44,7 +44,7 @@ async def load_first(on: Runner, cluster: Cluster, callback: Callable[[Iocb], No
 
 
 def _block(cluster: Cluster, callback: Callable[[Iocb], None], ptr: object, i: int) -> Iocb:
-    """The control block of a member whose data is there; a block that was never written is zero (L1331-1342)."""
+    """Return the I/O control block of a loaded member. An unwritten block reads as zeros (L1331-1342)."""
     chain = deref(cluster.array[i].chain)
     iocb = Iocb(callback, cluster, chain, ptr, i, dio=bytes(chain.bytes) if chain.data is None else None)
     cluster.iocb = iocb

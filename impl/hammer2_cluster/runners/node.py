@@ -1,11 +1,10 @@
-"""A node as those see it who send it work: a machine that performs steps in the order in which they come.
+"""A node's queue of steps, shared by all clients and performed in order of arrival.
 
-One queue for all clients. A step that has to wait (for a lock, for the medium) stands aside, and the later steps of its
-client with it; what may go on again goes on before anything new begins, the one first that has waited longest. So the
-order in which fan-outs reach the queues is the order in which locks are granted, on every node: that, and parent before
-child on each node, is the lock order which keeps clients from waiting for each other in a circle.
+A step that waits for a lock or the device is set aside, with all later steps of its client. Waiting steps resume before
+new ones start, the oldest first. Every node therefore grants locks in the order in which the fan-outs were sent.
+Together with locking a parent before its child, that prevents deadlock.
 
-Nothing here knows of threads or of chance: whoever owns a node says when it carries on, and takes its answers.
+This module has no threads and no randomness: the node's owner decides when it runs.
 """
 
 import threading
@@ -22,40 +21,40 @@ from hammer2_cluster.core.runner import Step
 Result = TypeVar("Result")
 
 QUEUE_LIMIT: Final = 1024
-"""Steps that a node may owe. One that owes more does not answer, and is treated as disconnected."""
+"""The most outstanding steps of a node. A node with more is treated as disconnected."""
 
 
 class Fenced(Exception):
-    """A node does not do a step, because its client's session is over: who waits for the step ends."""
+    """Raised when a node refuses a step because the client's session has ended."""
 
 
 class Suspended(NamedTuple):
-    """Why something does not go on, and when it may."""
+    """The condition that a suspended coroutine waits for."""
 
     ready: Callable[[], bool]
     why: str
-    """What is waited for, as a person would say it."""
+    """The condition in words, for deadlock reports."""
     wakes: int | None = None
-    """The tick from which on ``ready`` holds in any case."""
+    """The tick at which the wait ends in any case."""
     is_lock: bool = False
-    """Whether it is up to another client."""
+    """Whether the wait is for another client."""
 
 
 @types.coroutine
 def suspended(why: Suspended) -> Generator[Suspended, None, None]:
-    """Give up control until somebody finds that it is ready."""
+    """Yield to the scheduler until the condition holds."""
     yield why
 
 
 class TooLate(Exception):
-    """Something was waited for as long as it may take."""
+    """Raised when a wait reaches its time limit."""
 
 
 @types.coroutine
 def within(
     clock: Callable[[], int], ticks: int, operation: Coroutine[Suspended, None, Result]
 ) -> Generator[Suspended, None, Result]:
-    """The operation's result. Raises TooLate, and abandons it where it waits, when so many ticks have passed."""
+    """Run an operation for at most so many ticks. Raises TooLate after abandoning it."""
     end = clock() + ticks
     while True:
         try:
@@ -66,35 +65,35 @@ def within(
         while not why.ready() and (why.wakes is None or clock() < why.wakes):
             if clock() >= end:
                 operation.close()
-                raise TooLate(f"no end of {why.why}")
+                raise TooLate(f"timed out waiting for {why.why}")
             yield Suspended(why.ready, why.why, end if why.wakes is None else min(end, why.wakes))
 
 
 @dataclass(slots=True, eq=False)
 class Errand:
-    """A step on its way to a node, there, or on its way back."""
+    """A step sent to a node, and its answer."""
 
     client: Hashable
-    """Who sent it. Locks that it takes are this client's."""
+    """The sender, which owns any locks that the step takes."""
     node: int
     slot: int
     step: Step[Any]
     asked: Cluster
     even_empty: bool
     uncertain: tuple[Cluster, ...]
-    """The clusters whose slot owes an answer until this one is there."""
+    """The clusters whose slot is outstanding until this answer arrives."""
     question: object | None
-    """What it helps to answer; None if it is told, and nobody waits."""
+    """The fan-out that awaits the answer, if any."""
     times_lost: int = 0
-    """How often the node was disconnected as far as its client knows: slots hold chains of the memory it has since."""
+    """The node's disconnect count as the client knew it. It identifies the mount that the slots refer to."""
     performed: bool = False
-    """Its slot held a chain when its turn came."""
+    """Whether the step ran. It is skipped if its slot is empty."""
     answer: Any = None
     raised: BaseException | None = None
 
     @property
     def is_silent(self) -> bool:
-        """Whether its client need not hear of its end."""
+        """Whether no answer needs to be sent."""
         return self.question is None and not self.uncertain and self.raised is None
 
 
@@ -103,7 +102,7 @@ _NOTHING_YET: Final = Suspended(bool, "")
 
 @dataclass(slots=True, eq=False)
 class _Begun:
-    """A step that has begun, and what it waits for."""
+    """A started step, and the condition that it waits for."""
 
     errand: Errand
     coroutine: Coroutine[Suspended, None, object]
@@ -111,39 +110,39 @@ class _Begun:
 
 
 class _Ending(threading.local):
-    """The step that the present thread ends."""
+    """The step that the present thread is abandoning."""
 
     errand: Errand | None = None
 
 
 @dataclass(slots=True, eq=False)
 class Node:
-    """The queue of one node. It is also the ``Waiting`` of whatever happens at the node."""
+    """The queue of one node. It also implements ``Waiting`` for the code that runs there."""
 
     number: int
-    """Which one: that of its device, and of its slot in the clusters of the PFS."""
+    """The number of the node's device, and of its slot in the PFS's clusters."""
     reply: Callable[[Errand], None]
-    """Takes an errand that has ended and is not silent."""
+    """Receives each completed errand that is not silent."""
     clock: Callable[[], int] = lambda: 0
-    """The ticks that have passed."""
+    """Returns the present tick."""
     limit: int = QUEUE_LIMIT
-    """Steps that it may owe, 1 or more."""
+    """The most outstanding steps, at least 1."""
     mutex: AbstractContextManager[Any] = field(default_factory=nullcontext)
-    """Whoever accepts and whoever carries on may be different threads."""
+    """Guards the queue, since senders and the worker may be different threads."""
     wake: Callable[[], None] = lambda: None
-    """Called when there is something new to do."""
+    """Called when a step is queued."""
     connected: bool = True
     times_lost: int = 0
-    """How often it was disconnected."""
+    """The number of disconnects."""
     _queue: deque[Errand] = field(default_factory=deque)
     _waiting: list[_Begun] = field(default_factory=list)
     _running: Errand | None = None
     _ending: _Ending = field(default_factory=_Ending)
 
-    # ---- for those who send it work
+    # ---- for senders
 
     def accept(self, errand: Errand) -> bool:
-        """Take a step; False if it is disconnected, or was without the client's knowing, or owes too much."""
+        """Queue a step. Return False if the node is disconnected, was remounted since, or has a full queue."""
         with self.mutex:
             if not self.connected or errand.times_lost != self.times_lost or self.owes >= self.limit:
                 return False
@@ -153,18 +152,18 @@ class Node:
 
     @property
     def owes(self) -> int:
-        """Steps that have not ended."""
+        """The number of outstanding steps."""
         return len(self._queue) + len(self._waiting) + (self._running is not None)
 
     @property
     def is_busy(self) -> bool:
-        """Whether it is in the middle of something at this moment, and could not be stopped."""
+        """Whether a step is running, which cannot be interrupted."""
         return self._running is not None
 
-    # ---- for its owner
+    # ---- for the owner
 
     def disconnect(self) -> None:
-        """Forget all steps: none of them will be answered (L1383-1385)."""
+        """Drop all steps without answering them (L1383-1385)."""
         with self.mutex:
             self.connected = False
             self.times_lost += 1
@@ -174,24 +173,21 @@ class Node:
             self._abandon(begun)
 
     def _abandon(self, begun: _Begun) -> None:
-        """Let a step end where it stands; what it held is the node's memory, which is lost with the node.
-
-        Its node may be at another step at this moment, in another thread.
-        """
+        """Close a suspended step. Its locks vanish with the node's memory. Another thread may be running a step."""
         self._ending.errand = begun.errand
         try:
             begun.coroutine.close()
-        except RuntimeError:  # in the middle of a lookup it holds less than it would give back: nobody misses that
+        except RuntimeError:  # cleanup within a lookup releases more than it holds; the memory is discarded anyway
             pass
         finally:
             self._ending.errand = None
 
     def reconnect(self) -> None:
-        """Take steps again. What the node had in memory is gone; its owner sees to that."""
+        """Accept steps again. The owner must have remounted the node."""
         self.connected = True
 
     def carry_on(self) -> bool:
-        """Carry on with one step until it waits or ends. False if there is none that can go on."""
+        """Run one step until it waits or ends. Return False if no step can run."""
         with self.mutex:
             begun = self._next()
             if begun is None:
@@ -202,7 +198,7 @@ class Node:
             begun.waits = begun.coroutine.send(None)
         except StopIteration as stop:
             errand.answer = stop.value
-        except Exception as error:  # noqa: BLE001 - whatever it is, the client is to hear of it
+        except Exception as error:  # noqa: BLE001 - every error goes to the client
             errand.raised = error
         else:
             with self.mutex:
@@ -219,18 +215,18 @@ class Node:
         return True
 
     def can_carry_on(self) -> bool:
-        """Whether there is a step that can go on."""
+        """Return whether a step can run."""
         return self.next_errand() is not None
 
     def next_errand(self) -> Errand | None:
-        """What it would carry on with."""
+        """Return the step that would run next."""
         for begun in self._waiting:
             if begun.waits.ready():
                 return begun.errand
         return self._first_in_queue()
 
     def _first_in_queue(self) -> Errand | None:
-        """The first step of a client that does not wait here already."""
+        """Return the first queued step whose client has no step waiting here."""
         if not self._waiting:
             return next(iter(self._queue), None)
         held_up = {begun.errand.client for begun in self._waiting}
@@ -248,40 +244,40 @@ class Node:
         return _Begun(errand, _perform(errand))
 
     def waits(self) -> Iterator[tuple[Hashable, Suspended]]:
-        """Which clients' steps wait here, and for what; the one that has waited longest first."""
+        """Yield the client and the condition of each waiting step, the oldest first."""
         return ((begun.errand.client, begun.waits) for begun in self._waiting)
 
     def waits_for_a_lock(self, client: Hashable) -> bool:
-        """Whether a step of a client waits here for another client, and there is nothing that the node could do."""
+        """Return whether a client's step waits here, and all waiting steps wait only for other clients' locks."""
         with self.mutex:
             is_at_rest = self._running is None and self.next_errand() is None
             held_up = is_at_rest and all(begun.waits.is_lock for begun in self._waiting)
             return held_up and any(begun.errand.client == client for begun in self._waiting)
 
-    # ---- Waiting, for what happens at the node
+    # ---- Waiting
 
     def caller(self) -> Hashable:
-        """The client whose step runs at this moment; None outside of any step."""
+        """Return the client of the running step, or None outside a step."""
         errand = self._ending.errand or self._running
         return None if errand is None else errand.client
 
     async def until(self, ready: Callable[[], bool], why: str) -> None:
-        """As Waiting.until."""
+        """See ``Waiting``."""
         while not ready():
             await suspended(Suspended(ready, why, is_lock=True))
 
     async def ticks(self, count: int) -> None:
-        """As Waiting.ticks."""
+        """See ``Waiting``."""
         wakes = self.clock() + count
         await suspended(Suspended(lambda: self.clock() >= wakes, f"tick {wakes}", wakes))
 
     async def for_ever(self, why: str) -> None:
-        """As Waiting.for_ever."""
+        """See ``Waiting``."""
         while True:
             await suspended(Suspended(bool, why))
 
 
 async def _perform(errand: Errand) -> object:
-    """The step, if there is something in its slot when its turn comes."""
+    """Run the step, unless its slot is empty."""
     errand.performed = errand.even_empty or errand.asked.array[errand.slot].chain is not None
     return await errand.step(errand.slot) if errand.performed else None

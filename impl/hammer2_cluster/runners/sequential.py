@@ -1,6 +1,6 @@
-"""The straight runner: slot order, never suspends, each step when its answer is asked for.
+"""The sequential runner: it performs steps in slot order, and never suspends.
 
-That is the original's behaviour, call for call, and the short cut of a single-node filesystem (L105-107).
+This matches the original call for call, and is the path of a single-node filesystem (L105-107).
 """
 
 from collections.abc import AsyncIterator, Collection, Coroutine, Iterable
@@ -34,7 +34,7 @@ class _Answers(Generic[Answer]):
 
 
 class Straight:
-    """Runs operations on a chain layer that never waits."""
+    """A runner for a chain layer that never waits."""
 
     def __init__(self, chains: ChainLayer, semantics: Semantics = SEED) -> None:
         self.chains: Final = chains
@@ -47,10 +47,10 @@ class Straight:
         *,
         slots: Iterable[int] | None = None,
         even_empty: bool = False,
-        fills: Cluster | None = None,  # noqa: ARG002 - the answer is there when the step returns
-        until: Until | None = None,  # noqa: ARG002 - a licence that is not taken
+        fills: Cluster | None = None,  # noqa: ARG002 - each answer is complete when its step returns
+        until: Until | None = None,  # noqa: ARG002 - stopping early is optional
     ) -> AsyncIterator[tuple[int, Answer]]:
-        """One step for each answer that is asked for."""
+        """Perform each step when its answer is requested."""
         return _Answers(cluster, step, range(cluster.nchains) if slots is None else slots, even_empty)
 
     async def tell(
@@ -61,26 +61,26 @@ class Straight:
         slots: Iterable[int] | None = None,
         fills: Cluster | None = None,  # noqa: ARG002 - as in ask
     ) -> None:
-        """All steps, at once."""
+        """Perform all steps now."""
         for i in range(cluster.nchains) if slots is None else slots:
             if cluster.array[i].chain is not None:
                 await step(i)
 
     def quorum_of(self, cluster: Cluster, without: Collection[int] = ()) -> Until | None:  # noqa: ARG002 - see below
-        """No licence is needed: all answers are there."""
+        """Return None: every answer is awaited."""
         return None
 
     async def known(self, *clusters: Cluster) -> None:
-        """Nobody is late."""
+        """Do nothing: no member is ever late."""
 
     def left(self, chain: Chain) -> None:
-        """Nobody keeps count."""
+        """Do nothing: failures are not tracked."""
 
     def decided(self, cluster: Cluster) -> None:
-        """Nobody is late."""
+        """Do nothing: no member is ever late."""
 
     def run(self, operation: Coroutine[Any, Any, Result]) -> Result:
-        """The operation's result. Raises RuntimeError if it waits: this runner is for layers that never do."""
+        """Return an operation's result. Raises RuntimeError if it suspends."""
         try:
             operation.send(None)
         except StopIteration as stop:
@@ -91,11 +91,11 @@ class Straight:
                 raise interruption from None
             raise
         operation.close()
-        raise RuntimeError("the straight runner met a chain layer that waits")
+        raise RuntimeError("the sequential runner met a chain layer that waits")
 
 
 def _interruption(error: BaseException | None) -> KeyboardInterrupt | None:
-    """The Ctrl-C that an error followed: what was half done then cannot be cleaned up, and need not be."""
+    """Return the KeyboardInterrupt behind an error, if any. Cleanup after Ctrl-C may fail, which is harmless."""
     while error is not None and not isinstance(error, KeyboardInterrupt):
         error = error.__context__
     return error

@@ -1,7 +1,6 @@
-"""The simulated runner: one thread, a virtual clock, and a choice wherever several things could happen next.
+"""The simulated runner: one thread, a virtual clock, and an explicit choice of the next event.
 
-What happens is a sequence of events. The same choices give the same run, so that a run is its seed, or its list of
-choices, and every run can be had by choosing differently.
+The same choices give the same run, so a seed or a list of choices reproduces it.
 """
 
 from collections import deque
@@ -18,64 +17,63 @@ from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 
 MOST_IDLE_TICKS: Final = 100
-"""Wake-ups in a row with no step of any node. Who waits for a lock wakes up for ever, to see whether its node hangs."""
+"""The most ticks in a row without a step. A client that waits for a lock wakes periodically to check its node."""
 
 
 class Event(NamedTuple):
-    """Something that can happen next."""
+    """A possible next event."""
 
     what: str
-    """step: a node carries on with one step; answer: what a node sent reaches a client; client: what it waited for,
-    besides answers, is there; tick: time passes."""
+    """step: a node runs one step; answer: a message reaches a client; client: a client resumes; tick: time passes."""
     node: int = 0
     client: Hashable = None
 
 
 _event: Final = cache(Event)
-"""There are few, and they are listed before every step."""
+"""Cached, because the few distinct events are listed before every step."""
 
 Pick = Callable[[Sequence[Event]], Event]
-"""Who chooses among the events that can happen next."""
+"""Chooses the next event."""
 
 
 def first(events: Sequence[Event]) -> Event:
-    """The plainest choice."""
+    """Choose the first event."""
     return events[0]
 
 
 class Stuck(RuntimeError):
-    """Somebody waits, and nothing will ever happen. The text says who waits for what."""
+    """Raised on a deadlock. The message lists each waiting party and its condition."""
 
 
 @dataclass(slots=True, eq=False)
 class _Client:
     on: FrontEnd
     mail: list[deque[Mail]]
-    """From each node, in the order in which it was sent."""
+    """The messages from each node, in order."""
     operation: Coroutine[Suspended, None, Any] | None = None
     waits: Suspended | None = None
     result: Any = None
     raised: BaseException | None = None
     serves: bool = False
-    """It waits for work, and nobody for its end."""
+    """Whether it is a background client, which never ends."""
 
 
 @dataclass(slots=True, eq=False)
 class Simulation:
-    """Nodes, clients, and what is on its way between them."""
+    """Nodes, clients, and the messages between them."""
 
     count: int
-    """How many nodes."""
+    """The number of nodes."""
     limit: int = QUEUE_LIMIT
-    """Steps that a node may owe."""
+    """The most outstanding steps of a node."""
     instant_answers: bool = False
-    """An answer reaches its client when the step ends: the same runs with fewer events, but for who overtakes whom."""
+    """Deliver each answer when its step ends. That saves events, and omits the runs in which answers overtake."""
     now: int = 0
     """The tick of the virtual clock."""
     stalled: set[int] = field(default_factory=set)
-    """Nodes that do not carry on with anything for the time being."""
+    """Nodes that run no steps at present."""
     paused: set[Hashable] = field(default_factory=set)
-    """Clients that do not go on for the time being, and take no answers."""
+    """Clients that neither run nor receive answers at present."""
     happened: list[Event] = field(default_factory=list)
     nodes: list[Node] = field(init=False)
     shared: Nodes = field(init=False)
@@ -89,7 +87,7 @@ class Simulation:
         return self.now
 
     def client(self, me: Hashable, chains: ChainLayer, semantics: Semantics = REPAIRED_2) -> FrontEnd:
-        """A new client, on a chain layer whose volumes wait as the nodes of this simulation do."""
+        """Create a client. The chain layer's volumes must wait through this simulation's nodes."""
         on = FrontEnd(me, self.shared, chains, semantics)
         self._clients[me] = _Client(on, [deque() for _ in self.nodes])
         return on
@@ -97,7 +95,7 @@ class Simulation:
     # ---- operations
 
     def start(self, me: Hashable, operation: Coroutine[Any, Any, Any]) -> None:
-        """Let a client begin an operation; the last one must have ended."""
+        """Start a client's operation. Its previous one must have ended."""
         client = self._clients[me]
         if client.operation is not None:
             raise ValueError(f"client {me} is busy")
@@ -106,37 +104,37 @@ class Simulation:
         self._go_on(client)
 
     def serve(self, me: Hashable, operation: Coroutine[Any, Any, None]) -> None:
-        """Let a client begin what has no end, as a synchronization thread: it waits when all others are done."""
+        """Start a background operation that never ends, such as a resync worker."""
         self._clients[me].serves = True
         self.start(me, operation)
 
     def has_ended(self, me: Hashable) -> bool:
-        """Whether a client's operation has come to an end."""
+        """Return whether a client's operation has ended."""
         return self._clients[me].operation is None
 
-    def result(self, me: Hashable) -> Any:  # noqa: ANN401 - whatever the operation returns
-        """What a client's last operation returned. Raises what it raised."""
+    def result(self, me: Hashable) -> Any:  # noqa: ANN401 - the operation's result
+        """Return the result of a client's last operation, or raise its error."""
         client = self._clients[me]
         if client.raised is not None:
             raise client.raised
         return client.result
 
-    def run(self, me: Hashable, operation: Coroutine[Any, Any, Any], pick: Pick = first) -> Any:  # noqa: ANN401 - as result
-        """An operation from beginning to end, while everything else goes on. Raises Stuck, and what it raises."""
+    def run(self, me: Hashable, operation: Coroutine[Any, Any, Any], pick: Pick = first) -> Any:  # noqa: ANN401 - any result
+        """Run the simulation until an operation ends, and return its result. Raises Stuck, or the operation's error."""
         self.start(me, operation)
         while not self.has_ended(me):
             self.happen(pick)
         return self.result(me)
 
     def exhaust(self, pick: Pick = first) -> None:
-        """Go on until nothing can happen, or nothing but more than MOST_IDLE_TICKS has, whoever waits then."""
+        """Run until no event is possible, or only ticks have happened MOST_IDLE_TICKS times."""
         idle = 0
         while idle <= MOST_IDLE_TICKS and (events := self.events()):
             self.take(event := pick(events))
             idle = 0 if event.what == "step" else idle + (event.what == "tick")
 
     def settle(self, pick: Pick = first) -> None:
-        """The same. Raises Stuck if somebody waits then, and what has ended a server."""
+        """Run as ``exhaust`` does. Raises Stuck if a client still waits, or the error of a background client."""
         self.exhaust(pick)
         for client in self._clients.values():
             if client.serves and client.raised is not None:
@@ -147,7 +145,7 @@ class Simulation:
     # ---- events
 
     def events(self) -> list[Event]:
-        """What can happen next. Time passes only if nothing else can happen."""
+        """Return the possible next events. A tick is possible only if nothing else is."""
         events = [
             _event("step", n) for n, node in enumerate(self.nodes) if n not in self.stalled and node.can_carry_on()
         ]
@@ -163,22 +161,22 @@ class Simulation:
         return events
 
     def is_free_for(self, event: Event) -> bool:
-        """Whether who does it is not in the middle of something, where an event happens during a call of a device."""
+        """Return whether an event's node or client is idle, so that the event can happen during a device call."""
         if event.what == "step":
             return not self.nodes[event.node].is_busy
         operation = None if event.client is None else self._clients[event.client].operation
         return event.what != "tick" and (operation is None or getcoroutinestate(operation) != CORO_RUNNING)
 
     def is_silent(self, event: Event) -> bool:
-        """Whether nobody waits for a step, and only its node sees it: to take it before all others loses no end."""
+        """Return whether a step is visible only to its node, so that taking it first loses no outcome."""
         errand = self.nodes[event.node].next_errand() if event.what == "step" else None
         if errand is None:
             return False
-        client = self._clients[errand.client]  # who can go on would, at any answer
+        client = self._clients[errand.client]  # a runnable client would resume at any answer
         return client.on.ignores(errand) and not self._can_go_on(client)
 
     def wakes_up(self, event: Event) -> bool:
-        """Whether a client goes on whatever it waits for: its time is over."""
+        """Return whether an event resumes a client whose deadline has passed."""
         waits = self._clients[event.client].waits if event.what == "client" else None
         return waits is not None and self._is_over(waits)
 
@@ -187,7 +185,7 @@ class Simulation:
         return why is not None and (why.ready() or self._is_over(why))
 
     def _next_tick(self) -> int | None:
-        """When the first of those wakes up who sleep."""
+        """Return the earliest tick at which a sleeper wakes."""
         waits = [client.waits for me, client in self._clients.items() if client.waits and me not in self.paused]
         for n, node in enumerate(self.nodes):
             if n not in self.stalled:
@@ -195,14 +193,14 @@ class Simulation:
         return min((why.wakes for why in waits if why.wakes is not None and why.wakes > self.now), default=None)
 
     def happen(self, pick: Pick = first) -> None:
-        """One event. Raises Stuck if there is none."""
+        """Take one chosen event. Raises Stuck if there is none."""
         events = self.events()
         if not events:
             raise Stuck(self.who_waits())
         self.take(pick(events))
 
     def take(self, event: Event) -> None:
-        """One event that can happen; a tick can whenever somebody sleeps, as if all that happens before came later."""
+        """Take a possible event. A tick is also allowed whenever there is a sleeper, which delays all other events."""
         self.happened.append(event)
         match event.what:
             case "step":
@@ -212,7 +210,7 @@ class Simulation:
                 self._deliver(client, client.mail[event.node].popleft())
             case "client":
                 self._go_on(self._clients[event.client])
-            case _:  # whoever wakes up by that goes on in an event of its own
+            case _:  # each sleeper resumes in an event of its own
                 self.now = self._next_tick() or self.now
 
     def _reply(self, errand: Errand) -> None:
@@ -226,7 +224,7 @@ class Simulation:
         self._go_on(client)
 
     def _go_on(self, client: _Client) -> None:
-        """Let a client do what it does until it waits, or ends."""
+        """Run a client until it waits or ends."""
         while client.operation is not None and (client.waits is None or self._can_go_on(client)):
             try:
                 client.waits = client.operation.send(None)
@@ -240,19 +238,19 @@ class Simulation:
 
     @property
     def somebody_sleeps(self) -> bool:
-        """Whether there is a tick that somebody waits for."""
+        """Whether a client or a step waits for a tick."""
         return self._next_tick() is not None
 
     def died(self) -> Iterator[tuple[Hashable, BaseException]]:
-        """Clients whose operations have raised, and what."""
+        """Yield each client whose operation has raised, with the error."""
         return ((me, client.raised) for me, client in self._clients.items() if client.raised is not None)
 
     def waits_of_clients(self) -> tuple[Suspended | None, ...]:
-        """What each client waits for: another one when it has gone on meanwhile."""
+        """Return each client's present wait. The object changes whenever the client has run."""
         return tuple(client.waits for client in self._clients.values())
 
     def who_waits(self) -> str:
-        """Who waits for what, in words."""
+        """Describe every wait in words."""
         waits = [
             f"client {me} waits for {client.waits.why}"
             for me, client in self._clients.items()
@@ -263,7 +261,7 @@ class Simulation:
         return "; ".join(waits) or "nobody waits"
 
     def close(self) -> None:
-        """Abandon what the clients do, where it waits."""
+        """Abandon all operations."""
         for client in self._clients.values():
             if client.operation is not None:
                 client.operation.close()
@@ -271,19 +269,19 @@ class Simulation:
     # ---- failures
 
     def disconnect(self, n: int) -> None:
-        """A node goes away, with all that was sent to it."""
+        """Disconnect a node, and drop its steps."""
         self.nodes[n].disconnect()
         for client in self._clients.values():
             client.mail[n].append(Gone(n, self.nodes[n].times_lost))
 
     def reconnect(self, n: int) -> None:
-        """A node takes steps again: every client is told."""
+        """Let a node accept steps again, and notify every client."""
         self.nodes[n].reconnect()
         for client in self._clients.values():
             client.mail[n].append(Back(n))
 
     def cancel(self, me: Hashable) -> None:
-        """End what a client does, where it waits."""
+        """Cancel a client's operation at its present wait."""
         client = self._clients[me]
         client.on.cancel()
         self._go_on(client)

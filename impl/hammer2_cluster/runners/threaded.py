@@ -1,7 +1,7 @@
-"""The threaded runner: a worker thread per node (L93-103), clients in whatever threads call ``run``.
+"""The threaded runner: a worker thread for each node (L93-103), and clients in the threads that call ``run``.
 
-A node's chains are touched by its worker alone, a client's clusters by the thread that runs it; between them go
-errands, and nothing else. What cannot be interrupted in a worker (a system call that hangs) holds up its node only.
+Only its worker touches a node's chains, and only its thread touches a client's clusters. They exchange errands and
+nothing else, so a hung system call delays only its own node.
 """
 
 import queue
@@ -22,7 +22,7 @@ Result = TypeVar("Result")
 
 
 class _Worker(threading.Thread):
-    """Carries on with what its node has to do."""
+    """The thread that runs one node's steps."""
 
     def __init__(self, owner: "Threads", n: int, limit: int) -> None:
         super().__init__(name=f"node {n}", daemon=True)
@@ -32,12 +32,12 @@ class _Worker(threading.Thread):
         self._owner = owner
 
     def wake(self) -> None:
-        """There may be something to do."""
+        """Signal that there may be work."""
         with self.bell:
             self.bell.notify()
 
     def end(self) -> None:
-        """Do nothing more, once the step that runs has come to a stop."""
+        """Stop after the running step."""
         self._ended.set()
         self.wake()
 
@@ -50,20 +50,20 @@ class _Worker(threading.Thread):
 
 
 class Threads:
-    """Nodes with a worker each, and the clients' mailboxes. To be closed."""
+    """Nodes with a worker each, and the clients' mailboxes. Must be closed."""
 
     def __init__(self, count: int, *, limit: int = QUEUE_LIMIT) -> None:
-        """So many nodes. limit: the steps that each may owe."""
+        """Start ``count`` nodes, each with at most ``limit`` outstanding steps."""
         self._start: Final = time.monotonic()
         self._is_closed = False
         self._boxes: Final[dict[Hashable, queue.SimpleQueue[Mail | None]]] = {}
         self._ons: Final[dict[Hashable, FrontEnd]] = {}
         self._turns: Final[dict[Hashable, threading.Lock]] = {}
-        """A client does one thing at a time."""
+        """Serializes each client's operations."""
         self._waits: Final[dict[Hashable, Suspended]] = {}
-        """What each client waits for, besides its mail."""
+        """The present wait of each client."""
         self._news: Final = threading.RLock()
-        """Nodes go and come back one at a time, so that everybody hears of it in order."""
+        """Serializes disconnects and reconnects, so that all clients see them in one order."""
         self._workers: Final = [_Worker(self, n, limit) for n in range(count)]
         self.nodes: Final = [worker.node for worker in self._workers]
         self.shared: Final = Nodes(self.nodes, self.disconnect, self.reconnect, self.clock, threading.Lock())
@@ -71,30 +71,27 @@ class Threads:
             worker.start()
 
     def clock(self) -> int:
-        """Ticks since the beginning."""
+        """Return the ticks since the start."""
         return int((time.monotonic() - self._start) / TICK_SECONDS)
 
     def seconds_until(self, waits: list[Suspended]) -> float | None:
-        """How long to sleep at most, or None if nobody waits for time to pass."""
+        """Return the seconds until the first deadline of these waits, or None if none has one."""
         wakes = min((why.wakes for why in waits if why.wakes is not None), default=None)
         return None if wakes is None else max(0.0, wakes * TICK_SECONDS - (time.monotonic() - self._start)) + 0.001
 
     def client(self, me: Hashable, chains: ChainLayer, semantics: Semantics = REPAIRED_2) -> FrontEnd:
-        """One more client."""
+        """Create a client."""
         self._turns[me] = threading.Lock()
         self._boxes[me] = queue.SimpleQueue()
         self._ons[me] = FrontEnd(me, self.shared, chains, semantics)
         return self._ons[me]
 
     def run(self, me: Hashable, operation: Coroutine[Any, Any, Result]) -> Result:
-        """A client's operation from beginning to end, in this thread, after those of other threads.
-
-        Raises what it raises.
-        """
+        """Run a client's operation in this thread, after any of other threads, and return its result."""
         with self._turns[me]:
-            self.drain(me)  # of a node that is back since, it would else learn when it has done without it
+            self.drain(me)  # or the operation would miss a node that has returned since
             self._ons[me].begin()
-            if self._is_closed:  # after begin, as close cancels after it has said so
+            if self._is_closed:  # checked after begin, because close sets the flag before it cancels
                 self._ons[me].cancel()
             return self._run(me, operation)
 
@@ -106,7 +103,7 @@ class Threads:
             except StopIteration as stop:
                 result: Result = stop.value
                 return result
-            self._waits[me] = why  # before it looks whether it is ready: who changes something looks here afterwards
+            self._waits[me] = why  # published before the check, so that no wake-up is lost
             while not why.ready() and (why.wakes is None or self.clock() < why.wakes):
                 try:
                     mail = box.get(timeout=self.seconds_until([why]))
@@ -117,36 +114,36 @@ class Threads:
             del self._waits[me]
 
     def serve(self, me: Hashable, operation: Coroutine[Any, Any, None]) -> threading.Thread:
-        """Let a client do what has no end, in a thread of its own."""
+        """Run a background operation in a new thread."""
         thread = threading.Thread(target=self.run, args=(me, operation), name=str(me), daemon=True)
         thread.start()
         return thread
 
     def wake(self) -> None:
-        """Something has changed that clients may be waiting for: who can go on is told."""
+        """Wake the clients whose condition now holds."""
         for me, why in list(self._waits.items()):
             if why.ready():
                 self._boxes[me].put(None)
 
     def drain(self, me: Hashable) -> None:
-        """Take the answers that have come since the client's last operation."""
+        """Process the messages that have arrived since the client's last operation."""
         while not self._boxes[me].empty():
             mail = self._boxes[me].get()
             if mail is not None:
                 self._ons[me].receive(mail)
 
     def reply(self, errand: Errand) -> None:
-        """An answer for its client."""
+        """Post an answer to its client."""
         self._boxes[errand.client].put(errand)
 
     def disconnect(self, n: int) -> None:
-        """A node goes away, with all that was sent to it."""
+        """Disconnect a node, and drop its steps."""
         with self._news:
             self.nodes[n].disconnect()
             self._tell_all(Gone(n, self.nodes[n].times_lost))
 
     def reconnect(self, n: int) -> None:
-        """A node takes steps again: every client is told."""
+        """Let a node accept steps again, and notify every client."""
         with self._news:
             self.nodes[n].reconnect()
             self._tell_all(Back(n))
@@ -156,15 +153,12 @@ class Threads:
             box.put(mail)
 
     def cancel(self, me: Hashable) -> None:
-        """End what a client does, where it waits; nothing if it does nothing."""
+        """Cancel a client's operation, if it has one."""
         self._ons[me].cancel()
         self._boxes[me].put(None)
 
     def close(self) -> None:
-        """Cancel what clients do, and end the workers; one that hangs in a system call is left behind.
-
-        What they have not done stays undone.
-        """
+        """Cancel all operations, drop the queued steps, and end the workers. A hung worker is left behind."""
         self._is_closed = True
         for me in list(self._ons):
             self.cancel(me)
@@ -173,4 +167,4 @@ class Threads:
         for worker in self._workers:
             worker.join(1)
             if not worker.is_alive():
-                worker.node.disconnect()  # lets steps that still wait end where they stand
+                worker.node.disconnect()  # closes the steps that still wait

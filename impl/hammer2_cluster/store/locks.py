@@ -46,7 +46,7 @@ class ChainLock:
         caller = waiting.caller()
         holds = self._holders.get(caller)
         if not holds:
-            raise RuntimeError("a lock is released by someone who does not hold it")
+            raise RuntimeError("a lock was released by a client that does not hold it")
         holds.pop()
         if not holds:
             del self._holders[caller]

@@ -33,7 +33,7 @@ def promised_in(block: bytes) -> int:
     if not any(said):
         return 0
     if said[: len(_MAGIC)] != _MAGIC or crc32.iscsi(said).to_bytes(4, "little") != check:
-        raise ReadError(f"block {PROMISE_OFFSET:#x}: what was promised cannot be read")
+        raise ReadError(f"block {PROMISE_OFFSET:#x}: the promise is damaged")
     return int.from_bytes(said[len(_MAGIC) :], "little")
 
 

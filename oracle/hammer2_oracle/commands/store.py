@@ -1,4 +1,4 @@
-"""``hammer2-cluster store``: run a real cluster on file-backed nodes."""
+"""``hammer2-cluster store``: run a real cluster on image files or network nodes."""
 
 import json
 from collections.abc import Callable, Iterable, Iterator
@@ -21,19 +21,19 @@ snapshot_option = click.option("--snapshot", "label", metavar="LABEL", help="Rea
 @semantics_option("repaired-2")
 @click.pass_context
 def store(ctx: click.Context, semantics: Semantics) -> None:
-    """Run a real cluster on file-backed nodes: DIR holds one image per node, 0.img, 1.img, ... in slot order."""
+    """Run a real cluster. DIR holds an image for each node (0.img, 1.img, ...), or its address from 'attach'."""
     ctx.obj = semantics
 
 
 @store.command
 @directory_argument
-@click.option("--masters", type=click.IntRange(1, 8), default=3, show_default=True, help="How many masters.")
-@click.option("--slaves", type=click.IntRange(0, 7), default=0, show_default=True, help="How many slaves.")
-@click.option("--size", type=Size(), default="64M", show_default=True, help="Of each image: 512K to 8G.")
+@click.option("--masters", type=click.IntRange(1, 8), default=3, show_default=True, help="The number of masters.")
+@click.option("--slaves", type=click.IntRange(0, 7), default=0, show_default=True, help="The number of slaves.")
+@click.option("--size", type=Size(), default="64M", show_default=True, help="The size of each image: 512K to 8G.")
 @click.pass_obj
 @a_store_command
 def init(semantics: Semantics, directory: Path, masters: int, slaves: int, size: int) -> Status:
-    """Make a new store."""
+    """Create a store."""
     from hammer2_oracle.store.directory import initialize
 
     initialize(directory, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, size, semantics)
@@ -73,12 +73,12 @@ def detach(directory: Path, node: int) -> Status:
 @click.pass_obj
 @a_store_command
 def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> Status:
-    """Put a file (- for standard input) into the store, in place of one of that name; it is durable at the end."""
+    """Store a file (- for standard input), replacing any of that name. It is durable on a majority at the end."""
     from hammer2_cluster.filesystem.file_data import WrongSizeError
     from hammer2_oracle.store.directory import StoreError, byte_progress, cluster_in, name_of, source
 
     if name is None and file == "-":
-        raise click.UsageError("expected a NAME for what comes from standard input")
+        raise click.UsageError("expected a NAME when reading standard input")
     try:
         with (
             cluster_in(directory, semantics) as cluster,
@@ -94,7 +94,7 @@ def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> S
 
 
 def counted(pieces: Iterable[bytes], advance: Callable[[int], None]) -> Iterator[bytes]:
-    """The pieces, while they are counted."""
+    """Yield the pieces, and count their bytes."""
     for piece in pieces:
         yield piece
         advance(len(piece))
@@ -218,9 +218,9 @@ def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) ->
 @json_option
 @a_store_command
 def fsck(directory: Path, as_json: bool) -> Status:
-    """Walk every block of every node: check codes, leaks, double use, and whether synchronized nodes have the same.
+    """Verify the check codes and reference counts of every node, and compare nodes at the same version.
 
-    Status 1 if anything is wrong.
+    Status 1 if there is a problem.
     """
     from hammer2_oracle.store.fsck import check_nodes, in_json, show
 

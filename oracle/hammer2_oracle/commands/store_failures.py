@@ -1,4 +1,4 @@
-"""``hammer2-cluster store fail, reconnect, resync``: let nodes fail, and bring them back into step."""
+"""``hammer2-cluster store fail``, ``reconnect``, ``replace`` and ``resync``."""
 
 import json
 from pathlib import Path
@@ -27,10 +27,10 @@ def _change(directory: Path, node: int, how: How | None) -> None:
 @click.command
 @directory_argument
 @node_argument
-@click.option("--how", type=click.Choice([how.value for how in How]), required=True, help="What goes wrong with it.")
+@click.option("--how", type=click.Choice([how.value for how in How]), required=True, help="The kind of failure.")
 @a_store_command
 def fail(directory: Path, node: int, how: str) -> Status:
-    """Let a node fail in each command from now on, until it is reconnected."""
+    """Inject a failure into a node for all later commands, until 'reconnect'."""
     _change(directory, node, How(how))
     return Status.AGREE
 
@@ -40,7 +40,7 @@ def fail(directory: Path, node: int, how: str) -> Status:
 @node_argument
 @a_store_command
 def reconnect(directory: Path, node: int) -> Status:
-    """Let a node be well again; it has missed what was written meanwhile, until it is resynchronized."""
+    """End a node's injected failure. It lags until 'resync'."""
     _change(directory, node, None)
     return Status.AGREE
 
@@ -48,7 +48,7 @@ def reconnect(directory: Path, node: int) -> Status:
 @click.command
 @directory_argument
 @node_argument
-@click.option("--size", type=Size(), help="Of the new image: 512K to 8G, by default as another one.")
+@click.option("--size", type=Size(), help="512K to 8G; by default that of another image.")
 @json_option
 @a_store_command
 def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Status:

@@ -1,4 +1,4 @@
-"""What the commands of ``hammer2-cluster store`` have in common."""
+"""The arguments and the error handling that the ``store`` commands share."""
 
 from collections.abc import Callable
 from functools import wraps
@@ -20,7 +20,7 @@ class Size(click.ParamType[int]):
     name = "size"
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """Read the text."""
+        """Parse a size."""
         if isinstance(value, int):
             return value
         text = str(value).upper().removesuffix("IB").removesuffix("B")

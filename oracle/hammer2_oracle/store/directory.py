@@ -39,10 +39,9 @@ class _FileError(StoreError):
 
 @contextmanager
 def opened(directory: Path, semantics: Semantics, *, must_write: bool) -> Iterator[Store]:
-    """The store in a directory. A node that cannot be opened, or drops out on the way, is named.
+    """Open the store in a directory, and name the nodes that fail. Raises StoreError for any failure of the store.
 
-    must_write: as in members_in. Raises StoreError for whatever goes wrong with the store, in here and in what the
-    caller does with it.
+    must_write: see ``members_in``.
     """
     with members_in(directory, must_write=must_write) as members:
         try:
@@ -57,7 +56,7 @@ def opened(directory: Path, semantics: Semantics, *, must_write: bool) -> Iterat
         except StoreError:
             raise
         except FilesystemError as error:
-            if not isinstance(error, UnavailableError):  # which says itself who is to blame
+            if not isinstance(error, UnavailableError):  # that error names the nodes itself
                 _name_who_dropped_out(store)
             _remember_who_cannot_read(directory, store)
             raise StoreError(f"{directory}: {in_words(error)}") from None
@@ -70,14 +69,14 @@ def opened(directory: Path, semantics: Semantics, *, must_write: bool) -> Iterat
 
 
 def _who_missed_it(store: Store) -> dict[int, str]:
-    """The nodes that have not written what the others have, and why."""
+    """Return the nodes that have missed a write, with the causes."""
     failed = [about(volume.name, volume.failed or "") if volume else "" for volume in store.volumes]
     why = [trouble or error for trouble, error in zip(store.trouble, failed, strict=True)]
     return {node: text for node, text in enumerate(why) if text}
 
 
 def _remember_who_cannot_read(directory: Path, store: Store) -> None:
-    """Let the next resynchronization mend what turned out to be unreadable, unless the node was told to fail."""
+    """Note read errors for ``status``, except injected ones."""
     told = failures.kept(directory)
     found = {
         node: volume.unreadable
@@ -94,7 +93,7 @@ def _name_who_dropped_out(store: Store) -> None:
         if volume.failed:
             complain(f"node {node} was not written: {about(volume.name, volume.failed)}")
         elif volume.unreadable:
-            complain(f"node {node} was not heard on everything: {volume.unreadable}")
+            complain(f"node {node} had read errors: {volume.unreadable}")
 
 
 def initialize(directory: Path, types: Sequence[int], size: int, semantics: Semantics) -> None:
@@ -104,7 +103,7 @@ def initialize(directory: Path, types: Sequence[int], size: int, semantics: Sema
 
 @contextmanager
 def named_errors(directory: Path) -> Iterator[None]:
-    """Turn the failures of a store into StoreErrors that name it. An unknown outcome stays what it is."""
+    """Turn the failures of a store into StoreErrors that name it. An unknown outcome is passed on."""
     try:
         yield
     except (UnknownOutcomeError, _FileError):
@@ -126,7 +125,7 @@ def cluster_in(directory: Path, semantics: Semantics = REPAIRED_2, *, read_only:
 
 
 def name_in_json(name: bytes) -> dict[str, str | None]:
-    """A name as text, if it is UTF-8, and in any case as hexadecimal digits."""
+    """Return a name in hexadecimal, and as text if it is UTF-8."""
     try:
         text = name.decode()
     except UnicodeDecodeError:
@@ -135,7 +134,7 @@ def name_in_json(name: bytes) -> dict[str, str | None]:
 
 
 def mounted(store: Store, label: str | None = None) -> Filesystem:
-    """The filesystem, or a snapshot of it; who is left out is named, but for slaves that wait. Raises StoreError."""
+    """Mount the live PFS or a snapshot, and name the nodes left out, except lagging slaves. Raises StoreError."""
     try:
         filesystem = store.mount() if label is None else store.mount(name_of(label))
     except NotFoundError:
@@ -155,7 +154,7 @@ def mounted(store: Store, label: str | None = None) -> Filesystem:
 
 @contextmanager
 def interrupted(what_became_of_it: str) -> Iterator[None]:
-    """Ctrl-C in here says so."""
+    """Attach an outcome to Ctrl-C in the block."""
     try:
         yield
     except KeyboardInterrupt:
@@ -165,13 +164,13 @@ def interrupted(what_became_of_it: str) -> Iterator[None]:
 @contextmanager
 def writing(store: Store, filesystem: Filesystem) -> Iterator[None]:  # noqa: ARG001 - released parameters
     """Report Ctrl-C as an unknown outcome."""
-    with interrupted("while it was written: it is done as a whole, or not at all"):
+    with interrupted("during the commit: the change takes effect as a whole, or not at all"):
         yield
 
 
 @contextmanager
 def changing(store: Store, filesystem: Filesystem) -> Iterator[None]:
-    """What is done in here is durable afterwards, or not done."""
+    """Commit the changes of the block atomically."""
     with interrupted("nothing was changed"):
         yield
     with writing(store, filesystem):
@@ -180,9 +179,9 @@ def changing(store: Store, filesystem: Filesystem) -> Iterator[None]:
 
 @contextmanager
 def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
-    """A file that is there as a whole afterwards, or as it was before; a device or pipe is written as it comes.
+    """Open a file that appears only when it is complete. A device or a pipe is written directly.
 
-    store: the directory whose images are not to be overwritten. Raises StoreError.
+    store: the directory whose images must not be overwritten. Raises StoreError.
     """
     file = file.resolve()
     if _is_an_image(file, store):
@@ -203,7 +202,7 @@ def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
 
 
 def _is_an_image(file: Path, store: Path) -> bool:
-    """Whether it is one of the store's images, or would be taken for one."""
+    """Return whether a file is one of the store's images, or has the name of one."""
     name = file.name.removesuffix(UNFINISHED).removesuffix(OLD)
     if file.parent == store.resolve() and (IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name)):
         return True
@@ -211,7 +210,7 @@ def _is_an_image(file: Path, store: Path) -> bool:
 
 
 def pieces_of(content: IO[bytes], size: int, file: str) -> Iterator[bytes]:
-    """The content, piece by piece. Raises StoreError unless it has so many bytes."""
+    """Yield the content in pieces. Raises StoreError unless it has ``size`` bytes."""
     done = 0
     try:
         while piece := content.read(PIECE_BYTES):
@@ -227,7 +226,7 @@ def pieces_of(content: IO[bytes], size: int, file: str) -> Iterator[bytes]:
 
 @contextmanager
 def source(file: str) -> Iterator[tuple[IO[bytes], int]]:
-    """A file, or - for standard input, and its size in bytes. What cannot be measured is copied. Raises StoreError."""
+    """Open a file, or - for standard input, and yield it with its size. A pipe is copied first. Raises StoreError."""
     if file == "-" and sys.stdin is None:
         raise _FileError("standard input: is closed")
     with ExitStack() as stack:
@@ -249,15 +248,15 @@ def source(file: str) -> Iterator[tuple[IO[bytes], int]]:
 
 
 class Counter:
-    """Shows nothing."""
+    """A progress counter that shows nothing."""
 
     def advance(self, count: int) -> None:
-        """So many bytes more."""
+        """Count more bytes."""
 
 
 @contextmanager
 def byte_progress(what: str, total: int | None) -> Iterator[Counter]:
-    """Show how far something is: bytes, their rate, the time that remains; on a terminal only."""
+    """Show the bytes done, their rate and the remaining time, on a terminal only."""
     with progress_display(what, total, in_bytes=True) as update:
 
         class Shown(Counter):
@@ -268,5 +267,5 @@ def byte_progress(what: str, total: int | None) -> Iterator[Counter]:
 
 
 def name_of(argument: str) -> bytes:
-    """A name as the shell gave it."""
+    """Return the bytes of a command-line argument."""
     return os.fsencode(argument)

@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster store fsck`` does: every node of a store, one after the other, and then what they have."""
+"""``hammer2-cluster store fsck``: check each node, then compare the nodes."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -19,17 +19,17 @@ UNREADABLE_KINDS: Final = {Kind.UNREADABLE, Kind.CHECK, Kind.BAD_TABLE}
 
 
 class Checked(NamedTuple):
-    """What was found on a node."""
+    """The result for one node."""
 
     node: int
     blocks: int
     problems: list[str]
     damaged_headers: list[int]
-    """Volume headers that are not valid, while others are."""
+    """Invalid volume headers, while others are valid."""
 
 
 async def _check(node: int, device: Device, confirmed: int, counter: Counter) -> tuple[Checked, list[str]]:
-    """What is wrong, and what of that another node may have in order."""
+    """Return a node's problems, and those of them that another node's copy could repair."""
     blocks = done = 0
     problems: list[str] = []
     unreadable: list[str] = []
@@ -43,10 +43,7 @@ async def _check(node: int, device: Device, confirmed: int, counter: Counter) ->
 
 
 def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
-    """Every node of a store, and what is not the same on nodes that are synchronized. Raises StoreError.
-
-    What cannot be read is left to the next resynchronization.
-    """
+    """Check every node, and compare those at the same version. Unreadable blocks are noted. Raises StoreError."""
     with members_in(directory, must_write=False) as members:
         confirmed, nodes, files = members.confirmed_tid, [], {}
         for node, (device, _, trouble) in enumerate(zip(*members, strict=True)):
@@ -58,20 +55,20 @@ def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
             nodes.append(checked)
             if unreadable and node not in failures.kept(directory):
                 failures.remember(directory, failures.UNREADABLE, {node: unreadable[0]})
-            with suppress(BadVolumeError, ReadError):  # told above
+            with suppress(BadVolumeError, ReadError):  # reported above
                 files[node] = at_once(files_on(device, confirmed))
         return nodes, list(differences(files))
 
 
 def in_json(found: Difference) -> dict[str, object]:
-    """A difference as an object."""
+    """Return a difference as a JSON object."""
     return {"pfs": name_in_json(found.of.label), "tid": found.of.mirror_tid, "groups": found.groups} | name_in_json(
         found.name
     )
 
 
 def show(nodes: list[Checked], differing: list[Difference]) -> None:
-    """What was found, for people."""
+    """Print the results as text."""
     screen = Screen()
     for node, blocks, problems, damaged in nodes:
         for problem in problems:

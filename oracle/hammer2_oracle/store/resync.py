@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster store resync`` does."""
+"""``hammer2-cluster store resync`` and ``store replace``."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -14,7 +14,7 @@ from hammer2_oracle.terminal.screen import Screen
 from hammer2_proofs.support.progress import progress_display
 
 SECONDS: Final = 0.5
-"""Between two looks whether somebody has given up."""
+"""The interval of checks whether a resync worker has given up."""
 
 
 Node = NodeReport
@@ -35,18 +35,18 @@ def resynchronize(directory: Path, replace: int | None = None, size: int | None 
             )
         except KeyboardInterrupt:
             copied = "; ".join(_in_words(node) for node in done if node.passes)
-            raise KeyboardInterrupt(f"{copied or 'nothing was copied'}; it can be taken up again") from None
+            raise KeyboardInterrupt(f"{copied or 'nothing was copied'}; run resync to continue") from None
 
 
 def wait_for_all(service: Service, tell: Callable[[], None]) -> None:
-    """Until each node is in step, or nothing more can be done for it."""
+    """Wait until each node is in sync, or its worker has given up."""
     while not all(service.watchers[n].is_idle for n in service.wait_for_nodes(SECONDS, tell)):
         if replacements.is_pending(service.control, 0):
             service.run(0, service.clients[0].session.record_replacements)
 
 
 def nodes_of(service: Service) -> list[Node]:
-    """Every node, and what was copied to it."""
+    """Return the state and the resync progress of every node."""
     nodes = []
     for n, watcher in enumerate(service.watchers):
         done, in_step = watcher.progress, service.in_step(n)
@@ -58,7 +58,7 @@ def nodes_of(service: Service) -> list[Node]:
 
 @contextmanager
 def progress(service: Service) -> Iterator[Callable[[], None]]:
-    """Show what has been copied so far; on a terminal only."""
+    """Show the blocks copied so far, on a terminal only."""
     with progress_display("resync") as update:
         yield lambda: update(text="; ".join(_in_words(node) for node in nodes_of(service) if not node.in_step))
 
@@ -71,7 +71,7 @@ def _in_words(node: Node) -> str:
 
 
 def show(nodes: list[Node]) -> None:
-    """A line for each node."""
+    """Print a line for each node."""
     screen = Screen()
     for node in nodes:
         screen.line(_in_words(node), "" if node.in_step else "bold")

@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster store status`` prints."""
+"""The output of ``hammer2-cluster store status``."""
 
 import json
 from pathlib import Path
@@ -24,7 +24,7 @@ from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
 
 
 def configuration_of(nodes: list[NodeStatus]) -> Configuration:
-    """What resolve is given for the root of the PFS."""
+    """Return the input of resolve for the PFS root."""
     slots = tuple(
         ABSENT if node.root is None else Slot(True, node.root.inode.pfs_type, node.root.mirror_tid, 0) for node in nodes
     )
@@ -56,10 +56,9 @@ def report(
     unreadable: dict[int, str],
     health: Status | None = None,
 ) -> None:
-    """Print the state of all nodes and the verdict about the root.
+    """Print the state of all nodes, and the decision for the root.
 
-    failing: the nodes that were told to fail. missed, unreadable: for nodes, why they have missed a write, and what
-    they could not read.
+    failing: the injected failures. missed: why each node has missed a write. unreadable: each node's read error.
     """
     nodes, snapshots = store.status(), store.snapshots()
     health = health or assess(store, {n: f"told to fail: {how.value}" for n, how in failing.items()}, unreadable)

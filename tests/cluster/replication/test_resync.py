@@ -1,4 +1,4 @@
-"""Resynchronization: who fell behind is brought into step, while others write on, however often it is cut short."""
+"""Resynchronization: who fell behind is brought into step, while other clients keep writing, however often it is cut short."""
 
 import random
 from collections.abc import Callable

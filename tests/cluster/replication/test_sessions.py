@@ -424,7 +424,7 @@ def test_who_reads_for_so_long_that_another_one_writes_meanwhile_is_told_so() ->
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     assert cluster.sim.now == GRACE, "so long it has waited for its turn"
     cluster.sim.settle()
-    with pytest.raises(UnavailableError, match="others write on"):
+    with pytest.raises(UnavailableError, match="other clients keep writing"):
         cluster.sim.result(1)
 
 
@@ -440,7 +440,7 @@ def test_who_reads_for_so_long_that_a_new_medium_is_recorded_meanwhile_is_told_s
     cluster.sim.exhaust()
     cluster.sim.run(0, cluster.sessions[0].record_replacements())
     cluster.sim.settle()
-    with pytest.raises(UnavailableError, match="others write on"):
+    with pytest.raises(UnavailableError, match="other clients keep writing"):
         cluster.sim.result(1)
 
 
@@ -526,7 +526,7 @@ def test_who_has_no_time_to_wait_for_the_writes_of_others_harms_nobody() -> None
             await cluster.ons[0].wait(bool, "what takes its time")
 
     begin_to_write(cluster, change)
-    with pytest.raises(UnavailableError, match="others write"):
+    with pytest.raises(UnavailableError, match="timed out behind other clients"):
         cluster.sim.run(1, cluster.ons[1].perform(partial(cluster.put, 1, b"d", BIG), UnavailableError, fail_after(5)))
     cluster.sim.settle()
     assert cluster.sim.result(0) is None
@@ -694,7 +694,7 @@ def test_what_is_dirty_is_thrown_away_only_where_enough_nodes_remain_to_complete
     cluster.sim.settle()
     for n in range(failing):
         cluster.devices[n].faults.append(Fault(Kind.WRITE_ERROR))
-    with pytest.raises(Unwritten, match="it may appear later, or not") if failing > 1 else nullcontext():
+    with pytest.raises(Unwritten, match="the outcome is unknown") if failing > 1 else nullcontext():
         cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
     assert set(cluster.failures.queue) == {*range(failing)}, "those that remain are not given up"
@@ -836,7 +836,7 @@ def test_a_write_that_meets_a_new_medium_when_it_would_begin_is_not_begun_and_th
     cluster.control.take("LoseMedia", 1)
     while not cluster.sim.has_ended(0):
         cluster.sim.happen()
-    with pytest.raises(UnavailableError, match="too few masters are in step"):
+    with pytest.raises(UnavailableError, match="too few masters are in sync"):
         cluster.sim.result(0)
     assert cluster.sessions[0].client.phase is Phase.READY
     with pytest.raises(NotFoundError):

@@ -171,7 +171,7 @@ def test_nothing_is_copied_below_a_directory_that_cannot_be_read() -> None:
     pair = Pair()
     where = pair.target.entry().offset
     pair.cluster.devices[2].faults.append(Fault(Kind.READ_ERROR, range(where, where + 1)))
-    with pytest.raises(ReadError, match="what is above it cannot be read"):
+    with pytest.raises(ReadError, match="the parent block cannot be read"):
         at_once(tree_diff.replace(pair.target, (), pair.missing, pair.content(pair.missing), None))
     assert pair.target.locks == 0
 

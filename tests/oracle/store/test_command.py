@@ -88,7 +88,7 @@ def test_rm_removes_and_a_snapshot_remembers(store: Path) -> None:
     for command in (("ls",), ("get", "a")):
         assert "there is no snapshot 'then'" in refused(command[0], store, *command[1:], "--snapshot", "then")
     assert "there is no snapshot 'then'" in refused("snapshot", store, "then", "--delete")
-    assert "is no snapshot" in refused("snapshot", store, "ROOT", "--delete")
+    assert "is not a snapshot" in refused("snapshot", store, "ROOT", "--delete")
 
 
 def test_status_tells_quorum_and_focus(store: Path) -> None:
@@ -134,7 +134,7 @@ def test_the_how_to_shows_what_the_commands_print(tmp_path: Path) -> None:
 def test_where_the_original_panics_the_command_says_so(tmp_path: Path) -> None:
     result = CliRunner().invoke(main, ["store", "--semantics", "seed", "init", str(tmp_path / "s")])
     assert (result.exit_code, result.stdout) == (2, "")
-    assert result.stderr == "hammer2-cluster: the original would not survive this: kkassert:L408\n"
+    assert result.stderr == "hammer2-cluster: the original would crash here: kkassert:L408\n"
     assert not (tmp_path / "s").exists()
 
 
@@ -155,7 +155,7 @@ def test_what_cannot_be_done_is_one_line_and_status_2(store: Path, tmp_path: Pat
     assert "there is no 'nope'" in refused("rm", store, "nope")
     assert "No such file or directory" in refused("ls", tmp_path / "nowhere")
     assert "expected 0.img" in refused("ls", tmp_path)
-    assert "is there already" in refused("init", store)
+    assert "exists already" in refused("init", store)
     assert "multiple of 65536" in refused("init", tmp_path / "new", "--size", "1000001")
     assert "524288 to" in refused("init", tmp_path / "new", "--size", "64K")
     assert "1 to 8 nodes" in refused("init", tmp_path / "new", "--masters", "8", "--slaves", "1")
@@ -309,7 +309,7 @@ def test_what_is_interrupted_ends_as_that_though_it_cannot_clean_up(store: Path)
         try:
             raise KeyboardInterrupt
         finally:
-            raise RuntimeError("a lock is released by someone who does not hold it")
+            raise RuntimeError("a lock was released by a client that does not hold it")
 
     with opened(store, REPAIRED, must_write=True) as cluster, pytest.raises(KeyboardInterrupt):
         cluster.run(half_way())

@@ -105,10 +105,10 @@ def test_a_node_that_drops_out_on_the_way_is_named_by_every_command(store: Path,
     for command in reading:
         result = run(*command)
         assert result.exit_code == 0
-        assert re.fullmatch(f"hammer2-cluster: node 1 was not heard on everything: {why}\n", result.stderr)
+        assert re.fullmatch(f"hammer2-cluster: node 1 had read errors: {why}\n", result.stderr)
     result = run("get", store, "large")
     assert (result.exit_code, result.stdout_bytes) == (0, data[b"large"])
-    assert re.fullmatch(r"hammer2-cluster: node 0 was not heard on everything: data 0x0 at .*\n", result.stderr)
+    assert re.fullmatch(r"hammer2-cluster: node 0 had read errors: data 0x0 at .*\n", result.stderr)
     (tmp_path / "new").write_bytes(b"new")
     writing: dict[str, list[str | Path]] = {"put": [tmp_path / "new", "small"], "rm": ["small"]}
     for name, arguments in writing.items():
@@ -116,7 +116,7 @@ def test_a_node_that_drops_out_on_the_way_is_named_by_every_command(store: Path,
         copytree(store, copy)
         result = run(name, copy, *arguments)
         assert result.exit_code == 0
-        assert re.fullmatch(f"hammer2-cluster: node 1 was not heard on everything: {why}\n", result.stderr)
+        assert re.fullmatch(f"hammer2-cluster: node 1 had read errors: {why}\n", result.stderr)
         nodes = json.loads(run("status", copy, "--json").stdout)["nodes"]
         assert [node["tid"] >> 32 for node in nodes] == [3, 3, 3, 1], "a damaged inode is removed without reading it"
 
@@ -156,7 +156,7 @@ def test_a_snapshot_is_made_on_a_node_where_another_one_is_damaged(store: Path) 
     content[offset + 100] ^= 1
     (store / "0.img").write_bytes(content)
     result = run("snapshot", store, "second")
-    why = rf"node 0 was not heard on everything: inode \w+ at block {offset:#x}: check code is wrong"
+    why = rf"node 0 had read errors: inode \w+ at block {offset:#x}: check code is wrong"
     assert (result.exit_code, result.stdout) == (0, "")
     assert re.fullmatch(f"hammer2-cluster: {why}\n", result.stderr)
     assert run("rescue", store, "0", "a", "--snapshot", "second").stdout == "content"
@@ -182,7 +182,7 @@ def test_where_the_newest_header_is_lost_the_one_before_is_read_aloud_and_nothin
     image = (store / "0.img").read_bytes()
     doubt = "both copies of a volume header are bad, perhaps of the newest one"
     result = run("get", store, "a")
-    said = f"hammer2-cluster: node 0 was not heard on everything: {doubt}\n"
+    said = f"hammer2-cluster: node 0 had read errors: {doubt}\n"
     assert (result.exit_code, result.stdout, result.stderr) == (0, "old", said)
     assert refused("rm", store, "a") == f"{store}: no quorum: all nodes: {doubt}"
     result = run("fsck", store)
@@ -264,10 +264,10 @@ def test_an_init_that_is_killed_leaves_what_another_one_can_deal_with(tmp_path: 
         left = {path.name for path in (tmp_path / "s").iterdir()}
         assert "0.img.unfinished" in left
         assert "0.img" not in left
-        assert "init was interrupted here, or is at work; run it again" in refused("ls", tmp_path / "s")
+        assert "init was interrupted here, or is still running; run it again" in refused("ls", tmp_path / "s")
     result = run("init", tmp_path / "s", "--masters", "1", "--slaves", "1", "--size", "512K")
     assert (result.exit_code, result.stdout) == (0, "")
-    assert "an init was interrupted here, what it left is replaced" in result.stderr
+    assert "replacing the remains of an interrupted init" in result.stderr
     assert sorted(path.name for path in (tmp_path / "s").iterdir()) == ["0.img", "1.img"]
     assert good("ls", tmp_path / "s") == b""
 
