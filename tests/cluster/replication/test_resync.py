@@ -1,4 +1,4 @@
-"""Resynchronization: who fell behind is brought into step, while other clients keep writing, however often it is cut short."""
+"""Resync of nodes that lag, fail or are full."""
 
 import random
 from collections.abc import Callable
