@@ -1,8 +1,7 @@
-"""What failures cost: the traffic of a resynchronization, and an operation's latency while one of three nodes fails."""
+"""The traffic and CPU time of a resync."""
 
-import statistics
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from itertools import count
@@ -10,7 +9,7 @@ from itertools import count
 from bench import Figure
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import Device
-from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.local import Store
@@ -20,13 +19,12 @@ from hammer2_spec.vocabulary import PfsType
 
 ENTRIES = 10_000
 SHARES = (0.01, 0.1, 1.0)
-ROUNDS = 60
 CONTENT = b"so many bytes, which fit into the inode"
 TARGET = 2
 
 
 def new_store(nodes: int, size: int) -> tuple[list[Device], Store]:
-    """Masters on devices in memory."""
+    """Create masters on devices in memory."""
     ids = count(1)
     devices: list[Device] = [MemoryDevice(size) for _ in range(nodes)]
     return devices, Store.make(devices, [PfsType.MASTER] * nodes, lambda: next(ids).to_bytes(16, "big"))
@@ -34,7 +32,7 @@ def new_store(nodes: int, size: int) -> tuple[list[Device], Store]:
 
 @contextmanager
 def serving(devices: list[Device]) -> Iterator[Service]:
-    """A store in service."""
+    """Run a service on the devices."""
     service = Service(devices, grace=3000)
     try:
         yield service
@@ -43,25 +41,25 @@ def serving(devices: list[Device]) -> Iterator[Service]:
 
 
 async def put_all(filesystem: Filesystem, names: range, content: bytes) -> None:
-    """Files by number."""
+    """Store files with these numbers as names."""
     for n in names:
         await filesystem.put(b"%d" % n, [content], len(content))
 
 
 def device_of(service: Service, n: int) -> FaultyDevice:
-    """The device of a node, which counts."""
+    """Return a node's device, which counts its calls."""
     return deref(service.devices[n])
 
 
-def in_step(service: Service) -> None:
-    """Wait until all nodes are. Raises AssertionError after five minutes."""
+def wait_for_sync(service: Service) -> None:
+    """Wait until all nodes are in sync. Raises AssertionError after five minutes."""
     behind = service.wait_for_nodes(300)
     if behind:
         raise AssertionError([(n, service.why(n), service.watchers[n].trouble) for n in behind])
 
 
 def traffic() -> list[Figure]:
-    """A node misses changes to a share of the entries: what is read at the others and copied to it."""
+    """Measure the blocks read and copied after a node has missed changes to a share of the files."""
     devices, store = new_store(3, 1 << 26)
     filesystem = store.mount()
     store.run(put_all(filesystem, range(ENTRIES), CONTENT))
@@ -69,7 +67,7 @@ def traffic() -> list[Figure]:
     figures = []
     with serving(devices) as service:
         service.run(0, service.clients[0].session.open)
-        in_step(service)
+        wait_for_sync(service)
         for share in SHARES:
             service.failures.disconnected(TARGET)
             changed = range(0, ENTRIES, round(1 / share))
@@ -78,7 +76,7 @@ def traffic() -> list[Figure]:
             before = [device_of(service, n).count.reads for n in range(3)]
             service.failures.returned(TARGET)
             started = time.process_time()
-            in_step(service)
+            wait_for_sync(service)
             cpu = time.process_time() - started
             reads = sum(device_of(service, n).count.reads - before[n] for n in range(3) if n != TARGET)
             done, what = service.watchers[TARGET].progress, f"resync, {share:.0%} of {ENTRIES} entries changed"
@@ -90,7 +88,7 @@ def traffic() -> list[Figure]:
 
 
 def crash_half_way(service: Service) -> Figure:
-    """A node that has missed all entries loses its memory when half of them are copied: how many are copied in all."""
+    """Measure the blocks copied when the target loses its memory half way through a full resync."""
     service.failures.disconnected(TARGET)
     service.write(0, partial(put_all, service.clients[0].filesystem, range(ENTRIES), CONTENT))
     service.failures.returned(TARGET)
@@ -100,59 +98,12 @@ def crash_half_way(service: Service) -> Figure:
     before = watcher.progress
     service.failures.disconnected(TARGET)
     service.failures.returned(TARGET)
-    in_step(service)
+    wait_for_sync(service)
     copied, what = before.copied + watcher.progress.copied, "resync, its target crashes half way"
     at_most = 1 + CHECKPOINT_EVERY / ENTRIES
     return Figure(f"{what}: blocks copied for each that changed", copied / ENTRIES, "blocks", at_most=at_most)
 
 
-def healthy(_: Service) -> None:
-    """Nothing is wrong."""
-
-
-def slow(service: Service) -> None:
-    """Each access to the device takes two ticks longer."""
-    device_of(service, TARGET).faults.append(Fault(Kind.SLOW, ticks=2))
-
-
-def stalled(service: Service) -> None:
-    """Nothing is ever answered again."""
-    device_of(service, TARGET).faults.append(Fault(Kind.HANG))
-
-
-def dead(service: Service) -> None:
-    """It is not there."""
-    service.failures.disconnected(TARGET)
-
-
-def latency() -> list[Figure]:
-    """The median of many operations, in milliseconds, and the longest: that is where a node is given up."""
-    figures = []
-    conditions: tuple[Callable[[Service], None], ...] = (healthy, slow, stalled, dead)
-    for condition in conditions:
-        devices, _ = new_store(3, 1 << 23)
-        service = Service(devices, grace=50)
-        files = service.clients[0].filesystem
-        service.write(0, partial(put_all, files, range(1), CONTENT))
-        condition(service)
-        times: dict[str, list[float]] = {"put": [], "get": []}
-        for _round in range(ROUNDS):
-            started = time.monotonic()
-            service.write(0, partial(put_all, files, range(1), CONTENT))
-            times["put"].append(time.monotonic() - started)
-            started = time.monotonic()
-            service.run(0, partial(files.size_of, b"0"))
-            times["get"].append(time.monotonic() - started)
-        service.close()
-        for what, spent in times.items():
-            name = (
-                f"{what}, one of three nodes {condition.__name__}" if condition is not healthy else f"{what}, healthy"
-            )
-            figures.append(Figure(f"{name}: median", 1000 * statistics.median(spent), "ms"))
-            figures.append(Figure(f"{name}: longest", 1000 * max(spent), "ms"))
-    return figures
-
-
 def figures() -> list[Figure]:
-    """All of them."""
-    return [*traffic(), *latency()]
+    """Return all figures."""
+    return traffic()

@@ -1,4 +1,4 @@
-"""Nodes that store: blocks touched as the tree grows, space, and speed beside SQLite as a blob store."""
+"""The store's blocks per operation as the tree grows, its space, and its throughput beside SQLite."""
 
 import random
 import sqlite3
@@ -41,7 +41,7 @@ import resource, subprocess, sys
 subprocess.run(sys.argv[1:], check=True)
 print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
 """
-"""A small process in between: a child is born with its parent's memory."""
+"""A small intermediate process, because a child inherits its parent's peak memory."""
 
 
 class Tree:
@@ -51,7 +51,7 @@ class Tree:
         self.device = FaultyDevice(MemoryDevice(VOLUME_BYTES))
         at_once(format_volume(self.device, bytes(16), bytes(16)))
         self.volume: Volume = at_once(open_volume(self.device))
-        self.chance = random.Random(SEED)  # noqa: S311 - to be repeated, not to be secret
+        self.chance = random.Random(SEED)  # noqa: S311 - reproducible, not secret
         self.keys: list[int] = []
 
     async def _parent(self) -> ClusterItem:
@@ -60,7 +60,7 @@ class Tree:
         return ClusterItem(root)
 
     async def add(self) -> None:
-        """One more inode."""
+        """Create an inode."""
         key, item = self.chance.getrandbits(63), await self._parent()
         await lookup(item, 0, key, key, 0)
         _, chain = await create(item, None, None, Blockref(BrefType.INODE, key=key), INODE_BYTES, 0)
@@ -69,14 +69,14 @@ class Tree:
         self.keys.append(key)
 
     async def find(self) -> None:
-        """Read one."""
+        """Read a random inode."""
         key, item = self.chance.choice(self.keys), await self._parent()
         chain, _ = await lookup(item, 0, key, key, Lookup.ALWAYS)
         self.volume.unlock(deref(chain))
         self.volume.unlock(stored(item))
 
     async def remove(self) -> None:
-        """One less."""
+        """Delete a random inode."""
         key, item = self.keys.pop(self.chance.randrange(len(self.keys))), await self._parent()
         chain, _ = await lookup(item, 0, key, key, Lookup.ALWAYS)
         await delete(stored(item), deref(chain), 0)
@@ -84,7 +84,7 @@ class Tree:
         self.volume.unlock(stored(item))
 
     def grow(self, size: int) -> None:
-        """Add inodes until there are so many, with a sync now and then."""
+        """Add inodes up to this number, syncing periodically."""
         while len(self.keys) < size:
             at_once(self.add())
             if len(self.keys) % 2_000 == 0:
@@ -92,7 +92,7 @@ class Tree:
         at_once(sync(self.volume, 0))
 
     def blocks(self, operation: Callable[[], Coroutine[Any, Any, None]]) -> tuple[float, float]:
-        """Blocks read and written by an operation and the sync after it, on average."""
+        """Return the mean blocks read and written by an operation and the following sync."""
         use = self.device.count
         reads, writes = use.reads, use.writes
         for _ in range(SAMPLES):
@@ -102,7 +102,7 @@ class Tree:
 
 
 def growth() -> list[Figure]:
-    """How many blocks an operation touches as the tree grows; a sync writes 2 to 4 for freemap and header."""
+    """Measure the blocks per operation at several sizes. A sync writes 2 to 4 for the freemap and the header."""
     tree, figures = Tree(), []
     for size in SIZES:
         tree.grow(size)
@@ -117,7 +117,7 @@ def growth() -> list[Figure]:
 
 
 class Files(NamedTuple):
-    """What is written through either store."""
+    """The files written to both stores."""
 
     contents: dict[str, bytes]
 
@@ -128,14 +128,14 @@ class Files(NamedTuple):
 
 
 def some_files() -> Files:
-    """Small and large ones, 48 MiB or so."""
-    chance = random.Random(SEED)  # noqa: S311 - to be repeated, not to be secret
+    """Return small and large files, about 48 MiB in all."""
+    chance = random.Random(SEED)  # noqa: S311 - reproducible, not secret
     sizes = [chance.choice([200, 3_000, 40_000, 300_000, 1_000_000]) for _ in range(180)]
     return Files({f"file {n}": chance.randbytes(size) for n, size in enumerate(sizes)})
 
 
 class Speed(NamedTuple):
-    """One run."""
+    """The result of one run."""
 
     put_seconds: float
     get_seconds: float
@@ -143,7 +143,7 @@ class Speed(NamedTuple):
 
 
 def through_the_store(files: Files, directory: Path, nodes: int) -> Speed:
-    """All files put, flushed, and got again from newly opened images."""
+    """Put and flush all files, then read them from reopened images."""
     ids = count(1)
     devices: list[Device] = [FileDevice.make(directory / f"{nodes}.{n}.img", 4 * 2**25) for n in range(nodes)]
 
@@ -173,7 +173,7 @@ async def _all_of(pieces: Any) -> bytes:  # noqa: ANN401 - an asynchronous gener
 
 
 def through_sqlite(files: Files, directory: Path) -> Speed:
-    """The same with a table of blobs, in one transaction."""
+    """Put and read the files as SQLite blobs, in one transaction."""
     path = directory / "blobs.sqlite"
     with closing(sqlite3.connect(path)) as database:
         database.execute("create table files (name text primary key, content blob)")
@@ -191,7 +191,7 @@ def through_sqlite(files: Files, directory: Path) -> Speed:
 
 
 def speed() -> list[Figure]:
-    """Put and get in MB/s, and the ratio to SQLite: one run, the same files."""
+    """Measure put and get in MB/s beside SQLite, with the same files."""
     files, figures = some_files(), []
     with tempfile.TemporaryDirectory() as directory:
         one = through_the_store(files, Path(directory), 1)
@@ -209,7 +209,7 @@ def speed() -> list[Figure]:
 
 
 def memory() -> list[Figure]:
-    """What `store put` needs for a file of 96 MiB: its data is written as it comes."""
+    """Measure the peak memory of `store put` for a file of 96 MiB."""
     with tempfile.TemporaryDirectory() as directory:
         command = [str(Path(sys.executable).with_name("hammer2-cluster")), "store"]
         big, store = Path(directory) / "big", Path(directory) / "store"
@@ -222,5 +222,5 @@ def memory() -> list[Figure]:
 
 
 def figures() -> list[Figure]:
-    """All of them."""
+    """Return all figures."""
     return [*growth(), *speed(), *memory()]

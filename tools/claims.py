@@ -14,7 +14,7 @@ from hammer2_oracle.claims import evidence
 from hammer2_oracle.claims.evidence import Record
 from hammer2_oracle.claims.ledger import NOT_MODELLED, Check, Means, checks, findings_of, mutants
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.claims import CLAIMS
+from hammer2_spec.claims import CLAIMS, GAPS
 from hammer2_spec.findings import FINDINGS
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
@@ -22,6 +22,7 @@ HEAD: Final = """# Claims and their checks
 
 A claim is a promise in the comments of [the original](../explanation/trusted-base.md#the-original), whose lines are
 given in parentheses. `hammer2-cluster claims` shows each check's latest result. `make regenerate` writes this page.
+A claim is implemented, except for a part that is marked in bold as only modelled, undefined or different.
 
 - *proved*: for all inputs, by z3, and in some cases also by cvc5
 - *confirmed*: a contract, on all paths, by CrossHair
@@ -55,6 +56,8 @@ def _claims() -> Iterator[str]:
             yield f"## {section}\n"
         where = f" ({claim.lines})" if claim.lines else ""
         yield f"**{number}**{where} {claim.promise}\n"
+        if gap := GAPS.get(number):
+            yield f"- **{gap.status}**: {gap.part}"
         for finding in findings_of(number):
             repair = FINDINGS[finding].repair
             yield f"- broken by the original: [{finding}](findings/{finding}.md), repaired by `{repair}`"

@@ -4,7 +4,7 @@ Line numbers refer to DragonFly's sys/vfs/hammer2/hammer2_cluster.c of 2015-03-3
 is not stated in a comment, but follows from the code or the ordinary meaning of the interface.
 """
 
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 
 class Claim(NamedTuple):
@@ -57,9 +57,8 @@ CLAIMS: dict[str, Claim] = {
     "C07": Claim(
         "The module as a whole",
         "93-103",
-        "Operations on several local nodes are dispatched to one thread per node, because chain "
-        "operations can't be made asynchronous themselves; network nodes are spoken to by messages, ended"
-        " by such threads on the other side.",
+        "Each local node has a thread for its operations, because chain operations are synchronous. A network node "
+        "receives messages, which such a thread handles there.",
     ),
     "C08": Claim(
         "The module as a whole",
@@ -412,3 +411,24 @@ CLAIMS: dict[str, Claim] = {
         derived=True,
     ),
 }
+
+
+class Gap(NamedTuple):
+    """A part of a claim that the running cluster does not implement."""
+
+    status: Literal["only modelled", "left undefined by the original", "implemented differently"]
+    part: str
+
+
+GAPS: dict[str, Gap] = {
+    "C03": Gap("left undefined by the original", "the cache-coherency state in chains; nothing here has or checks it"),
+    "C05": Gap("left undefined by the original", "the management modes; here the caller passes a retry policy"),
+    "C07": Gap(
+        "implemented differently",
+        "the chain operations for a network node run in the client, which sends it whole commits and reads its blocks",
+    ),
+    "C31": Gap("only modelled", "CACHE members; the specification never trusts one, and a store cannot run one"),
+    "C37": Gap("left undefined by the original", "merging a soft master's own writes; they stay on that node"),
+    "C85": Gap("left undefined by the original", "cluster types and operating states; only the quorum decides here"),
+}
+"""All other claims, and the remaining parts of these, are implemented."""

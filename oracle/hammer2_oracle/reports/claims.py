@@ -12,7 +12,7 @@ from hammer2_oracle.claims.ledger import NOT_MODELLED, Check, Evidence, Means, O
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.claims import CLAIMS, Claim
+from hammer2_spec.claims import CLAIMS, GAPS, Claim
 
 WIDTH: Final = 110
 STYLES: Final = {Outcome.FAILED: "bold red", Outcome.NOT_RUN: "yellow", Outcome.STALE: "yellow", Outcome.PASSED: ""}
@@ -126,6 +126,8 @@ def _all(known: Sequence[Standing]) -> None:
             screen.line(section, "bold")
         screen.line(f"  {it.claim}  {textwrap.shorten(claim.promise, WIDTH - 7)}")
         screen.line(f"       {it.sentence}", STYLES[it.outcome] if it.is_checked else "bold yellow")
+        if gap := GAPS.get(it.claim):
+            screen.line(f"       in part {gap.status}")
     behind: dict[Outcome, dict[str, None]] = {Outcome.FAILED: {}, Outcome.STALE: {}, Outcome.NOT_RUN: {}}
     for check, outcome in (one for it in known for one in it.checks if one[1] in behind):
         behind[outcome]["tests" if check.means is Means.TEST else check.by] = None
@@ -156,6 +158,8 @@ def _one(it: Standing, claim: Claim) -> None:
     for line in textwrap.wrap(f"{it.claim} ({where}): {claim.promise}", WIDTH, subsequent_indent="  "):
         screen.line(line, "bold")
     screen.line(it.sentence, STYLES[it.outcome])
+    if gap := GAPS.get(it.claim):
+        screen.line(f"{gap.status}: {gap.part}")
     for finding in it.findings:
         screen.line(f"  hammer2-cluster findings {finding}")
     for check, outcome in it.checks:
@@ -178,6 +182,7 @@ def _as_json(it: Standing) -> dict[str, Any]:
         "claim": it.claim,
         "lines": claim.lines or None,
         "promise": claim.promise,
+        "gap": gap._asdict() if (gap := GAPS.get(it.claim)) else None,
         "findings": list(it.findings),
         "outcome": it.outcome.value if it.is_checked else "not checked",
         "checks": [

@@ -1,0 +1,200 @@
+"""Latency and throughput of a store beside a three-member etcd, with small values and durable writes on both sides."""
+
+import json
+import os
+import shutil
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from base64 import b64encode
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from http.client import HTTPConnection
+from pathlib import Path
+from signal import SIGCONT, SIGSTOP
+from typing import NamedTuple, Protocol
+from unittest.mock import patch
+
+import hammer2_cluster
+from bench import Figure, cost_of
+from bench._nodes import served
+from hammer2_cluster.device.file import FileDevice
+
+VALUE = b"x" * 100
+OPERATIONS = 300
+CLIENTS = 8
+FILES = 10_000
+
+
+class Peer(Protocol):
+    """A store that threads may share."""
+
+    def put(self, name: str, data: bytes, /) -> object:
+        """Write durably."""
+
+    def get(self, name: str, /) -> object:
+        """Read linearizably."""
+
+
+class Etcd:
+    """A client of etcd's JSON gateway, with a connection for each thread."""
+
+    def __init__(self, port: int) -> None:
+        self._port, self._local = port, threading.local()
+
+    def _post(self, path: str, **fields: bytes) -> bytes:
+        connection = vars(self._local).pop("connection", None) or HTTPConnection("127.0.0.1", self._port, timeout=10)
+        body = json.dumps({name: b64encode(value).decode() for name, value in fields.items()})
+        connection.request("POST", f"/v3/kv/{path}", body.encode())
+        response: bytes = (reply := connection.getresponse()).read()
+        self._local.connection = connection
+        if reply.status != 200:
+            raise ConnectionError(response)
+        return response
+
+    def put(self, name: str, data: bytes) -> bytes:
+        """Write a key."""
+        return self._post("put", key=name.encode(), value=data)
+
+    def get(self, name: str) -> bytes:
+        """Read a key."""
+        return self._post("range", key=name.encode())
+
+
+@contextmanager
+def etcd(directory: Path) -> Iterator[Etcd]:
+    """Run three members on loopback."""
+    with ExitStack() as stack:
+        ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(6)]
+    urls = [f"http://127.0.0.1:{port}" for port in ports]
+    with ExitStack() as stack:
+        for n in range(3):
+            options = {"name": n, "data-dir": directory / f"etcd{n}"}
+            options |= dict.fromkeys(("listen-client-urls", "advertise-client-urls"), urls[n])
+            options |= dict.fromkeys(("listen-peer-urls", "initial-advertise-peer-urls"), urls[3 + n])
+            options["initial-cluster"] = ",".join(f"{m}={urls[3 + m]}" for m in range(3))
+            command = ["etcd", *(f"--{name}={value}" for name, value in options.items())]
+            stack.callback(stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL)).kill)
+        client, end = Etcd(ports[0]), time.monotonic() + 30
+        while time.monotonic() < end:
+            with suppress(OSError):
+                client.put("ready", b"")
+                break
+            time.sleep(0.1)
+        yield client
+
+
+def _milliseconds(operation: Callable[[str], object]) -> list[float]:
+    times = []
+    for n in range(OPERATIONS):
+        started = time.perf_counter()
+        operation(f"file{n % 100}")
+        times.append(1000 * (time.perf_counter() - started))
+    return times
+
+
+def _puts(peer: Peer) -> list[float]:
+    return _milliseconds(lambda name: peer.put(name, VALUE))
+
+
+class Speed(NamedTuple):
+    """Medians in milliseconds, and puts per second of several clients."""
+
+    put: float
+    get: float
+    rate: float
+
+    @classmethod
+    def of(cls, peer: Peer) -> "Speed":
+        """Measure a warm store."""
+        _puts(peer)
+        put, get = statistics.median(_puts(peer)), statistics.median(_milliseconds(peer.get))
+        started = time.perf_counter()
+        with ThreadPoolExecutor(CLIENTS) as pool:
+            [*pool.map(lambda n: peer.put(f"file{n % 100}", VALUE), range(4 * OPERATIONS))]
+        return cls(put, get, 4 * OPERATIONS / (time.perf_counter() - started))
+
+
+def _beside(kind: str, ours: Speed, theirs: Speed | None) -> Iterator[Figure]:
+    yield Figure(f"{kind}: put, median", ours.put, "ms")
+    yield Figure(f"{kind}: get, median", ours.get, "ms")
+    yield Figure(f"{kind}: {CLIENTS} clients", ours.rate, "puts/s")
+    if theirs is not None:
+        yield Figure(f"{kind}: put, of etcd's", ours.put / theirs.put, "x", at_most=5)
+        yield Figure(f"{kind}: get, of etcd's", ours.get / theirs.get, "x", at_most=2)
+        yield Figure(f"{kind}: {CLIENTS} clients, of etcd's", ours.rate / theirs.rate, "x", at_least=1 / 8)
+
+
+def _degraded(kind: str, cluster: Peer, slow: Callable[[], None], hang: Callable[[], None]) -> Iterator[Figure]:
+    healthy = statistics.median(_puts(cluster))
+    slow()
+    ratio = statistics.median(_puts(cluster)) / healthy
+    yield Figure(f"{kind}: put with one slow node, of a healthy put", ratio, "x", at_most=1.25)
+    hang()
+    yield Figure(f"{kind}: worst put when one node hangs", max(_puts(cluster)), "ms", at_most=250)
+
+
+def _local(directory: Path, theirs: Speed | None) -> Iterator[Figure]:
+    write, is_slow, is_awake = FileDevice.write, threading.Event(), threading.Event()
+    is_awake.set()
+
+    async def degraded(device: FileDevice, offset: int, data: bytes | bytearray) -> None:
+        if device.path.name == "2.img" and is_awake.wait() and is_slow.is_set():
+            time.sleep(0.1)  # noqa: ASYNC251 - a disk blocks its thread
+        await write(device, offset, data)
+
+    with hammer2_cluster.create(directory) as cluster:
+        yield from _beside("local", Speed.of(cluster), theirs)
+        with patch.object(FileDevice, "write", degraded):
+            yield from _degraded("local", cluster, is_slow.set, is_awake.clear)
+            is_slow.clear()
+            is_awake.set()
+
+
+def _network(directory: Path, theirs: Speed | None) -> Iterator[Figure]:
+    with served(directory) as nodes, hammer2_cluster.open(directory) as cluster, ThreadPoolExecutor(1) as pool:
+        yield from _beside("network", Speed.of(cluster), theirs)
+        node, hangs = nodes[2].process.pid, threading.Event()
+
+        def throttle() -> None:
+            """Let the node run for 1 ms in 100, and finally not at all."""
+            os.kill(node, SIGSTOP)
+            while not hangs.wait(0.1):
+                os.kill(node, SIGCONT)
+                time.sleep(0.001)
+                os.kill(node, SIGSTOP)
+
+        def slow() -> None:
+            pool.submit(throttle)
+
+        try:
+            yield from _degraded("network", cluster, slow, hangs.set)
+        finally:
+            hangs.set()
+
+
+def _listing(directory: Path) -> Figure:
+    with hammer2_cluster.create(directory) as cluster, ThreadPoolExecutor(32) as pool:
+        [*pool.map(lambda n: cluster.put(f"file{n}", VALUE), range(FILES))]
+    cost = cost_of([sys.executable, "-m", "hammer2_oracle", "store", "ls", directory], runs=3)
+    return Figure(f"store ls of {FILES:,} files", cost.cpu_seconds, "CPU-s", at_most=2.6)
+
+
+def figures() -> Iterator[Figure]:
+    """Measure etcd if it is installed, then local nodes and node processes on the same disk."""
+    with tempfile.TemporaryDirectory() as name:
+        directory, theirs = Path(name), None
+        if shutil.which("etcd") is None:
+            print("etcd is not installed, so there are no ratios", file=sys.stderr)
+        else:
+            with etcd(directory) as peer:
+                theirs = Speed.of(peer)
+            yield from _beside("etcd", theirs, None)
+        yield from _local(directory / "local", theirs)
+        yield from _network(directory / "network", theirs)
+        yield _listing(directory / "listing")
