@@ -4,13 +4,15 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from typing import Final
 
+from hammer2_cluster.device.delays import DelayedDevice
 from hammer2_cluster.device.device import Device
-from hammer2_cluster.device.faults import Fault
+from hammer2_cluster.device.faults import Fault, FaultyDevice
 from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.replication.engine import GRACE_TICKS, Client, Engine, Result, Served
 from hammer2_cluster.replication.resync import sessions_by_epoch
 from hammer2_cluster.replication.soft import SoftMember
+from hammer2_cluster.runners.node import Node
 from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_spec.protocol.resynchronization import target_tid
 
@@ -32,13 +34,17 @@ class Service(Engine[Threads]):
     ) -> None:
         """Open the devices, as ``Engine`` does."""
         self.threads: Final = Threads(len(devices))
-        if len(devices) > 1:
-            devices = [device and QueuedDevice(device, f"node {n}") for n, device in enumerate(devices)]
         super().__init__(
             self.threads, devices, clients=clients, grace=grace, faults=faults, trouble=trouble, label=label
         )
         self.soft: Final = {n: SoftMember(self, n) for n in self.soft_types}
         """The soft masters and soft slaves, by node."""
+
+    def _port(self, device: Device, node: Node) -> FaultyDevice:
+        port = FaultyDevice(device, node)
+        if len(self.threads.nodes) > 1:
+            port.below = QueuedDevice(DelayedDevice(device, port, TICK_SECONDS, 2 * self.grace), f"node {node.number}")
+        return port
 
     def wait_for_nodes(self, seconds: float, progress: Callable[[], None] = lambda: None) -> list[int]:
         """Wait until all reachable nodes are in sync, which needs a session. Return the nodes that are not."""

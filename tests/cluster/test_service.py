@@ -22,6 +22,7 @@ from hammer2_cluster.replication import reclaim
 from hammer2_cluster.replication.control import STEPS
 from hammer2_cluster.replication.failures import Cause
 from hammer2_cluster.replication.resync import Resync
+from hammer2_cluster.replication.sessions import LOST
 from hammer2_cluster.service import Service
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.promises import write_promise
@@ -202,7 +203,7 @@ def test_a_full_node_waits_for_space_and_is_brought_into_step_when_there_is_some
 
 @pytest.mark.claims("C90")
 def test_a_node_that_was_given_up_is_tried_again_though_nobody_does_anything() -> None:
-    service = Service(new_devices(), grace=5)
+    service = Service(new_devices(), grace=GRACE)
     put(service, b"c", BIG)
     device = service.devices[1]
     assert device is not None
@@ -240,14 +241,14 @@ def test_what_a_session_has_found_in_step_is_read_as_of_one_node_though_nobody_h
 
 
 def test_a_node_that_hangs_while_another_one_is_away_keeps_nobody_waiting_for_ever() -> None:
-    service = Service(new_devices(), grace=5)
+    service = Service(new_devices(), grace=GRACE)
     put(service, b"c", BIG)
     assert service.wait_for_nodes(20) == []
     hung = service.devices[0]
     assert hung is not None
     hung.faults.append(Fault(Kind.HANG))
     service.failures.disconnected(1)
-    with pytest.raises(UnavailableError):
+    with pytest.raises(LOST):  # unknown outcome if all reads came from the cache
         service.write(0, lambda: service.clients[0].filesystem.put(b"d", [BIG], len(BIG)), FAIL)
     hung.faults.clear()
     service.failures.returned(1)
@@ -379,7 +380,10 @@ def test_clients_that_write_all_the_time_take_turns_and_none_of_them_fails() -> 
             assert get(service, b"%d" % n) == b"%d" % (count - 1), "nobody has ended before"
 
 
-def test_a_node_that_takes_too_long_with_the_last_step_of_the_opening_takes_no_part_until_it_is_mounted_anew() -> None:
+def test_a_node_that_takes_too_long_with_the_last_step_of_the_opening_takes_no_part_until_it_is_mounted_anew(
+    monkeypatch,
+) -> None:
+    monkeypatch.setattr("hammer2_cluster.device.queued.CACHE_BYTES", 0)  # so that every read can be slow
     devices = new_devices()
     with serving(devices) as service:
         assert service.clients[0].root.array[2].chain is not None

@@ -135,6 +135,8 @@ class FaultyDevice:
     connected: bool = True
     """While False, every call except close fails. The content is preserved."""
     count: Count = field(default_factory=Count)
+    ignored: frozenset[Kind] = frozenset()
+    """Kinds of faults that a device further down carries out."""
 
     @property
     def size(self) -> int:
@@ -146,7 +148,8 @@ class FaultyDevice:
         if not self.connected:
             raise DisconnectedError(f"{operation.value} of block {offset:#x}: disconnected")
         rest = []
-        struck = [fault for fault in self.faults if fault.strikes(operation, offset, length)]  # before any wait
+        # Decided now, not after a wait.
+        struck = [it for it in self.faults if it.kind not in self.ignored and it.strikes(operation, offset, length)]
         for fault in struck:
             match fault.kind:
                 case Kind.READ_ERROR:

@@ -33,6 +33,7 @@ from hammer2_cluster.replication.resync_worker import SynchronizationThread
 from hammer2_cluster.replication.sessions import LOST, RECOVERIES, Session
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.runners.node import Node
 from hammer2_cluster.runners.sequential import Straight
 from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.chains import StoredChains
@@ -125,10 +126,10 @@ class Engine(Generic[Scheduler]):
         self._evidence = Evidence()
         self.grace: Final = grace
         self.devices: Final = [
-            None if device is None else FaultyDevice(device, node)
+            None if device is None else self._port(device, node)
             for device, node in zip(devices, self.runner.nodes, strict=True)
         ]
-        self.queues: Final = {n: queue for n, queue in enumerate(map(queue_of, devices)) if queue is not None}
+        self.queues: Final = {n: queue for n, queue in enumerate(map(queue_of, self.devices)) if queue is not None}
         for device, struck in zip(self.devices, faults, strict=False):
             if device is not None:
                 device.faults.extend(struck)
@@ -150,6 +151,9 @@ class Engine(Generic[Scheduler]):
             raise
 
     # ---- opening
+
+    def _port(self, device: Device, node: Node) -> FaultyDevice:
+        return FaultyDevice(device, node)
 
     def _begin(self, clients: int) -> None:
         opener = self.runner.client("opener", self.chains)

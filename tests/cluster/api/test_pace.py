@@ -57,6 +57,18 @@ def test_a_service_does_not_wait_for_a_hung_node():
         assert service.wait_for_nodes(120) == []
 
 
+@pytest.mark.parametrize("fault", [Fault(Kind.HANG), Fault(Kind.SLOW, ticks=10**6)], ids=["hang", "slow"])
+def test_nor_for_one_with_an_injected_delay(fault):
+    with closing(Service(devices_with(3), grace=10**6)) as service:
+        files = service.clients[0].filesystem
+        for n in range(6):
+            service.write(0, lambda: files.put(b"file", [b"x"], 1))
+            if n == 1:
+                assert service.wait_for_nodes(120) == []
+                service.devices[0].faults.append(fault)
+        assert service.queues[0].backlog
+
+
 def outcome_without_a_majority(how):
     with gated_cluster() as (cluster, media):
         for gate in media.devices[1:]:

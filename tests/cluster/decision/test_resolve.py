@@ -6,7 +6,7 @@ from collections import Counter
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 from icontract import ViolationError
 
@@ -56,10 +56,13 @@ def test_the_implementation_is_its_specification_whatever_is_repaired() -> None:
         if verdict.focus is not None and verdict.focus >= 0 and configuration.pfs_nmasters is not None:
             met[f"focus {configuration.slots[verdict.focus].type}"] += 1
 
-    check()
     kinds = (PfsType.MASTER, PfsType.SLAVE, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
     wanted = [outcome.text for outcome in Outcome] + [f"{count} slots" for count in range(9)]
     wanted += [flag.name for flag in ZFLAGS] + [f"focus {kind}" for kind in kinds]
+    check()
+    for number in range(5):  # the rarest outcomes need luck, and Hypothesis draws differently after any edit
+        if not all(met[name] for name in wanted):
+            seed(number)(check)()
     assert {name: met[name] for name in wanted if not met[name]} == {}
 
 
