@@ -1,9 +1,13 @@
 """Mutants that survived the tests, stored in data/survivors.json so that they can be recreated."""
 
+import ast
 import importlib
+import io
 import json
+import tokenize
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from difflib import ndiff
+from functools import lru_cache
 from itertools import takewhile
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -15,7 +19,7 @@ KEPT: Final = DATA / "survivors.json"
 
 
 class Place(NamedTuple):
-    """A mutation identified by its text, so that edits elsewhere do not affect it."""
+    """A mutation identified by its code, so that edits elsewhere or to comments do not affect it."""
 
     module: str
     function: str
@@ -32,11 +36,26 @@ class Place(NamedTuple):
 def place_of(mutant: Mutant) -> Place:
     """Return the text that identifies a mutant."""
     original = Path(str(importlib.import_module(mutant.module).__file__)).read_text(encoding="utf-8")
-    old, new = ([line.strip() for line in text.splitlines()] for text in (original, mutant.text))
+    old, new = _code_lines(original), _code_lines(mutant.text)
     above = _alike(old, new)
     below = _alike(old[above:][::-1], new[above:][::-1])
     before, after = ("\n".join(lines[above - 1 : len(lines) - below + 1]) for lines in (old, new))
     return Place(mutant.module, mutant.function, before, after)
+
+
+@lru_cache(maxsize=2)
+def _code_lines(text: str) -> list[str]:
+    """Return the stripped lines of a module, without comments, docstrings and blank lines."""
+    lines = text.splitlines()
+    for token in tokenize.generate_tokens(io.StringIO(text).readline):
+        if token.type == tokenize.COMMENT:
+            row, column = token.start
+            lines[row - 1] = lines[row - 1][:column]
+    for node in ast.walk(ast.parse(text)):
+        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant) and isinstance(node.value.value, str):
+            for row in range(node.lineno, (node.end_lineno or node.lineno) + 1):
+                lines[row - 1] = ""
+    return [line.strip() for line in lines if line.strip()]
 
 
 def _alike(one: Sequence[str], other: Sequence[str]) -> int:
@@ -60,5 +79,6 @@ def keep(mutants: Iterable[Mutant], file: Path) -> None:
 def made_again(places: Collection[Place]) -> Mapping[Place, Mutant]:
     """Recreate the mutants at these places, except those whose source has changed."""
     modules = [importlib.import_module(name) for name in sorted({place.module for place in places})]
-    mutants = {place_of(mutant): mutant for module in modules for mutant in mutate(module).mutants}
+    functions = {place.function for place in places}
+    mutants = {place_of(it): it for module in modules for it in mutate(module).mutants if it.function in functions}
     return {place: mutants[place] for place in places if place in mutants}

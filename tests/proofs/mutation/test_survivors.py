@@ -1,5 +1,6 @@
 """Stored survivors are recognized after unrelated edits, injected into the running code, and killed."""
 
+import importlib
 import json
 from pathlib import Path
 
@@ -46,6 +47,15 @@ def test_each_mutant_is_known_by_its_lines_and_what_is_known_of_it_is_kept(
     change(file, reason="unobservable")
     keep(mutants[:2], file)
     assert sorted(kept(file).values()) == ["", "", "unobservable"]
+
+
+def test_a_survivor_is_recognized_after_its_comments_change(tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(tmp_path)
+    source = tmp_path / "commented.py"
+    source.write_text('def f(a):\n    """Old."""\n    return a < 1  # old\n')
+    places = [place_of(it) for it in mutate(importlib.import_module("commented")).mutants]
+    source.write_text('def f(a):\n    """New.\n\n    Longer.\n    """\n    # new\n    return a < 1\n')
+    assert list(made_again(places)) == places != []
 
 
 def test_what_the_tests_do_not_notice_is_kept_if_that_is_asked_for(
