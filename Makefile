@@ -5,6 +5,8 @@ MINUTES ?= 10
 ARGS ?=
 # Many CI images set this, which would make each of hundreds of subprocesses recompile every module.
 unexport PYTHONDONTWRITEBYTECODE
+# Silences a notice about a future MkDocs, which pyproject.toml excludes.
+export NO_MKDOCS_2_WARNING := 1
 
 enough := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo yes
 found = $(or $(shell $(PYTHON) -c 'import platform; print("Python " + platform.python_version())' 2>/dev/null),not there)
@@ -58,7 +60,7 @@ regenerate: environment
 
 ## make docs             build the manual in build/site
 docs: environment
-	@NO_MKDOCS_2_WARNING=1 $(PY) -m mkdocs build $(ARGS)
+	@$(PY) -m mkdocs build $(ARGS)
 	@echo "To read and search it: $(PY) -m http.server --bind 127.0.0.1 --directory build/site"
 
 ## make fuzz             random testing for 10 minutes, starting with earlier failures

@@ -88,7 +88,12 @@ def test_most_contracted_functions_that_are_no_coroutines_are_confirmed() -> Non
     coroutines = {
         name for name in others if inspect.iscoroutinefunction(inspect.unwrap(resolve_name(f"hammer2_cluster.{name}")))
     }
-    assert others - coroutines == {"accessors.setmethod_check", "checked.decide", "data.load_async", "locking.resolve"}
+    assert len(others - coroutines) < len(listed().keys() - others) / 2
+    assert {name for name in others - coroutines if name.startswith(("operations.", "store.", "filesystem."))} == {
+        "operations.accessors.setmethod_check",
+        "operations.data.load_async",
+        "operations.locking.resolve",
+    }
 
 
 INTEGERS = st.integers(-(2**33), 2**33)

@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 
 import environment
+from hammer2_oracle.cli import COMMANDS
 from tests.support.paths import ROOT
 
-TARGETS = ["verify", "verify-deep", "verify-nightly", "test", "lint", "format", "fuzz", "bench", "lock"]
+TARGETS = ["verify", "verify-deep", "verify-nightly", "test", "lint", "format", "docs", "fuzz", "bench", "lock"]
 
 
 @pytest.fixture
@@ -102,10 +103,15 @@ def test_help_needs_no_python_and_names_every_target(clone: Path) -> None:
 @pytest.mark.parametrize("target", TARGETS)
 def test_what_a_target_runs_is_there(target: str) -> None:
     dry = make(ROOT, "--dry-run", target, f"PYTHON={sys.executable}").stdout
-    steps = [line for line in dry.splitlines() if line.startswith(".venv/bin/python")]
+    steps = [line for line in dry.splitlines() if line.startswith(".venv/bin/")]
     assert steps, f"make {target} runs nothing"
     for step in steps:
-        _, *words = step.split()
+        program, *words = step.split()
+        if program == ".venv/bin/hammer2-cluster":
+            assert words[0] in COMMANDS, step
+        if program != ".venv/bin/python":
+            assert Path(sys.executable).with_name(Path(program).name).exists(), step
+            continue
         module = words[1] if words[0] == "-m" else None
         assert importlib.util.find_spec(module) if module else (ROOT / words[0]).exists(), step
 

@@ -32,12 +32,13 @@ IMPORT_NAMES = {
     "crosshair-tool": "crosshair",
     "backports-zstd": "backports",
     "edn-format": "edn_format",
+    "pyzmq": "zmq",
 }
 DECLARED = {IMPORT_NAMES.get(it.name, it.name) for it in map(Requirement, PYPROJECT["project"]["dependencies"])}
 DECLARED |= {Requirement(it).name for extra in PYPROJECT["project"]["optional-dependencies"].values() for it in extra}
 MAY_IMPORT = {
     "hammer2_spec": set[str](),
-    "hammer2_cluster": {"hammer2_spec", "fastcrc", "icontract"},
+    "hammer2_cluster": {"hammer2_spec", "fastcrc", "icontract", "msgspec", "zmq"},
     "hammer2_proofs": {"hammer2_spec", "hammer2_cluster", *DECLARED},
     "hammer2_oracle": {"hammer2_spec", "hammer2_cluster", "hammer2_proofs", "compression", *DECLARED},
 }
@@ -165,7 +166,7 @@ def test_the_recorded_data_is_as_it_was_recorded() -> None:
 
 # A suppression comment has three parts: the tool, the rule's code, and the reason after a dash or another #.
 EXCEPTION = re.compile(r"#\s*(?:noqa|type:\s*ignore|pragma:\s*no cover)(?P<rest>.*)", re.IGNORECASE)
-WITH_REASON = re.compile(r"(?:: ?[A-Z]+\d+(?:, ?[A-Z]+\d+)*|\[[a-z, -]+\]|)\s+[-#–]\s*\w.*")
+WITH_REASON = re.compile(r"(?:: ?[A-Z]+\d+(?:, ?[A-Z]+\d+)*|\[[a-z, -]+\]|)\s+[-#–]\s*`?\w.*")
 
 
 def exceptions_without_reason(source: str) -> list[str]:

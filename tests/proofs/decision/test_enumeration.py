@@ -78,7 +78,7 @@ def test_the_repairs_of_the_decision_are_those_that_it_looks_at() -> None:
         function = ahead.pop()
         names.update(function.__code__.co_names)
         ahead += [value for value in globals_of(function).values() if isinstance(value, FunctionType)]
-    assert names & set(Semantics._fields) == set(RESOLVE_REPAIRS)
+    assert names & set(Semantics._fields) == {*RESOLVE_REPAIRS, "counted_masters"}
 
 
 def search(nslots: int, decide: Decide, semantics: Semantics, types: Sequence[int] = TYPES) -> int:

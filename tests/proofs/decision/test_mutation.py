@@ -64,7 +64,7 @@ class Imagines(GivesUp):
 def test_there_are_many_mutants_of_every_function(mutation: Mutation) -> None:
     assert len(mutation.mutants) >= LEAST_MUTANTS >= 60
     assert {m.function for m in mutation.mutants} == {
-        "pfs_type", "votes", "votes_for", "quorum", "outranks", "choose", "resolve",
+        "pfs_type", "votes", "votes_for", "configured_masters", "quorum", "outranks", "choose", "resolve",
     }  # fmt: skip
     assert len({m.operator for m in mutation.mutants}) >= 15
 

@@ -9,7 +9,6 @@ from typing import Any
 import icontract
 import pytest
 from hypothesis import settings
-from hypothesis import strategies as st
 
 from hammer2_cluster.core.objects import Blockref, Chain, Cluster
 from hammer2_cluster.core.outcomes import deref
@@ -32,7 +31,7 @@ from hammer2_proofs.operations.machine import OperationsMachine
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Coverage, Script, cases, late_cases, search
 from hammer2_spec.findings import FINDINGS
-from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, all_but
+from hammer2_spec.semantics import REPAIRED, REPAIRED_2, RESOLVE_REPAIRS, SEED, Semantics, all_but
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
 
 ONLY_A_RESULT = {"reported_delete"}
@@ -44,7 +43,7 @@ OPERATION_REPAIRS = [name for name in Semantics._fields if name not in RESOLVE_R
 def test_repaired_operations_keep_every_rule_whatever_the_layer_below_answers() -> None:
     """Run every seventh case. `make verify` runs all, with more faults."""
     coverage = Coverage()
-    assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED, 1, coverage)]
+    assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED_2, 1, coverage)]
     assert coverage.runs > 2000
 
 
@@ -61,7 +60,7 @@ def test_on_one_node_and_on_two_masters_every_single_run_of_a_program_keeps_the_
 @pytest.mark.slow
 def test_they_keep_every_rule_with_any_late_node() -> None:
     coverage = Coverage()
-    assert not [str(broken) for broken in search(late_cases(PROGRAMS, WORLDS)[::3], REPAIRED, 0, coverage)]
+    assert not [str(broken) for broken in search(late_cases(PROGRAMS, WORLDS)[::3], REPAIRED_2, 0, coverage)]
     assert coverage.runs > 1000
 
 
@@ -77,12 +76,12 @@ def test_a_search_that_goes_up_without_its_focus_keeps_every_rule_whatever_else_
 
 
 def test_what_a_late_member_creates_is_taken_back_when_the_creation_fails(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def only_who_has_answered(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
+    async def skip_late_members(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
         await detach(on, cluster, [i for i in slots if i not in cluster.late()], flags)
 
-    monkeypatch.setattr(topology, "detach", only_who_has_answered)
+    monkeypatch.setattr(topology, "detach", skip_late_members)
     late = late_cases({"move": PROGRAMS["move under an older parent"]}, WORLDS)
-    rules_broken = {broken.rule for broken in search(late, REPAIRED, 0, Coverage())}
+    rules_broken = {broken.rule for broken in search(late, REPAIRED_2, 0, Coverage())}
     assert rules_broken == {"A creation that fails leaves nothing behind"}
 
 
@@ -227,25 +226,14 @@ def test_any_sequence_of_operations_on_clusters_that_share_chains_keeps_the_rule
     run_state_machine_as_test(
         Clients, settings=settings(stateful_step_count=60, max_examples=max(60, settings().max_examples // 2))
     )
-    assert len(GIVEN) > len(QUESTIONS), "hardly anything but good days"
+    assert len(GIVEN) > len(QUESTIONS), "hardly any faults"
     assert len(PERFORMED) > len(OPERATIONS) - 5, "hardly any operation"
-
-
-class FaultFreeData(st.DataObject):
-    """A stand-in for Hypothesis's data that draws only fault-free answers."""
-
-    def __init__(self) -> None:
-        """Nothing to draw from."""
-
-    def draw(self, strategy: st.SearchStrategy[Any], label: Any = None) -> Any:  # noqa: ARG002 - Hypothesis's
-        assert label == "mood"
-        return 9
 
 
 def test_between_them_the_rules_of_the_state_machine_perform_every_operation() -> None:
     PERFORMED.clear()
     machine = Clients()
-    machine.begin(FaultFreeData(), "two masters", 0)
+    machine.begin(0, "two masters", 0)
     machine.open(shared=True)
     machine.lookup(beg=0, nolock=False, stale=None)
     machine.edit(byte=9, grow=False, check=3)
