@@ -12,9 +12,9 @@ from hammer2_cluster.decision.registry import SEED_DECISION, VOTES
 from hammer2_oracle.conform import DIRECTORY
 from hammer2_oracle.terminal.options import (
     KNOWN,
+    SECONDS,
     given_options,
     json_option,
-    profile_option,
     reject_options,
     silence_option,
 )
@@ -26,12 +26,13 @@ FILE: Final = click.Path(path_type=Path, dir_okay=False)
 
 
 OF_CAMPAIGNS: Final = ("semantics", "slots", "lives", "programs", "seed", "directory", "junit", "html", "as_json")
-OF_VOTES: Final = ("profile", "properties_only", "baseline", "update_baseline")
+OF_VOTES: Final = ("properties_only", "baseline", "update_baseline")
+OF_CLUSTERS: Final = ("recovery_window", "clients", "fault_rounds", "concurrent_only")
 
 
 def _refuse_besides_vectors() -> None:
     """Vectors say themselves what is asked and what is right, and the receipt is what is written."""
-    for option in given_options("decision", *OF_CAMPAIGNS, *OF_VOTES):
+    for option in given_options("decision", "profile", *OF_CAMPAIGNS, *OF_VOTES, *OF_CLUSTERS):
         raise click.UsageError(f"{option.opts[0]} and --vectors exclude each other")
 
 
@@ -52,7 +53,9 @@ def _refuse_besides_vectors() -> None:
     help="Ask all clusters of so many members; each one more takes 25 times as long.",
 )
 @click.option(
+    "--examples",
     "--lives",
+    "lives",
     type=click.IntRange(min=0),
     default=200,
     show_default=True,
@@ -89,7 +92,33 @@ def _refuse_besides_vectors() -> None:
 @click.option("--junit", type=FILE, metavar="FILE", help="Write JUnit XML for a CI server, too.")
 @click.option("--html", type=FILE, metavar="FILE", help="Write a page that draws each divergence, too.")
 @click.option("--decision", type=click.Choice(list(KNOWN)), help="The function to test.  [default: those it offers]")
-@profile_option
+@click.option(
+    "--profile",
+    type=click.Choice(["cluster", "strict", "one-node"]),
+    default="cluster",
+    show_default=True,
+    help="strict: a cluster must give our protocol's guarantees, beyond linearizability. "
+    "one-node: check and collect with one master and no flags, as in FreeBSD, NetBSD and OpenBSD.",
+)
+@click.option(
+    "--recovery-window",
+    type=SECONDS,
+    default=10.0,
+    show_default=True,
+    metavar="SECONDS",
+    help="Time in which a majority of a cluster must serve again after a fault.",
+)
+@click.option(
+    "--clients", type=click.IntRange(1, 64), default=8, show_default=True, help="Clients in the concurrent test."
+)
+@click.option(
+    "--fault-rounds",
+    type=click.IntRange(min=0),
+    default=7,
+    show_default=True,
+    help="Faults in the concurrent test; 0 leaves the test out.",
+)
+@click.option("--concurrent-only", is_flag=True, help="Run only the concurrent test.")
 @click.option(
     "--properties-only", is_flag=True, help="Judge check and collect by the properties, not by exact answers."
 )
@@ -115,6 +144,10 @@ def conform(  # noqa: PLR0913 - one for each option
     properties_only: bool = False,
     baseline: Path | None = None,
     update_baseline: bool = False,
+    recovery_window: float = 10.0,
+    clients: int = 8,
+    fault_rounds: int = 7,
+    concurrent_only: bool = False,
 ) -> Status:
     """Examine the implementation that COMMAND starts. docs/reference/conform.md describes what the two say.
 
@@ -125,6 +158,8 @@ def conform(  # noqa: PLR0913 - one for each option
         from hammer2_oracle.vectors import over_vectors
 
         return over_vectors.run(command, vectors, receipt, timeout)
+    if concurrent_only and not fault_rounds:
+        raise click.UsageError("--concurrent-only with --fault-rounds 0 tests nothing; leave out one of them")
     if update_baseline and not baseline:
         raise click.UsageError("--update-baseline needs --baseline FILE")
     if baseline and not update_baseline and not baseline.exists():
@@ -132,17 +167,30 @@ def conform(  # noqa: PLR0913 - one for each option
     from hammer2_oracle.commands import conform_run, conform_votes
     from hammer2_oracle.conform.run import Plan
 
-    plan = Plan(None, semantics == "auto", slots, lives, programs, seed, timeout)
+    plan = Plan(
+        None,
+        semantics == "auto",
+        slots,
+        lives,
+        programs,
+        seed,
+        timeout,
+        profile == "strict",
+        recovery_window,
+        clients,
+        fault_rounds,
+        concurrent_only,
+    )
     outputs = conform_run.Outputs(directory, junit, html)
     with closing(conform_run.start(command, timeout)) as examination:
         if votes := _selected_votes(decision, examination.introduction.parts):
-            reject_options(votes[0], "programs", "html")
+            reject_options(votes[0], "programs", "html", *OF_CLUSTERS, *["profile"] * plan.strict)
             by_properties = properties_only or baseline is not None
             options = conform_votes.VoteOptions(
                 votes, semantics, profile == "one-node", by_properties, baseline, update_baseline, _as_typed(command)
             )
             return conform_votes.run(examination, plan, options, outputs, as_json)
-        reject_options(SEED_DECISION, *OF_VOTES)
+        reject_options(SEED_DECISION, *OF_VOTES, *["profile"] * (profile == "one-node"))
         try:
             given = None if semantics in ("claimed", "auto") else parse(semantics)
         except ValueError as error:
@@ -161,7 +209,7 @@ def _selected_votes(decision: str | None, parts: Sequence[str]) -> list[str]:
 def _as_typed(command: Sequence[str]) -> str:
     """Rebuild the command line from the options that affect the verdict."""
     words = []
-    for option in given_options("decision", "semantics", "slots", "lives", "seed", "timeout", *OF_VOTES):
+    for option in given_options("decision", "semantics", "slots", "lives", "seed", "timeout", "profile", *OF_VOTES):
         value = click.get_current_context().params[option.name]
         words += [option.opts[0]] if value is True else [option.opts[0], str(value)]
     return pasted("conform", *words, "--", *command)

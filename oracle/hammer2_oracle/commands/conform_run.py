@@ -94,6 +94,7 @@ def _written(
         write_whole(path, page(report, divergences, kept).encode(errors="backslashreplace"))
 
     works: list[Callable[[], None]] = [keep]
+    works += [partial(report.cluster.save_history, outputs.divergences)] if report.cluster else []
     works += [partial(write_junit, outputs.junit)] if outputs.junit else []
     works += [partial(write_page, outputs.html)] if outputs.html else []
     complaints = []
@@ -122,7 +123,9 @@ def reproduction(command: Sequence[str], plan: Plan) -> str:
         words += ["--semantics", "auto"]
     elif plan.semantics is not None:
         words += ["--semantics", describe(plan.semantics)]
-    for name in ("slots", "lives", "programs", "seed", "timeout"):
-        if getattr(plan, name) != getattr(default, name):
-            words += [f"--{name}", f"{getattr(plan, name):g}" if name == "timeout" else str(getattr(plan, name))]
+    for name in ("slots", "lives", "programs", "seed", "timeout", "recovery_window", "clients", "fault_rounds"):
+        if (value := getattr(plan, name)) != getattr(default, name):
+            flag = "examples" if name == "lives" else name.replace("_", "-")
+            words += [f"--{flag}", f"{value:g}" if isinstance(value, float) else str(value)]
+    words += ["--profile", "strict"] * plan.strict + ["--concurrent-only"] * plan.concurrent_only
     return pasted(*words, "--", *command)

@@ -103,6 +103,8 @@ class ScenarioDivergence(Kept, tag="scenarios", kw_only=True):
     expected: Annotated[str | None, Meta(description="what the last of them should have come to")]
     got: Annotated[str | None, Meta(description="null: it gave no answer, detail says what happened")]
     rules: Annotated[list[str], Meta(description="the sentences that it breaks; the first one decides")]
+    strict: Annotated[bool, Meta(description="it was found with --profile strict")] = True
+    window: Annotated[float, Meta(ge=0, le=1e6, description="the recovery window in seconds")] = 0.0
 
 
 class VoteDivergence(Kept, tag="vote", kw_only=True):

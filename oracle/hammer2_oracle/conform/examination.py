@@ -1,8 +1,9 @@
 """Asking: questions go out in batches, several at a time, and what comes back is a reply to each, whatever happens."""
 
 import secrets
+import time
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
@@ -19,6 +20,7 @@ from hammer2_oracle.conform.messages import (
     Done,
     Effects,
     Introduction,
+    NemesisStep,
     OperationQuestion,
     RunCheck,
     RunCollect,
@@ -95,6 +97,8 @@ class Examination:
         self.command, self.timeout, self.stride = command, timeout, stride
         self.restarts = self._timeouts = 0
         self._number = 0
+        self._deadlines: dict[int, float] = {}
+        """For each concurrent step in flight, the time at which it times out."""
         self._implementation = Implementation(command, timeout)
         self.introduction: Introduction = self._implementation.introduction
 
@@ -164,9 +168,9 @@ class Examination:
         return list(answered.result)
 
     def _answered(self, number: int) -> Answered:
-        return self._decoded(DECODER, number)
+        return self._decoded(DECODER, [number])
 
-    def _decoded(self, decoder: msgspec.json.Decoder[A], number: int) -> A:
+    def _decoded(self, decoder: msgspec.json.Decoder[A], numbers: Collection[int]) -> A:
         line = self._implementation.receive()
         misbehaved = self._implementation.misbehaved
         try:
@@ -178,8 +182,9 @@ class Examination:
             raise misbehaved(Misbehaviour.GARBLED, shown(line)) from None
         if key is not None:
             raise misbehaved(Misbehaviour.KEY_TWICE, f"{key!r} in {shown(line)}")
-        if answered.run != number:
-            raise misbehaved(Misbehaviour.WRONG_NUMBER, f"run {answered.run}, expected {number}")
+        if answered.run not in numbers:
+            expected = " or ".join(map(str, numbers)) or "no answer"
+            raise misbehaved(Misbehaviour.WRONG_NUMBER, f"run {answered.run}, expected {expected}")
         return answered
 
     # ---- check and collect
@@ -191,7 +196,7 @@ class Examination:
         inputs: list[Any] = list(map(input_of, cases))
         try:
             self._implementation.send(request(self._number, inputs))
-            voted = self._decoded(VOTE_DECODER, self._number)
+            voted = self._decoded(VOTE_DECODER, [self._number])
         except Misbehaved as reply:
             self._timeouts += self._implementation.timed_out
             self.renew()  # not limited, because shrinking a crash needs many restarts
@@ -240,20 +245,43 @@ class Examination:
         run = RunScenario(number, step) if isinstance(step, ScenarioQuestion) else RunStep(number, step)
         try:
             self._implementation.send(run)
-            stepped = self._decoded(STEP_DECODER, number)
-            if isinstance(stepped.result, Came):
-                self._check(step, stepped.result, nodes)
+            return self._step_reply(step, self._decoded(STEP_DECODER, [number]), nodes)
         except Misbehaved as reply:
             self._restart()
             return reply
+
+    def submit(self, step: Step | NemesisStep) -> int:
+        """Send a step without waiting for its reply, and return its run number. Raise GivenUp."""
+        self._count_on()
+        self._deadlines[self._number] = time.monotonic() + self.timeout
+        self._implementation.send(RunStep(self._number, step))
+        return self._number
+
+    def next_reply(
+        self, pending: Mapping[int, Step | NemesisStep], seconds: float
+    ) -> tuple[int, Came | Skipped | Failed] | None:
+        """Wait up to some seconds for the reply to any submitted step. Raise Misbehaved."""
+        for number, step in pending.items():
+            if time.monotonic() > self._deadlines[number]:
+                raise self._implementation.expired(Misbehaviour.SILENT, f"no reply to {step.__struct_config__.tag}")
+        if not self._implementation.has_output(seconds):
+            return None
+        stepped = self._decoded(STEP_DECODER, pending)
+        del self._deadlines[stepped.run]
+        return stepped.run, self._step_reply(pending[stepped.run], stepped, 0)
+
+    def _step_reply(
+        self, step: ScenarioQuestion | Step | NemesisStep, stepped: Stepped, nodes: int
+    ) -> Came | Skipped | Failed:
         if isinstance(stepped.skipped, str):
             return Skipped(stepped.skipped)
         if isinstance(stepped.error, str):
             return Failed(stepped.error)
         assert isinstance(stepped.result, Came)  # noqa: S101 - exactly one of them is there
+        self._check(step, stepped.result, nodes)
         return stepped.result
 
-    def _check(self, step: ScenarioQuestion | Step, came: Came, nodes: int) -> None:
+    def _check(self, step: ScenarioQuestion | Step | NemesisStep, came: Came, nodes: int) -> None:
         """Raises Misbehaved where a step cannot end in this way."""
         endings = ENDINGS[type(step)]
         if came.ended not in endings:

@@ -6,11 +6,12 @@ change was acknowledged without it, because a version has all that the one befor
 lost it knows how many there are: as long as a majority has kept what it had, nothing is lost.
 """
 
-from collections.abc import Iterator
 from enum import Enum
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from hammer2_oracle.conform import scenario_rules as rules
+from hammer2_oracle.conform.contents import Change, Linearizable, NestedVersions
+from hammer2_oracle.conform.contents import Possible as Possible  # noqa: PLC0414 - released here
 from hammer2_oracle.conform.messages import (
     Came,
     Crash,
@@ -26,10 +27,6 @@ from hammer2_oracle.conform.messages import (
     Step,
 )
 from hammer2_oracle.conform.scenario_rules import Rule
-
-Change: TypeAlias = tuple[str, str | None]
-"""A file, and what it has then; None: it is removed."""
-Files: TypeAlias = frozenset[tuple[str, str]]
 
 
 class Presence(Enum):
@@ -49,43 +46,30 @@ class Breach(NamedTuple):
     expected: str
     got: str
     node: int | None = None
-    """Of which node something else was shown."""
+    """The node whose status is wrong."""
+
+    @property
+    def unavailable(self) -> bool:
+        """Whether the cluster failed to serve, as opposed to giving a wrong answer."""
+        return self.got in {"refused", "unknown"}
 
 
-class Possible(NamedTuple):
-    """A content that the files can have."""
+class Guarantees(NamedTuple):
+    """What a cluster must provide in a scenario."""
 
-    files: Files
-    pending: tuple[Change, ...]
-    """Changes that came to an unknown end, which may yet be in it: some of them, in this order."""
-
-
-def _changed(files: Files, change: Change) -> Files:
-    name, content = change
-    rest = frozenset(file for file in files if file[0] != name)
-    return rest if content is None else rest | {(name, content)}
+    strict: bool = True
+    """Require the guarantees of our protocol. Otherwise require linearizability."""
+    window: float | None = 0.0
+    """Seconds for which a step is retried while a majority is in sync. None: availability is not checked."""
 
 
-def _outcomes(possible: Possible) -> set[Files]:
-    """What the files can be once it is settled which of the pending changes are in them."""
-    outcomes = {possible.files}
-    for change in possible.pending:
-        outcomes |= {_changed(files, change) for files in outcomes}
-    return outcomes
-
-
-def _taken_up(possible: Possible) -> Iterator[Possible]:
-    """Itself, and what it is once some pending changes have been seen: those before them are settled too."""
-    yield possible
-    for n, last in enumerate(possible.pending):
-        for files in _outcomes(Possible(possible.files, possible.pending[:n])):
-            yield Possible(_changed(files, last), possible.pending[n + 1 :])
+STRICT: Final = Guarantees()
 
 
 class Ghost:
     """Judges the steps of one scenario, one after the other."""
 
-    def __init__(self, scenario: ScenarioQuestion) -> None:
+    def __init__(self, scenario: ScenarioQuestion, *, strict: bool = True) -> None:
         """Everybody is there and in step, and there is no file."""
         count = len(scenario.nodes)
         self._masters: Final = range(scenario.masters)
@@ -106,7 +90,8 @@ class Ghost:
         self._lost = False
         """Too many media are: what the files have is not known any more."""
         self._crashed = False
-        self._possible = {Possible(frozenset(), ())}
+        self._strict: Final = strict
+        self._contents: Final = NestedVersions() if strict else Linearizable()
         self._fates: Final[dict[Change, str]] = {}
 
     # ---- who is there
@@ -186,13 +171,11 @@ class Ghost:
         if ended == "acknowledged":
             if not self.may_serve:
                 return Breach((rules.QUORUM,), "not acknowledged: no majority of the masters is there", ended)
-            outcomes = {files for possible in self._possible for files in _outcomes(possible)}
-            self._possible = {Possible(_changed(files, change), ()) for files in outcomes}
-            if all(_changed(files, change) != files for files in outcomes):
+            if self._contents.change(change, acknowledged=True):
                 self._missed[:] = [it is Presence.AWAY for it in self.presence]
             return None
         if ended == "unknown":
-            self._possible = {Possible(files, (*pending, change)) for files, pending in self._possible}
+            self._contents.change(change, acknowledged=False)
         if self.must_serve:
             return Breach(
                 (rules.CHANGES_GO_ON, *self._belief()), "acknowledged: a majority is there and in step", ended
@@ -210,22 +193,14 @@ class Ghost:
                 return Breach((rules.READS_GO_ON, *self._belief()), expected, came.ended)
             return None
         content = came.content if isinstance(came.content, str) else None
-        if not self.may_serve:
+        if self._strict and not self.may_serve:
             return Breach((rules.QUORUM,), "refused: no majority of the masters is there", _quoted(content))
-        seen = {
-            later
-            for possible in self._possible
-            for later in _taken_up(possible)
-            if dict(later.files).get(name) == content
-        }
-        if not seen:
+        if not self._contents.read(name, content):
             return Breach((*self._why_not((name, content)), *self._belief()), self._expected(name), _quoted(content))
-        self._possible = seen
         return None
 
     def _expected(self, name: str) -> str:
-        outcomes = [files for possible in self._possible for files in _outcomes(possible)]
-        contents = {dict(files).get(name) for files in outcomes}
+        contents = self._contents.possible(name)
         return " or ".join(map(_quoted, sorted(contents, key=lambda it: (it is not None, it or ""))))
 
     def _why_not(self, read: Change) -> tuple[Rule, ...]:
@@ -238,7 +213,7 @@ class Ghost:
                 return (rules.NO_MIXTURE,)
             case "refused":
                 return (rules.RETRIED,)
-            case "unknown":
+            case "unknown" if self._strict:
                 return rules.NESTED, rules.ONE_CONTENT
             case _:
                 return (lost,)

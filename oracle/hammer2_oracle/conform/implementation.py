@@ -164,9 +164,7 @@ class Implementation:
             if not ready:
                 if self.process.poll() is not None:  # and something that it has started holds the pipe
                     raise self._died()
-                self.timed_out = True
-                kind = Misbehaviour.SLOW if heard else Misbehaviour.SILENT
-                raise self.misbehaved(kind, f"no line within {self.timeout:g} s")
+                raise self.expired(Misbehaviour.SLOW if heard else Misbehaviour.SILENT, "no line")
             for pipe, _ in ready:
                 if pipe == self._stdout:
                     heard |= self._read()
@@ -176,6 +174,12 @@ class Implementation:
         del self._in[: end + 1]
         self._owed -= 1
         return line
+
+    def has_output(self, seconds: float) -> bool:
+        """Wait up to some seconds for output, and return whether there is any."""
+        if self._out:
+            self._write()
+        return bool(self._in or self._answers.poll(seconds * 1000))
 
     def _read(self) -> bool:
         try:
@@ -215,6 +219,11 @@ class Implementation:
         """End the process, and say why."""
         self.end()
         return Misbehaved(kind, detail)
+
+    def expired(self, kind: Misbehaviour, missing: str) -> Misbehaved:
+        """Kill the process after a timeout, and return the exception to raise."""
+        self.timed_out = True
+        return self.misbehaved(kind, f"{missing} within {self.timeout:g} s")
 
     def stop(self) -> None:
         """Tell it to stop, and see that it ends as it should, and says no more."""

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
+from hammer2_oracle.conform.cluster_report import FAILED, PASSED
 from hammer2_oracle.conform.divergence import AnyDivergence, Divergence, OperationDivergence
 from hammer2_oracle.conform.judging import Standing, bad
 from hammer2_oracle.conform.messages import Introduction
@@ -74,6 +75,12 @@ def printable(text: str) -> str:
 
 def _campaigns(report: Report) -> list[TestCase]:
     cases = []
+    for name, verdict in report.verdicts.items():
+        case = TestCase(name, "conform.cluster")
+        case.system_out = printable("\n".join(report.cluster.lines() if report.cluster else ()))
+        if verdict != PASSED:
+            case.result = [Failure(f"{name} {verdict}") if verdict == FAILED else Skipped(verdict)]
+        cases.append(case)
     for name, counts in report.tally.campaigns.items():
         case = TestCase(name, "conform.campaigns")
         case.system_out = in_counts(counts) or "nothing to judge"

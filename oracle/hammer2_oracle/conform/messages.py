@@ -168,7 +168,10 @@ When: TypeAlias = Annotated[
 ]
 
 
-Client: TypeAlias = Annotated[int, Meta(ge=0, le=1, description="who does it; 1: of those that declare clients")]
+MAX_CLIENTS: Final = 64
+Client: TypeAlias = Annotated[
+    int, Meta(ge=0, lt=MAX_CLIENTS, description="0; also 1 with the capability clients; any with concurrent")
+]
 
 
 class Put(Message, tag_field="do", tag="put"):
@@ -227,14 +230,38 @@ class Status(Message, tag_field="do", tag="status"):
     """Say what is known of each node: shown."""
 
 
+class Partition(Message, tag_field="do", tag="partition"):
+    """Block messages between nodes until heal. Needs the capability partition. Ends as done."""
+
+    cut: Annotated[list[tuple[Node, Node]], Meta(description="directed links: [sender, receiver]")]
+
+
+class Heal(Message, tag_field="do", tag="heal"):
+    """Restore all links. Needs the capability partition. Ends as done."""
+
+
+class Pause(Message, tag_field="do", tag="pause"):
+    """Freeze a node, as SIGSTOP does. Needs the capability pause. Ends as done."""
+
+    node: Node
+
+
+class Resume(Message, tag_field="do", tag="resume"):
+    """Let a paused node continue. Needs the capability pause. Ends as done."""
+
+    node: Node
+
+
 Step: TypeAlias = Put | Remove | Get | Fail | Crash | Reconnect | Replace | Resync | Status
+NemesisStep: TypeAlias = Crash | Reconnect | Partition | Heal | Pause | Resume
+"""The faults and repairs of a concurrent test."""
 
 
 class RunStep(Message):
     """Do this in the scenario that has begun: answered by Stepped."""
 
     run: Number
-    step: Step
+    step: Step | NemesisStep
 
 
 class Stop(Message):
@@ -246,7 +273,7 @@ class Stop(Message):
 # ---- what an implementation says
 
 
-Capability: TypeAlias = Literal["clients", "replace"]
+Capability: TypeAlias = Literal["clients", "replace", "concurrent", "partition", "pause"]
 
 
 class Introduction(Message):
@@ -260,7 +287,7 @@ class Introduction(Message):
     semantics: Annotated[Text, Meta(description="seed, repaired, +NAME,.. or -NAME,..: what of the original is mended")]
     capabilities: Annotated[
         list[Capability],
-        Meta(description="what else a cluster can be asked: steps of a second client; a node whose media are replaced"),
+        Meta(description="optional steps that a cluster supports; partition and pause need concurrent"),
     ] = msgspec.field(default_factory=list)
 
 
@@ -345,6 +372,10 @@ ENDINGS: Final[dict[type[Message], tuple[Ended, ...]]] = {
     Crash: ("done",),
     Reconnect: ("done",),
     Replace: ("done",),
+    Partition: ("done",),
+    Heal: ("done",),
+    Pause: ("done",),
+    Resume: ("done",),
     Resync: ("done", "refused"),
     Status: ("shown",),
 }

@@ -14,6 +14,7 @@ from hammer2_oracle.conform.divergence import (
     VoteDivergence,
 )
 from hammer2_oracle.conform.examination import Examination, Skipped
+from hammer2_oracle.conform.ghost import Guarantees
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import GOOD, judge
 from hammer2_oracle.conform.operation_case import Performance
@@ -119,7 +120,8 @@ def _asked(divergence: AnyDivergence, examination: Examination) -> AnyJudgement:
         performance = Performance(divergence.question, divergence.calls, divergence.expected)
         return judge_performance(performance, examination)
     if isinstance(divergence, ScenarioDivergence):
-        return judge_program(Program(divergence.question.scenario, tuple(divergence.question.steps)), examination)
+        program = Program(divergence.question.scenario, tuple(divergence.question.steps))
+        return judge_program(program, examination, Guarantees(divergence.strict, divergence.window))
     [reply] = examination.ask([divergence.question.configuration])
     return judge(divergence.question.configuration, reply, divergence.judged_by)
 

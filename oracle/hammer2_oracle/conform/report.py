@@ -10,6 +10,7 @@ from typing import Any, TypeAlias
 import msgspec
 
 from hammer2_cluster.core.program import from_here, pasted
+from hammer2_oracle.conform.cluster_report import ClusterReport
 from hammer2_oracle.conform.divergence import (
     AnyDivergence,
     Divergence,
@@ -18,6 +19,7 @@ from hammer2_oracle.conform.divergence import (
     ScenarioProgram,
 )
 from hammer2_oracle.conform.examination import Failed
+from hammer2_oracle.conform.ghost import STRICT, Guarantees
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import NOBODY, Judgement, Standing, Tally, described
 from hammer2_oracle.conform.messages import Answer, Came, Introduction, answer, question
@@ -54,13 +56,21 @@ class Report:
     """Why not everything was asked."""
     untold: tuple[str, ...] = ()
     """Repairs that no answer told, in an inference from operations."""
+    cluster: ClusterReport | None = None
+    """The verdicts on a whole cluster, if the implementation runs one."""
+
+    @property
+    def guarantees(self) -> Guarantees:
+        """The guarantees by which scenarios are checked."""
+        return self.cluster.guarantees if self.cluster else STRICT
 
     @property
     def status(self) -> Status:
         """How the command ends."""
-        if self.tally.bad:
+        if self.tally.bad or (self.cluster and self.cluster.failed):
             return Status.DIFFER
-        return Status.UNDECIDED if self.stopped or not self.tally.counts[Standing.AGREES] else Status.AGREE
+        tested = self.tally.counts[Standing.AGREES] or (self.cluster and self.cluster.concurrent)
+        return Status.UNDECIDED if self.stopped or not tested else Status.AGREE
 
     @property
     def matches(self) -> bool | None:
@@ -83,8 +93,21 @@ class Report:
         if self.tally.not_asked:
             parts.append(f"{self.tally.not_asked:,} not asked, because the original asserts there")
         others = any(name.startswith(("operations", "scenarios")) for name in self.tally.campaigns)
-        what = "questions" if others else "decisions"
-        return f"{counts.total():,} {what}: {', '.join(parts) or 'nothing was asked'}"
+        noun = "test cases" if others or self.cluster else "decisions"
+        cases = f"{counts.total():,} {noun}: {', '.join(parts) or 'nothing was run'}"
+        if self.cluster is None:
+            return cases
+        verdicts = ", ".join(f"{name} {verdict}" for name, verdict in self.verdicts.items())
+        return f"{cases}; {verdicts}" if counts else verdicts
+
+    @property
+    def verdicts(self) -> dict[str, str]:
+        """The verdicts on the safety and the availability of a cluster."""
+        return (
+            self.cluster.verdicts(complete=not self.stopped and not self.tally.counts[Standing.MISBEHAVED])
+            if self.cluster
+            else {}
+        )
 
 
 def in_counts(counts: Counter[Standing]) -> str:
@@ -124,6 +147,8 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
         yield f"{count:,} of the answers that differ are {known}"
     for reason, count in report.tally.reasons.most_common():
         yield f"{count:,} skipped: {reason}"
+    if report.cluster:
+        yield from report.cluster.lines()
     if report.stopped:
         yield f"stopped: {report.stopped}"
 
@@ -204,6 +229,7 @@ def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str,
         "skipped_because": dict(report.tally.reasons),
         "like": dict(report.tally.like),
         "stopped": report.stopped or None,
+        "cluster": report.verdicts | report.cluster.as_json() if report.cluster else None,
         "divergences": msgspec.to_builtins(records(report, command, reproduce)),
         "reproduce": reproduce,
     }
@@ -242,6 +268,8 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
             expected=breach.expected if breach else None,
             got=breach.got if breach else None,
             rules=[*map(str, breach.rules)] if breach else [],
+            strict=report.guarantees.strict,
+            window=report.guarantees.window or 0.0,
             **common,
         )
     return Divergence(

@@ -2,13 +2,17 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Final, NamedTuple
 
 from hammer2_oracle.conform import campaigns
+from hammer2_oracle.conform.cluster_report import ClusterReport
+from hammer2_oracle.conform.concurrent import ConcurrentResult, Workload, run_concurrent
 from hammer2_oracle.conform.examination import Examination, GivenUp
+from hammer2_oracle.conform.ghost import STRICT, Guarantees
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import DECISION_REPAIRS, Judgement, Standing, asserts, inferred, judge
-from hammer2_oracle.conform.messages import Answer
+from hammer2_oracle.conform.messages import Answer, Introduction
 from hammer2_oracle.conform.operations import OperationJudgement, judge_performance
 from hammer2_oracle.conform.report import AnyJudgement, Report
 from hammer2_oracle.conform.scenarios import ScenarioJudgement, alike, judge_program, smallest
@@ -41,6 +45,14 @@ class Plan(NamedTuple):
     seed: int = 20150330
     timeout: float = 10.0
     """Seconds of silence."""
+    strict: bool = False
+    """Require the guarantees of our protocol from a cluster, beyond linearizability."""
+    recovery_window: float = 10.0
+    """Seconds in which a majority must serve again after a fault."""
+    clients: int = 8
+    fault_rounds: int = 7
+    """The number of faults in the concurrent test. 0 leaves the test out."""
+    concurrent_only: bool = False
 
 
 def examine(
@@ -67,6 +79,8 @@ def examine(
     try:
         if plan.infer and {"resolve", "operations"}.isdisjoint(examination.introduction.parts):
             raise ValueError("scenarios alone, and only decisions and operations tell what is mended")
+        if plan.concurrent_only and not _is_concurrent(examination.introduction):
+            raise ValueError("no capability concurrent; declare it, or leave out --concurrent-only")
         report = Report(examination.introduction, plan.semantics or parse(examination.introduction.semantics))
         with _stopping(report):
             _ask(examination, report, plan, tell)
@@ -92,14 +106,29 @@ def _stopping(report: Report) -> Iterator[None]:
 
 
 def _ask(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
-    parts = report.introduction.parts
+    parts = () if plan.concurrent_only else report.introduction.parts
+    if "scenarios" in report.introduction.parts:
+        guarantees = STRICT if plan.strict else Guarantees(strict=False, window=plan.recovery_window)
+        report.cluster = ClusterReport(guarantees)
     if "resolve" in parts:
         _ask_decisions(examination, report, plan, tell)
     if "operations" in parts and plan.programs:
         _ask_operations(examination, report, plan, tell)
-    if "scenarios" in parts:
-        _ask_scenarios(examination, report, plan, tell)
+    if report.cluster is not None:
+        if not plan.concurrent_only:
+            _ask_scenarios(examination, report, report.cluster, plan, tell)
+        if plan.fault_rounds and _is_concurrent(report.introduction):
+            report.tally.begin("concurrent test")
+            result = report.cluster.concurrent = ConcurrentResult()
+            workload = Workload(plan.clients, plan.fault_rounds, plan.recovery_window, plan.seed)
+            run_concurrent(examination, workload, result, lambda: tell(report))
+        if not report.tally.bad:
+            report.stopped = report.cluster.inconclusive
     tell(report)
+
+
+def _is_concurrent(introduction: Introduction) -> bool:
+    return "scenarios" in introduction.parts and "concurrent" in introduction.capabilities
 
 
 def _ask_decisions(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
@@ -166,26 +195,30 @@ def _infer_from_operations(examination: Examination, report: Report) -> None:
             report.tally.note(judgement)
 
 
-def _ask_scenarios(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
+def _ask_scenarios(
+    examination: Examination, report: Report, cluster: ClusterReport, plan: Plan, tell: Callable[[Report], None]
+) -> None:
     from hammer2_oracle.conform.scenario_questions import search, smoke
 
-    report.tally.begin("scenarios that tell")
-    before, kept = report.tally.bad, False
-    for program in smoke(examination.introduction.capabilities).values():
-        judgement = judge_program(program, examination)
-        if judgement.standing is Standing.DIFFERS:
-            judgement = smallest(judgement, lambda smaller: judge_program(smaller, examination))
-        kept |= judgement.keeps_something
+    def note(judgement: ScenarioJudgement) -> None:
+        cluster.note(judgement)
         report.tally.note(judgement)
         tell(report)
-    if not kept and report.tally.bad == before:
-        report.stopped = "no put was acknowledged: what the cluster keeps cannot be judged"
-        return
-    if plan.lives and report.tally.bad == before:
+
+    report.tally.begin("scenarios that tell")
+    before, guarantees = report.tally.bad, cluster.guarantees
+    for program in smoke(examination.introduction.capabilities).values():
+        judgement = judge_program(program, examination, guarantees)
+        if judgement.unavailable and guarantees.window:
+            # Each further outage would take the whole window, so go on to test safety alone.
+            judgement, guarantees = judgement._replace(program=judgement.asked), guarantees._replace(window=None)
+        elif judgement.standing is Standing.DIFFERS:
+            judgement = smallest(judgement, partial(judge_program, examination=examination, guarantees=guarantees))
+        note(judgement)
+    if plan.lives and cluster.stored and report.tally.bad == before:
         report.tally.begin(f"scenarios: {plan.lives:,} random ones")
-        bad = search(examination, plan.lives, plan.seed, report.tally.note)
-        if bad is not None:
-            report.tally.note(bad)
+        if bad := search(examination, plan.lives, plan.seed, note, guarantees):
+            note(bad)
 
 
 def _ask_smoke(examination: Examination, report: Report, infer: bool) -> bool:
@@ -222,19 +255,19 @@ def _ask_again(examination: Examination, report: Report) -> None:
     if report.tally.first:
         examination.renew()  # as a replay does: what is wrong only after many other questions is not stable
     for bad in report.tally.first:
-        again = [_once_more(bad, examination, report.semantics) for _ in range(AGAIN)]
+        again = [_once_more(bad, examination, report) for _ in range(AGAIN)]
         if any(_differently(bad, it) for it in again):
             report.unstable.append(bad)
         else:
             report.stable.append(bad)
 
 
-def _once_more(bad: AnyJudgement, examination: Examination, semantics: Semantics) -> AnyJudgement:
+def _once_more(bad: AnyJudgement, examination: Examination, report: Report) -> AnyJudgement:
     if isinstance(bad, OperationJudgement):
         return judge_performance(bad.performance, examination)
     if isinstance(bad, ScenarioJudgement):
-        return judge_program(bad.asked, examination)
-    return judge(bad.configuration, examination.ask([bad.configuration])[0], semantics)
+        return judge_program(bad.asked, examination, report.guarantees)
+    return judge(bad.configuration, examination.ask([bad.configuration])[0], report.semantics)
 
 
 def _differently(one: AnyJudgement, other: AnyJudgement) -> bool:

@@ -7,7 +7,7 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 import msgspec
 
 from hammer2_oracle.conform.examination import Examination, GivenUp
-from hammer2_oracle.conform.ghost import Ghost, Presence
+from hammer2_oracle.conform.ghost import STRICT, Ghost, Guarantees, Presence
 from hammer2_oracle.conform.judging import Standing
 from hammer2_oracle.conform.messages import (
     Came,
@@ -72,6 +72,9 @@ SMOKE: Final[dict[str, Program]] = {
     ),
     "nor is it read in place of those that have it": story(
         "put a 1, fail 0, put a 2, reconnect 0, get a, fail 1, get a"
+    ),
+    "a node that missed a change is the only one up": story(
+        "put a 1, fail 0, put a 2, fail 1, fail 2, reconnect 0, get a"
     ),
     "a node returns with a tid that nobody else has": story(
         "put a 1, crash 1 at flush, crash 2 at flush, put a 2, fail 0, reconnect 1, reconnect 2, resync, get a, "
@@ -204,7 +207,11 @@ def _chosen(nodes: Sequence[int], bits: int) -> list[int]:
 
 
 def search(
-    examination: Examination, examples: int, seed_number: int, note: Callable[[ScenarioJudgement], None]
+    examination: Examination,
+    examples: int,
+    seed_number: int,
+    note: Callable[[ScenarioJudgement], None],
+    guarantees: Guarantees = STRICT,
 ) -> ScenarioJudgement | None:
     """Drive clusters by so many random programs, and shrink what goes wrong.
 
@@ -213,6 +220,7 @@ def search(
         examples: how many programs, of up to LONGEST episodes.
         seed_number: decides every random choice.
         note: is told of every good one, until a bad one is found.
+        guarantees: what the cluster must provide.
 
     Returns the smallest bad one, None if there is none. Raises GivenUp.
     """
@@ -245,11 +253,18 @@ def search(
     programs = st.builds(fitted, nodes, episodes).filter(lambda program: program.steps)
 
     def life(program: Program) -> None:
-        notes.take(judge_program(program, examination))
+        nonlocal guarantees
+        judgement = judge_program(program, examination, guarantees)
+        if judgement.unavailable and guarantees.window:
+            # Shrinking would wait for the whole window at every attempt, so go on to test safety alone.
+            note(judgement._replace(program=judgement.asked))
+            guarantees = guarantees._replace(window=None)
+        else:
+            notes.take(judgement)
 
     found: ScenarioJudgement | None = smallest_bad(programs, life, examples, seed_number)
     if found is None or found.standing is not Standing.DIFFERS:
         return found
     with suppress(GivenUp):
-        return smallest(found, lambda program: judge_program(program, examination))
+        return smallest(found, lambda program: judge_program(program, examination, guarantees))
     return found

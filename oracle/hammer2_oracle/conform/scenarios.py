@@ -1,20 +1,23 @@
 """Scenarios over the wire: a cluster that is driven step by step, and what came of it."""
 
 import math
+import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 from msgspec import UnsetType
 
 from hammer2_oracle.conform.examination import Examination, Failed, Skipped
-from hammer2_oracle.conform.ghost import Breach, Ghost, Presence
+from hammer2_oracle.conform.ghost import STRICT, Breach, Ghost, Guarantees, Presence
 from hammer2_oracle.conform.implementation import Misbehaved
 from hammer2_oracle.conform.judging import Standing
-from hammer2_oracle.conform.messages import Came, Put, Replace, ScenarioQuestion, Step
+from hammer2_oracle.conform.messages import Came, Crash, Fail, Put, Remove, Replace, ScenarioQuestion, Step
 from hammer2_oracle.terminal.words import counted
 
 Reply: TypeAlias = Came | Skipped | Failed | Misbehaved
+RETRY_SECONDS: Final = 0.05
+"""The delay before the first retry of a step. It doubles up to one second."""
 
 
 class Program(NamedTuple):
@@ -57,25 +60,57 @@ class ScenarioJudgement(NamedTuple):
     @property
     def keeps_something(self) -> bool:
         """Whether a put was acknowledged: before that there is little to judge."""
+        return bool(self._count((Put,), "acknowledged"))
+
+    @property
+    def acknowledged(self) -> int:
+        """The number of acknowledged changes."""
+        return self._count((Put, Remove), "acknowledged")
+
+    @property
+    def faults_applied(self) -> int:
+        """The number of fault steps that the cluster performed."""
+        return self._count((Fail, Crash, Replace), "done")
+
+    @property
+    def unavailable(self) -> bool:
+        """Whether the cluster failed to serve when it had to."""
+        return self.breach is not None and self.breach.unavailable
+
+    def _count(self, kinds: tuple[type, ...], ended: str) -> int:
         replies = zip(self.program.steps, self.replies, strict=False)
-        return any(
-            isinstance(step, Put) and isinstance(it, Came) and it.ended == "acknowledged" for step, it in replies
-        )
+        return sum(isinstance(step, kinds) and isinstance(it, Came) and it.ended == ended for step, it in replies)
 
 
-def judge_program(program: Program, examination: Examination) -> ScenarioJudgement:
+def judge_program(program: Program, examination: Examination, guarantees: Guarantees = STRICT) -> ScenarioJudgement:
     """Let a cluster be driven, and judge it. Raises GivenUp."""
     count = len(program.scenario.nodes)
-    ghost, replies = Ghost(program.scenario), list[Reply]()
+    ghost, replies = Ghost(program.scenario, strict=guarantees.strict), list[Reply]()
     reply: Reply = examination.take(program.scenario, count)
     for step in program.steps if isinstance(reply, Came) else ():
-        reply = examination.take(step, count)
+        reply, breach = _attempt(step, examination, ghost, guarantees.window)
         replies.append(reply)
         if not isinstance(reply, Came):
             break
-        if (breach := ghost.judge(step, reply)) is not None:
+        if breach is not None:
             return ScenarioJudgement(program, tuple(replies), reply, Standing.DIFFERS, breach)
     return ScenarioJudgement(program, tuple(replies), reply, _standing(reply))
+
+
+def _attempt(step: Step, examination: Examination, ghost: Ghost, window: float | None) -> tuple[Reply, Breach | None]:
+    """Send a step, and retry it during the recovery window if the cluster must serve and does not."""
+    deadline, delay = time.monotonic() + (window or 0), RETRY_SECONDS
+    while True:
+        reply = examination.take(step, len(ghost.presence))
+        breach = ghost.judge(step, reply) if isinstance(reply, Came) else None
+        if breach is None or not breach.unavailable:
+            return reply, breach
+        if window is None:
+            return reply, None
+        if (left := deadline - time.monotonic()) <= 0:
+            return reply, breach
+        time.sleep(min(delay, left))
+        delay = min(2 * delay, 1)
 
 
 def _standing(reply: Reply) -> Standing:
@@ -175,7 +210,7 @@ class Row(NamedTuple):
 
 def rows(program: Program, replies: Sequence[Reply]) -> Iterator[Row]:
     """The steps and what came of them: under each node what happens to it, or as what a status shows it."""
-    ghost = Ghost(program.scenario)
+    ghost = Ghost(program.scenario, strict=False)
     for step, reply in zip(program.steps, replies, strict=True):
         before = list(ghost.presence)
         cells, breach = list[str](), None

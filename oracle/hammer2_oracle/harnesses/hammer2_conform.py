@@ -28,10 +28,13 @@ Needs nothing but the standard library.
 
 import json
 import sys
+import threading
+import traceback
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple, Protocol
 
 PROTOCOL = 1
+_OUTPUT = threading.Lock()
 FOREIGN = "foreign"
 """Instead of a slot: the focus is a chain, but no member of the cluster."""
 
@@ -180,6 +183,9 @@ def serve(
                 said = {"run": message["run"], "skipped": str(why)}
         elif "operation" in message and perform is not None:
             said = {"run": message["run"], **_performed(message["run"], message["operation"], perform)}
+        elif "step" in message and cluster is not None and "concurrent" in capabilities:
+            threading.Thread(target=_step_in_thread, args=(cluster, message), daemon=True).start()
+            continue
         elif "step" in message and cluster is not None:
             said = {"run": message["run"], **_stepped(cluster, message["step"])}
         else:
@@ -189,7 +195,16 @@ def serve(
 
 
 def _say(said: dict[str, Any]) -> None:
-    print(json.dumps(said, separators=(",", ":")), flush=True)
+    with _OUTPUT:
+        print(json.dumps(said, separators=(",", ":")), flush=True)
+
+
+def _step_in_thread(cluster: Cluster, message: dict[str, Any]) -> None:
+    try:
+        _say({"run": message["run"], **_stepped(cluster, message["step"])})
+    except Exception as error:  # noqa: BLE001 - the oracle would otherwise wait for its timeout
+        traceback.print_exc()
+        _say({"run": message["run"], "error": repr(error)[:1000]})
 
 
 def _performed(run: int, asked: dict[str, Any], perform: Callable[[Operation, Below], Performed]) -> dict[str, Any]:

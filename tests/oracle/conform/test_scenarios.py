@@ -56,7 +56,7 @@ PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 THREE = ScenarioQuestion(["master"] * 3, 3)
 EVERY = smoke(["clients", "replace"])
 NIGHTLY = settings.default is not None and settings.default.max_examples > 1000
-SMOKE_ALONE = Plan(lives=0, timeout=30)
+SMOKE_ALONE = Plan(lives=0, timeout=30, strict=True)
 
 WRONG = {
     "early": "a_hard_read_returns_everything_acknowledged",
@@ -107,7 +107,7 @@ def test_a_right_cluster_is_green() -> None:
 def test_this_cluster_is_green_whether_it_resynchronizes_when_told_or_by_itself(
     words: list[str], run_seed: str
 ) -> None:
-    plan = Plan(lives=2000 if NIGHTLY else 12, seed=int(run_seed), timeout=60)
+    plan = Plan(lives=2000 if NIGHTLY else 12, seed=int(run_seed), timeout=60, strict=True)
     report = examine([*CLUSTER, *words], plan)
     assert report.status == Exit.AGREE, [*drawn(report.tally.first[0], report.semantics)]
     assert report.tally.counts.total() == len(EVERY) + plan.lives
@@ -197,7 +197,7 @@ def whoever(*capabilities: str) -> Examination:
 def test_only_what_is_declared_is_asked(monkeypatch: pytest.MonkeyPatch, capabilities: list[str]) -> None:
     asked: list[Program] = []
 
-    def judge(program: Program, _: object) -> ScenarioJudgement:
+    def judge(program: Program, *_: object) -> ScenarioJudgement:
         asked.append(program)
         return ScenarioJudgement(program, (), Came("done"), Standing.AGREES)
 
@@ -218,7 +218,7 @@ def test_only_what_is_declared_is_asked(monkeypatch: pytest.MonkeyPatch, capabil
 def test_a_scenario_without_a_step_is_none(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[Program] = []
 
-    def judge(program: Program, _: object) -> ScenarioJudgement:
+    def judge(program: Program, *_: object) -> ScenarioJudgement:
         asked.append(program)
         return ScenarioJudgement(program, (), Came("done"), Standing.AGREES)
 
@@ -238,7 +238,7 @@ def test_what_is_skipped_is_counted_with_its_reason() -> None:
 def test_a_cluster_that_never_acknowledged_a_put_is_not_called_right() -> None:
     report = examined("puts-nothing")
     assert report.status == Exit.UNDECIDED
-    assert report.stopped == "no put was acknowledged: what the cluster keeps cannot be judged"
+    assert report.stopped == "no put was acknowledged, so safety was not tested"
 
 
 def test_an_implementation_of_one_part_is_asked_nothing_of_the_others() -> None:

@@ -1,0 +1,117 @@
+"""The verdicts on the safety and the availability of a whole cluster."""
+
+import json
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from hammer2_cluster.core.program import from_here, pasted
+from hammer2_oracle.conform.concurrent import ConcurrentResult
+from hammer2_oracle.conform.ghost import Guarantees
+from hammer2_oracle.conform.scenarios import ScenarioJudgement
+from hammer2_oracle.history.report import Report as HistoryReport
+from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.words import counted
+
+PASSED, FAILED, UNDECIDED = "passed", "failed", "undecided"
+HISTORY_FILE: Final = "history.jsonl"
+
+
+@dataclass
+class ClusterReport:
+    """Totals of the sequential scenarios, and the result of the concurrent test."""
+
+    guarantees: Guarantees
+    scenarios: int = 0
+    faults_applied: int = 0
+    acknowledged: int = 0
+    stored: bool = False
+    """Whether any put of a scenario was acknowledged."""
+    unsafe: bool = False
+    unavailable: bool = False
+    concurrent: ConcurrentResult | None = None
+    history_file: Path | None = None
+
+    def note(self, judgement: ScenarioJudgement) -> None:
+        """Count a scenario."""
+        self.scenarios += 1
+        self.faults_applied += judgement.faults_applied
+        self.acknowledged += judgement.acknowledged
+        self.stored |= judgement.keeps_something
+        self.unavailable |= judgement.unavailable
+        self.unsafe |= judgement.breach is not None and not judgement.unavailable
+
+    @property
+    def inconclusive(self) -> str:
+        """The reason why the absence of violations proves nothing, or the empty string."""
+        if self.scenarios and not self.stored:
+            return "no put was acknowledged, so safety was not tested"
+        if self.scenarios and not self.faults_applied:
+            return "every fault was skipped; implement fail or crash"
+        if run := self.concurrent:
+            if run.error or run.incomplete or run.verdict.limit:
+                return f"concurrent test: {run.error or run.incomplete or run.verdict.limit}"
+            if not run.acknowledged:
+                return "concurrent test: no change was acknowledged, so safety was not tested"
+            if not run.faults_applied:
+                return "concurrent test: every fault was skipped; implement crash, partition or pause"
+        return ""
+
+    @property
+    def failed(self) -> bool:
+        """Whether a verdict is a failure, or the cluster reported an error in the concurrent test."""
+        return FAILED in self.verdicts(complete=False).values() or bool(self.concurrent and self.concurrent.error)
+
+    def verdicts(self, *, complete: bool) -> dict[str, str]:
+        """Return both verdicts. Only a complete run can pass."""
+        run = self.concurrent
+        violated = {
+            "safety": self.unsafe or (run is not None and run.verdict.linearizable is False),
+            "availability": self.unavailable or (run is not None and bool(run.outages)),
+        }
+        otherwise = PASSED if complete and not self.inconclusive else UNDECIDED
+        return {name: FAILED if bad else otherwise for name, bad in violated.items()}
+
+    def save_history(self, directory: Path) -> None:
+        """Write the history of a concurrent test that did not pass. Raise OSError."""
+        if (run := self.concurrent) and (not run.verdict.linearizable or run.outages or run.error):
+            directory.mkdir(parents=True, exist_ok=True)
+            write_whole(
+                directory / HISTORY_FILE, "".join(f"{json.dumps(it)}\n" for it in run.history.events()).encode()
+            )
+            self.history_file = directory / HISTORY_FILE
+
+    def lines(self) -> Iterator[str]:
+        """Yield the counts, and the explanation of a failed concurrent test."""
+        if self.scenarios:
+            changes, faults = counted(self.acknowledged, "change"), counted(self.faults_applied, "fault")
+            yield f"{counted(self.scenarios, 'sequential scenario')}: {faults} applied, {changes} acknowledged"
+        if run := self.concurrent:
+            history = HistoryReport.of("concurrent test", run.history, run.verdict)
+            yield history.headline()
+            yield from (f"    {line}" for line in history.details())
+            yield f"    {counted(run.faults_applied, 'fault')} applied; slowest recovery {run.slowest_recovery:.1f} s"
+            yield from (f"    {count:,} skipped: {reason}" for reason, count in Counter(run.skipped).items())
+            yield from (f"    unavailable: {outage}" for outage in run.outages)
+        if self.history_file:
+            yield f"    $ {pasted('check', from_here(str(self.history_file)), '--html', 'timeline.html')}"
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the counts, as docs/reference/conform.md describes them."""
+        run = self.concurrent
+        return {
+            "profile": "strict" if self.guarantees.strict else "cluster",
+            "faults_applied": self.faults_applied + (run.faults_applied if run else 0),
+            "acknowledged": self.acknowledged + (run.acknowledged if run else 0),
+            "concurrent": run
+            and {
+                **HistoryReport.of("", run.history, run.verdict).as_json(),
+                "file": self.history_file and str(self.history_file),
+                "faults_applied": run.faults_applied,
+                "skipped": run.skipped,
+                "outages": run.outages,
+                "slowest_recovery": run.slowest_recovery,
+            },
+        }

@@ -1,0 +1,71 @@
+"""A dictionary that serves while a majority of its nodes is up.
+
+    dictionary_cluster.py BEHAVIOUR [CAPABILITY...]
+
+election: the first put after a fault times out. late: it then takes effect after the next acknowledged change.
+reordered: two puts time out, and take effect in the opposite order. These three are linearizable.
+The other behaviours are correct, skips-faults, stays-down, hangs and raises.
+"""
+
+import sys
+import threading
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" / "harnesses"))
+
+import hammer2_conform as conform
+
+BEHAVIOUR, *CAPABILITIES = sys.argv[1:]
+
+
+class Cluster:
+    def __init__(self, nodes, pfs_nmasters):
+        self.count, self.masters = len(nodes), range(pfs_nmasters)
+        self.down, self.files, self.delayed, self.timeouts = set(), {}, [], 0
+
+    def _require_majority(self):
+        if sum(n not in self.down for n in self.masters) <= len(self.masters) // 2:
+            raise conform.Refused
+
+    def put(self, name, content, client=0):
+        self._require_majority()
+        if client == 1 and BEHAVIOUR == "hangs":
+            threading.Event().wait()
+        if client == 1 and BEHAVIOUR == "raises":
+            raise RuntimeError("out of luck")
+        if self.timeouts:
+            self.timeouts -= 1
+            self.delayed += [(name, content)] * (BEHAVIOUR != "election")
+            raise conform.Unknown
+        self.files[name] = content
+
+    def remove(self, name, client=0):
+        self.put(name, None, client)
+
+    def get(self, name, client=0):  # noqa: ARG002
+        self._require_majority()
+        content = self.files.get(name)
+        if self.delayed:
+            self.files.update([self.delayed.pop()])
+        return content
+
+    def crash(self, node, at="now"):  # noqa: ARG002
+        if BEHAVIOUR == "skips-faults":
+            raise NotImplementedError("a dictionary has no nodes")
+        self.down.add(node)
+        self.timeouts = {"election": 1, "late": 1, "reordered": 2}.get(BEHAVIOUR, 0)
+
+    fail = crash
+
+    def reconnect(self, node):
+        if BEHAVIOUR != "stays-down":
+            self.down.discard(node)
+
+    def resync(self):
+        self._require_majority()
+
+    def status(self):
+        return ["away" if n in self.down else "synchronized" for n in range(self.count)]
+
+
+conform.serve("dictionary", "1", "repaired", begin=Cluster, capabilities=CAPABILITIES)
