@@ -15,13 +15,13 @@ import msgspec
 from bench import ROOT, Figure
 from hammer2_oracle.conform import campaigns
 from hammer2_oracle.conform.examination import BATCH, Examination
-from hammer2_oracle.conform.judging import Standing
+from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.messages import ASKED, PROTOCOL, Answered, Introduction, RunResolve, Started, question
-from hammer2_oracle.conform.operation_case import Performance
-from hammer2_oracle.conform.operation_questions import DRAWERS, good_days
+from hammer2_oracle.conform.operation_case import OperationCase
+from hammer2_oracle.conform.operation_questions import DRAWERS, fault_free_cases
 from hammer2_oracle.conform.operations import judge_performance
 from hammer2_oracle.conform.report import Report
-from hammer2_oracle.conform.run import Plan, examine
+from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_spec.semantics import REPAIRED
 
 DECISIONS_PER_SECOND = 20_000
@@ -73,8 +73,8 @@ def operations() -> Iterator[Figure]:
 
     Whoever asks and whoever answers take turns. The operations are drawn meanwhile, by DRAWERS other processes.
     """
-    asked: list[Performance] = []
-    drawing = spent(lambda: asked.extend(good_days(REPAIRED, PROGRAMS)))
+    asked: list[OperationCase] = []
+    drawing = spent(lambda: asked.extend(fault_free_cases(REPAIRED, PROGRAMS)))
     yield Figure(
         f"conform, operations drawn by {DRAWERS} processes",
         DRAWERS * len(asked) / drawing.here,
@@ -92,12 +92,12 @@ def operations() -> Iterator[Figure]:
         yield Figure("the same, beside bare pipes", asking / bare, "x slower")
 
 
-def ask(asked: Iterable[Performance], command: Sequence[str]) -> None:
+def ask(asked: Iterable[OperationCase], command: Sequence[str]) -> None:
     """Ask and judge them."""
     with closing(Examination(command, 60, stride=1)) as examination:
         standings = {judge_performance(performance, examination).standing for performance in asked}
         examination.stop()
-    if standings != {Standing.AGREES}:
+    if standings != {CaseResult.AGREES}:
         raise AssertionError(standings)
 
 
@@ -112,7 +112,7 @@ def through_bare_pipes(command: Sequence[str], lines: int) -> None:
             bare.stdout.readline()
 
 
-def said_of(asked: Sequence[Performance]) -> Iterator[bytes]:
+def said_of(asked: Sequence[OperationCase]) -> Iterator[bytes]:
     """What a right implementation says, line by line."""
     encode = msgspec.json.Encoder().encode
     yield encode(Started(Introduction(PROTOCOL, "tape", "none", "1", ["operations"], "repaired"))) + b"\n"
@@ -131,10 +131,10 @@ def decisions() -> Iterator[Figure]:
             print("bench: conform is not measured: it takes a C compiler and json-c", file=sys.stderr)
             return
         reports: list[Report] = []
-        seconds = max(spent(lambda: reports.append(examine([str(port)], PLAN))))  # both work at the same time
+        seconds = max(spent(lambda: reports.append(run_conformance([str(port)], PLAN))))  # both work at the same time
     [report] = reports
     decisions = report.tally.counts.total()
-    if report.tally.counts[Standing.AGREES] != decisions:
+    if report.tally.counts[CaseResult.AGREES] != decisions:
         raise AssertionError(report.sentence)
     yield Figure("conform, a port in C", decisions / seconds, "decisions/s", at_least=DECISIONS_PER_SECOND)
     yield Figure("the same, beside a bare pipe", seconds / max(spent(through_cat)), "x slower")

@@ -1,4 +1,7 @@
-"""What others use: records, the judge of vectors and traces, and the command line."""
+"""The ``hammer2-cluster`` command, and the checkers for records, ports, histories and disk images.
+
+The public Python API is in the modules that ``__all__`` lists.
+"""
 
 import os
 import sys
@@ -8,11 +11,13 @@ from hammer2_cluster._compat import install_aliases
 from hammer2_cluster.core.program import NAME
 from hammer2_oracle._aliases import MOVED
 
+__all__ = ["conform", "history", "image", "testing"]
+
 install_aliases(__name__, MOVED)
 
 
 def _end(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-    """Ctrl-C while the command line is still being imported: one line, and the status of what is undecided."""
+    """Report Ctrl-C during the imports in one line, and exit as undecided."""
     if not issubclass(kind, KeyboardInterrupt):
         sys.__excepthook__(kind, error, trace)
         return
@@ -20,5 +25,5 @@ def _end(kind: type[BaseException], error: BaseException, trace: TracebackType |
     os._exit(3)
 
 
-if os.path.basename(sys.argv[0]) == NAME:  # noqa: PTH119 - pathlib takes a tenth of the time that --help may take
+if os.path.basename(sys.argv[0]) == NAME:  # noqa: PTH119 - importing pathlib would slow down --help
     sys.excepthook = _end

@@ -1,4 +1,4 @@
-"""``python -m hammer2_oracle`` is ``hammer2-cluster``."""
+"""Run ``hammer2-cluster`` as ``python -m hammer2_oracle``."""
 
 from hammer2_oracle.cli import main
 

@@ -1,7 +1,6 @@
-"""The command line, ``hammer2-cluster``: its commands, and what every one of them does at its end.
+"""The ``hammer2-cluster`` command line.
 
-A command returns its exit status. Whatever else happens to it (bad usage, a full disk, a closed pipe, Ctrl-C) ends
-here, in one line on standard error.
+Each command returns its exit status. Usage errors, I/O errors and Ctrl-C are reported here, in one line on stderr.
 """
 
 import os
@@ -24,28 +23,28 @@ from hammer2_proofs.support.optional import OPTIONAL
 COMMANDS: Final = {
     "verify": "Run the proofs and model checkers.",
     "fuzz": "Run the state machines with random steps.",
-    "resolve": "Decide one configuration, and say why.",
-    "check": "Judge recorded calls, or check a history for linearizability.",
-    "prove": "Ask the solvers for the proof obligations.",
-    "claims": "Show what the original promises, and what checks it.",
-    "findings": "Show what is wrong with the original, and what mends it.",
+    "resolve": "Explain one quorum decision.",
+    "check": "Check recorded calls, or a history for linearizability.",
+    "prove": "Run the SMT proofs.",
+    "claims": "Show the original's claims and their checks.",
+    "findings": "Show the defects found, and their repairs.",
     "explore": "Visit every reachable state of a model.",
-    "conform": "Examine an implementation that answers over a pipe.",
-    "harness": "Write what a port in C, Perl or Python needs to be examined.",
-    "replay": "Ask an implementation again where it once went wrong.",
-    "vectors": "Write vectors and traces for an implementation to consume.",
+    "conform": "Test a port or a cluster against the reference.",
+    "harness": "Write the C, Perl or Python harness for conform.",
+    "replay": "Rerun the failures that conform saved.",
+    "vectors": "Write test vectors and traces.",
     "store": "Run a real cluster on file-backed nodes.",
     "node": "Serve one node of a store over the network.",
     "image": "Read, verify and compare real HAMMER2 images.",
 }
-"""Each is a function of the same name in a module of the same name under hammer2_oracle.commands."""
+"""Each command is the function of that name in ``hammer2_oracle.commands.<name>``."""
 
 
 class CommandLine(click.Group):
-    """The group of all commands; a command's module is imported when it is called."""
+    """A group that imports a command's module only when the command is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """In the order in which they are shown."""
+        """List the commands in the order of the help text."""
         del ctx
         return list(COMMANDS)
 
@@ -66,12 +65,12 @@ class CommandLine(click.Group):
     def make_context(
         self, info_name: str | None, args: list[str], parent: click.Context | None = None, **extra: object
     ) -> click.Context:
-        """Read the arguments; ``--help`` prints here."""
+        """Parse the arguments, which also prints ``--help``."""
         with _endings():
             return super().make_context(info_name, args, parent, **extra)
 
     def invoke(self, ctx: click.Context) -> None:
-        """Run the command, see that all it printed has left, and end with the status that it returned."""
+        """Run the command, flush its output and exit with its status."""
         with _endings(), _signals_as_interrupts():
             ctx.exit(super().invoke(ctx) or Status.AGREE)
 
@@ -97,7 +96,7 @@ def _signals_as_interrupts() -> Iterator[None]:
 
 @contextmanager
 def _endings() -> Iterator[None]:
-    """Turn every way in which a command may end early into one line and an exit status."""
+    """Turn any exception into one line and an exit status."""
     try:
         try:
             yield
@@ -115,7 +114,7 @@ def _endings() -> Iterator[None]:
         raise Ending(Status.BAD_INPUT, error.format_message()) from None
     except OSError as error:
         _discard_output()
-        if isinstance(error, BrokenPipeError) and error.filename is None:  # who reads has seen enough, as head has
+        if isinstance(error, BrokenPipeError) and error.filename is None:  # the reader, such as head, has exited
             raise click.exceptions.Exit(Status.BAD_INPUT) from None
         raise Ending(Status.BAD_INPUT, f"{error.filename or 'cannot write the output'}: {error.strerror}") from None
     except (KeyboardInterrupt, click.Abort) as stop:
@@ -137,7 +136,7 @@ def _flush() -> None:
 
 
 def _discard_output() -> None:
-    """Send what is still buffered nowhere, lest Python tries to write it once more at its end."""
+    """Redirect stdout to the null device, so that Python does not retry the failed write at exit."""
     with suppress(OSError, ValueError, AttributeError):
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
@@ -145,9 +144,9 @@ def _discard_output() -> None:
 @click.group(cls=CommandLine, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120})
 @click.version_option(package_name="hammer2-cluster", message="%(prog)s %(version)s")
 def main() -> None:
-    """A reference for the cluster layer of the HAMMER2 filesystem: decides, explains, proves, and judges.
+    """Verify the cluster layer of the HAMMER2 filesystem, and test ports against the verified reference.
 
-    Exit status: 0 agree, 1 differ or refuted, 2 bad usage or unreadable input, 3 undecided.
+    Exit status: 0 passed, 1 failed or refuted, 2 bad usage or input, 3 undecided.
     """
 
 

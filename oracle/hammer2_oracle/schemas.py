@@ -1,6 +1,6 @@
-"""JSON Schemas of the records: `python -m hammer2_oracle.schemas docs/reference` writes them.
+"""JSON Schemas of the records. Write them with ``python -m hammer2_oracle.schemas docs/reference``.
 
-What a schema cannot say (the prior focus is a slot that is not null; no key comes twice) its description does.
+Constraints that a schema cannot express, such as unique keys, are stated in its descriptions.
 """
 
 import json
@@ -23,7 +23,7 @@ DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 
 
 def any_of(types: Sequence[type]) -> dict[str, Any]:
-    """The schema of whatever is one of some types."""
+    """Return the schema of a union of types."""
     schemas, components = msgspec.json.schema_components(types, ref_template="#/$defs/{name}")
     return {"anyOf": [*schemas], "$defs": components}
 
@@ -39,11 +39,11 @@ SCHEMAS: Final[dict[str, tuple[str, Callable[[], dict[str, Any]]]]] = {
     "divergence": ("divergence", lambda: any_of([Divergence, OperationDivergence, ScenarioDivergence, VoteDivergence])),
     "conform": ("message of conform", lambda: any_of(MESSAGES)),
 }
-"""For each file its title and its content."""
+"""The title of each schema, and the function that builds it."""
 
 
 def text_of(name: str) -> str:
-    """The schema as it is published."""
+    """Return the text of a published schema."""
     title, schema = SCHEMAS[name]
     return json.dumps({"$schema": DIALECT, "title": title, **schema()}, indent=2) + "\n"
 

@@ -1,6 +1,6 @@
-"""Hypothesis strategies and a state machine for whoever tests an implementation of the decision from Python.
+"""Hypothesis strategies and a state machine for testing a port of resolve from Python.
 
-Small tids, few errors, types that mean something: wide ranges hide the interesting cases.
+The strategies favour small tids, few errors and meaningful types, because wide ranges rarely produce a quorum.
 """
 
 from collections.abc import Sequence
@@ -18,6 +18,8 @@ from hammer2_spec.notation import format_flags, format_focus, format_nmasters
 from hammer2_spec.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX, TID_MAX, PfsType
 
+__all__ = ["DecisionMachine", "configurations", "errors", "members", "semantics"]
+
 T = TypeVar("T")
 
 NEAR_TIDS = st.integers(0, 3)
@@ -27,13 +29,13 @@ WITH_A_PART = (*MASTERS_AND_SLAVES, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, Pfs
 
 
 def weighted(*strategies: st.SearchStrategy[T]) -> st.SearchStrategy[T]:
-    """One of these; what is given twice comes twice as often, where ``one_of`` would take it once."""
+    """Choose among strategies. Unlike with ``one_of``, repeating one makes it more likely."""
     return st.integers(0, len(strategies) - 1).flatmap(strategies.__getitem__)
 
 
 @cache
 def errors() -> st.SearchStrategy[int]:
-    """Errors of a chain: mostly none, sometimes any signed 32-bit number."""
+    """Generate chain errors: usually 0, sometimes any signed 32-bit number."""
     return weighted(*[st.just(0)] * 6, st.sampled_from([1, 2, 3]), st.integers(-(2**31), 2**31 - 1))
 
 
@@ -41,7 +43,7 @@ def errors() -> st.SearchStrategy[int]:
 def _slots(
     parts: Sequence[int], tids: st.SearchStrategy[int], in_step: int, size: int
 ) -> st.SearchStrategy[list[Slot]]:
-    """So many slots, most of whose members have one tid. To make a strategy takes longer than to draw from it."""
+    """Generate slots that mostly share one tid. Cached, because building a strategy costs more than a draw."""
     most = st.just(in_step)
     member = st.builds(Slot, st.just(True), st.sampled_from(parts), weighted(most, most, most, tids), errors())
     return st.lists(weighted(member, member, st.just(ABSENT)), min_size=size, max_size=size)
@@ -53,11 +55,10 @@ FLAGS = st.one_of(st.sampled_from([0, 4, 0x3F04]), st.integers(0, 2**32 - 1))
 
 @st.composite
 def configurations(draw: st.DrawFn, max_slots: int = MAXCLUSTER) -> Configuration:
-    """Draw a valid configuration of at most ``max_slots`` slots (0..8).
+    """Draw a valid configuration of at most ``max_slots`` slots (0 to 8).
 
-    Half of them are plain views of a PFS, masters and slaves alone, because anything soft, and a super-root, outshines
-    those. Most members are in step, and most clusters have about as many masters as they should, because only a quorum
-    lets the rest decide.
+    Half contain only masters and slaves, because soft members and super-roots override the quorum. Most members are in
+    sync and ``pfs_nmasters`` is usually near the number of masters, so that a quorum often exists.
     """
     parts = draw(st.sampled_from([MASTERS_AND_SLAVES, MASTERS_AND_SLAVES, WITH_A_PART, tuple(range(256))]))
     tids = draw(st.sampled_from([NEAR_TIDS, EDGE_TIDS]))
@@ -65,8 +66,8 @@ def configurations(draw: st.DrawFn, max_slots: int = MAXCLUSTER) -> Configuratio
     surplus = draw(SURPLUS)
     prior = draw(st.sampled_from([None, FOREIGN, *range(max_slots)]))
     flags = draw(FLAGS)
-    size = draw(st.integers(0, max_slots))  # a list of any length would mostly be short
-    slots = tuple(draw(_slots(parts, tids, in_step, size)))  # comes last: what is last is shrunk most easily
+    size = draw(st.integers(0, max_slots))  # st.lists alone favours short lists
+    slots = tuple(draw(_slots(parts, tids, in_step, size)))  # drawn last, so that it shrinks best
     masters = sum(slot.present and slot.type == PfsType.MASTER for slot in slots)
     pfs_nmasters = None if surplus is None else min(max(0, masters + surplus), NMASTERS_MAX)
     if prior not in (None, FOREIGN) and not (prior < size and slots[prior].present):
@@ -75,27 +76,27 @@ def configurations(draw: st.DrawFn, max_slots: int = MAXCLUSTER) -> Configuratio
 
 
 def members() -> st.SearchStrategy[Slot]:
-    """Members of a cluster: mostly masters and slaves, at tids near each other."""
+    """Generate cluster members: mostly masters and slaves with close tids."""
     parts = weighted(*[st.sampled_from(MASTERS_AND_SLAVES)] * 7, st.sampled_from(WITH_A_PART))
     return st.builds(Slot, st.just(True), parts, weighted(NEAR_TIDS, NEAR_TIDS, EDGE_TIDS), errors())
 
 
 class DecisionMachine(RuleBasedStateMachine):
-    """The life of a cluster, whose members come, change and go, and which is resolved in between.
+    """A cluster whose members join, change and leave between calls of resolve.
 
     Subclass it with an adapter to your implementation, and give its ``TestCase`` to pytest or unittest:
 
         class MyMachine(DecisionMachine):
             def decide(self, configuration):
-                return Verdict(...)  # what your implementation answers
+                return Verdict(...)  # your implementation's result
 
         TestMine = MyMachine.TestCase
     """
 
     semantics: ClassVar[Semantics] = SEED
-    """What the implementation is judged by."""
+    """The repairs that the implementation should have."""
     where_it_asserts: ClassVar[bool] = True
-    """Whether it is asked there, too; False for one that ends its process as a kernel does."""
+    """Whether to test inputs on which the original asserts. Set it to False if your port aborts there."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -105,18 +106,18 @@ class DecisionMachine(RuleBasedStateMachine):
         self.flags = 0
 
     def decide(self, configuration: Configuration) -> Verdict:
-        """What your implementation answers: to be written."""
-        raise NotImplementedError("a subclass answers here, with its implementation")
+        """Return your implementation's result. Subclasses must override this."""
+        raise NotImplementedError("override decide() to call your implementation")
 
     @initialize(configuration=configurations())
     def begins(self, configuration: Configuration) -> None:
-        """Any cluster, with room for more members."""
+        """Start from an arbitrary cluster."""
         slots, self.pfs_nmasters, self.focus, self.flags = configuration
         self.slots = [*slots, *[ABSENT] * (MAXCLUSTER - len(slots))]
 
     @rule(i=st.integers(0, MAXCLUSTER - 1), member=members(), resolved=st.booleans())
     def comes(self, i: int, member: Slot, resolved: bool) -> None:
-        """A member comes, in the place of another if there is one."""
+        """Add a member, replacing any other in its slot."""
         self.goes(i, resolved=False)
         self.slots[i] = member
         if resolved:
@@ -124,7 +125,7 @@ class DecisionMachine(RuleBasedStateMachine):
 
     @rule(i=st.integers(0, MAXCLUSTER - 1), resolved=st.booleans())
     def goes(self, i: int, resolved: bool) -> None:
-        """A member goes; the focus may be left a chain that is no member."""
+        """Remove a member. If it was the focus, the focus becomes foreign."""
         self.slots[i] = ABSENT
         if self.focus == i:
             self.focus = FOREIGN
@@ -133,7 +134,7 @@ class DecisionMachine(RuleBasedStateMachine):
 
     @rule(i=st.integers(0, MAXCLUSTER - 1), tid=NEAR_TIDS, error=errors(), resolved=st.booleans())
     def changes(self, i: int, tid: int, error: int, resolved: bool) -> None:
-        """A member that is there is flushed, or gets an error, or loses it."""
+        """Change a member's tid and error."""
         if self.slots[i].present:
             self.slots[i] = self.slots[i]._replace(tid=tid, error=error)
         if resolved:
@@ -141,7 +142,7 @@ class DecisionMachine(RuleBasedStateMachine):
 
     @rule(resolved=st.booleans())
     def is_synchronized(self, resolved: bool) -> None:
-        """All members come to the highest tid, and lose their errors."""
+        """Bring all members to the highest tid and clear their errors."""
         highest = max(slot.tid for slot in self.slots)
         self.slots = [slot._replace(tid=highest, error=0) if slot.present else slot for slot in self.slots]
         if resolved:
@@ -149,25 +150,25 @@ class DecisionMachine(RuleBasedStateMachine):
 
     @rule()
     def is_locked_anew(self) -> None:
-        """It was unlocked, which forgets the focus (L612), and is locked, which decides on another one (L376)."""
+        """Unlock the cluster, which clears the focus (L612), and lock it, which resolves it (L376)."""
         self.focus = None
         self.is_resolved()
 
     @rule()
     def is_resolved(self) -> None:
-        """The implementation decides as it should, and the cluster lives on with what it decided."""
+        """Compare the implementation with the reference, and keep the resulting focus and flags."""
         configuration = Configuration(tuple(self.slots), self.pfs_nmasters, self.focus, self.flags)
         expected = resolve(*configuration, self.semantics)
         if expected.outcome != Outcome.OK and not self.where_it_asserts:
             return
         got = self.decide(configuration)
-        assert got == expected, differing(configuration, self.semantics, expected, got)  # noqa: S101 - what a test is
+        assert got == expected, differing(configuration, self.semantics, expected, got)  # noqa: S101 - a test
         if got.outcome == Outcome.OK:
             self.focus, self.flags = got.focus, got.flags
 
 
 def differing(configuration: Configuration, chosen: Semantics, expected: Verdict, got: Verdict) -> str:
-    """In what two verdicts differ, and which rules decide it."""
+    """Describe how two verdicts differ, and the rules that apply."""
     pairs = zip(Verdict._fields, expected, got, strict=True)
     fields = [name for name, right, wrong in pairs if right != wrong]
     marks = {"focus before": configuration.prior, "expected focus": expected.focus, "got focus": got.focus}
@@ -177,7 +178,7 @@ def differing(configuration: Configuration, chosen: Semantics, expected: Verdict
 
 
 def shown(field: str, verdict: Verdict) -> str:
-    """One field of a verdict for people; what is none of its values as it is."""
+    """Format one field of a verdict, even if its value is invalid."""
     value = getattr(verdict, field)
     if isinstance(value, Outcome):
         return value.text
@@ -187,5 +188,5 @@ def shown(field: str, verdict: Verdict) -> str:
 
 
 def semantics() -> st.SearchStrategy[Semantics]:
-    """Any selection of repairs; shrinks towards the seed."""
+    """Generate sets of repairs, shrinking towards none."""
     return st.builds(Semantics, *(st.booleans() for _ in Semantics._fields))

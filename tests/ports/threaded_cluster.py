@@ -23,6 +23,7 @@ from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
 from hammer2_cluster.local import Store
+from hammer2_cluster.operations import locking
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.service import Service
 from hammer2_spec.vocabulary import PfsType
@@ -67,6 +68,8 @@ class Cluster:
         self.service = Service(self.links, clients=CLIENTS, grace=GRACE_TICKS)
         control = self.service.control
         control.setup = control.setup._replace(**dict.fromkeys(sys.argv[1:], False))
+        if not control.setup.fixed_majority:  # lookups count a quorum of their own
+            locking.nmasters_of = lambda *_: 1
 
     def _change(self, client, change):
         try:

@@ -23,8 +23,8 @@ LAST: Final = paths.cache_home().absolute() / "evidence" if paths.INSTALLED else
 KEPT: Final = paths.DATA.relative_to(ROOT) / "evidence"
 DYNAMIC: Final = frozenset({"import_module", "walk_packages"})
 """Functions that load modules which no import statement names."""
-NOTICED: Final = re.compile(r" *noticed by ([^:]+): (.+)")
-"""How a step tells which checks notice a mutant."""
+NOTICED: Final = re.compile(r" *(?:noticed|killed|detected) by ([^:]+): (.+)")
+"""Matches the output line in which a step names the checks that killed a mutant."""
 
 
 class Record(NamedTuple):
@@ -33,14 +33,14 @@ class Record(NamedTuple):
     step: str
     command: Sequence[str]
     date: str
-    """When it ended, UTC."""
+    """The end time, in UTC."""
     sources: str
     """Hash of the step's inputs."""
     outcome: str
     said: str
     cpu_seconds: float
     noticed: Mapping[str, Sequence[str]]
-    """For each check that noticed mutants, which."""
+    """The mutants that each check killed."""
 
     @property
     def is_current(self) -> bool:
@@ -49,7 +49,7 @@ class Record(NamedTuple):
 
 
 def note(line: str, noticed: dict[str, list[str]]) -> None:
-    """Add a mutant, if a line that a step has printed tells which checks have noticed it."""
+    """Record a killed mutant if an output line reports one."""
     if told := NOTICED.fullmatch(line.rstrip()):
         for name in told[1].split(", "):
             noticed.setdefault(name, []).append(told[2])

@@ -1,9 +1,8 @@
-"""The ledger: for each claim of the original what checks it, and what came of these checks when they last ran.
+"""Map each claim of the original to its checks and their latest results.
 
-No status is written down. A property names its claims; a sentence of the protocol, of the operations or of the
-judge of the schedules names them in its docstring; an operation cites the lines of the original in which claims stand;
-a finding says which claims its repair restores; a test is marked with its claims. ``make verify`` and ``make test``
-keep what came of them, with a hash of the sources that they speak of, and which mutants were noticed by what.
+The map is derived from the sources. Properties and findings list their claims, invariants cite them in docstrings,
+operations cite the original's lines, and tests carry a mark. ``verify`` and the test suite store their results with a
+hash of the sources.
 """
 
 import ast
@@ -36,11 +35,11 @@ OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "m
 """The modules of the 33 operations."""
 TESTED: Final = Path("build/tests.json")
 NOT_MODELLED: Final = {"C03": "cache-coherency state, because the original neither defines nor uses any"}
-"""Parts of claims that no check speaks of, and why."""
+"""The parts of claims that no check covers, with the reason."""
 
 
 class Means(Enum):
-    """How a check supports a claim, the strongest first."""
+    """The method of a check, strongest first."""
 
     PROOF = "proved for all inputs"
     PATHS = "confirmed over all paths"
@@ -49,18 +48,18 @@ class Means(Enum):
 
 
 class Check(NamedTuple):
-    """Something that fails where a claim is not kept."""
+    """A check that fails if a claim is violated."""
 
     means: Means
     name: str
     says: str
-    """What it checks, in a sentence; empty for a test, whose name says it."""
+    """The checked statement. Empty for a test."""
     by: str
-    """What runs it: a step of ``make verify``, or the file of a test."""
+    """The verification step or the test file that runs it."""
 
 
 class Outcome(Enum):
-    """What came of a check when it last ran."""
+    """The latest result of a check."""
 
     PASSED = "passed"
     FAILED = "failed"
@@ -69,7 +68,7 @@ class Outcome(Enum):
 
 
 def checks() -> dict[str, list[Check]]:
-    """The checks of each claim, the strongest first."""
+    """Return the checks of each claim, strongest first."""
     found: dict[str, list[Check]] = {claim: [] for claim in CLAIMS}
     for claims, check in (
         *_of_the_decision(),
@@ -80,22 +79,22 @@ def checks() -> dict[str, list[Check]]:
     ):
         for claim in claims:
             if claim not in found:
-                raise ValueError(f"{check.name} checks {claim}, which is no claim")
+                raise ValueError(f"{check.name} checks {claim}, which is not a claim")
             found[claim].append(check)
     order = list(Means)
     return {claim: sorted(its, key=lambda check: order.index(check.means)) for claim, its in found.items()}
 
 
 def findings_of(claim: str) -> list[str]:
-    """The numbers of the findings that say how the original breaks a claim."""
+    """Return the findings in which the original violates a claim."""
     return [number for number, finding in FINDINGS.items() if claim in finding.claims]
 
 
-# ---------------------------------------------------------------- where checks are
+# ---- finding the checks
 
 
 def _used(where: Path, *owners: str) -> set[str]:
-    """The names that modules there take from these: a sentence that nobody looks for checks nothing."""
+    """Return the attributes of ``owners`` that modules under a path use. An unused invariant checks nothing."""
     found = set()
     for path in where.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):
@@ -112,7 +111,7 @@ def _of_the_decision() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 def _of_the_operations() -> Iterator[tuple[tuple[str, ...], Check]]:
     for number, finding in FINDINGS.items():
-        if finding.repair not in RESOLVE_REPAIRS:  # the runs that found it end well with all repairs
+        if finding.repair not in RESOLVE_REPAIRS:  # its counterexample passes with all repairs
             check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
             yield finding.claims, check
     used = _used(CLUSTER, "rules") | _used(paths.RESULTS.with_name("operations"), "rules")
@@ -132,7 +131,7 @@ def _of_the_operations() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 
 def _explored() -> set[object]:
-    """The sentences and situations of the protocol that `make verify` looks for in every state."""
+    """Return the protocol's invariants, witnesses and goals that the explorer evaluates."""
     from hammer2_proofs.protocol.models import build
     from hammer2_proofs.protocol.verification import DEEP, STANDARD
 
@@ -164,7 +163,7 @@ def _of_tests() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 
 def _functions(module: ModuleType) -> Iterator[FunctionType]:
-    """Those of a module that name a claim."""
+    """Yield the functions of a module that cite a claim."""
     for value in vars(module).values():
         if isinstance(value, FunctionType) and value.__module__ == module.__name__ and _named_by(value):
             yield value
@@ -184,7 +183,7 @@ def _ranges(text: str) -> list[range]:
 
 
 def _standing_in(docstring: str) -> tuple[str, ...]:
-    """The claims about an operation as a whole: they stand where all lines are that it cites first, in brackets."""
+    """Return the claims whose line range contains a docstring's first line citation."""
     cited = re.search(r"\((L[^)]*)\)", docstring)
     lines = {line for lines in _ranges(cited[1]) for line in lines} if cited else set()
     return tuple(
@@ -194,16 +193,16 @@ def _standing_in(docstring: str) -> tuple[str, ...]:
     )
 
 
-# ---------------------------------------------------------------- what came of them
+# ---- results
 
 
 def digest() -> str:
-    """A hash of all sources: a test may depend on any."""
+    """Hash all sources, since a test may depend on any of them."""
     return evidence.digest(evidence.every_source())
 
 
 def keep(record: Path, outcomes: Mapping[str, str], sources: str) -> None:
-    """Keep what came of tests; what is kept of others, that ran with the same sources, stays."""
+    """Store test results, keeping earlier ones for the same sources."""
     path = ROOT / record
     before = _kept(path)
     same = before["outcomes"] if before["sources"] == sources else {}
@@ -219,7 +218,7 @@ def _kept(path: Path) -> dict[str, Any]:
 
 
 class Evidence:
-    """What is kept of the last runs."""
+    """The stored results of the latest runs."""
 
     def __init__(self) -> None:
         self._steps = evidence.latest()
@@ -231,7 +230,7 @@ class Evidence:
         self._tests_are_current = bool(self._tests["outcomes"]) and self._tests["sources"] == digest()
 
     def of(self, check: Check) -> Outcome:
-        """What came of one check."""
+        """Return the result of a check."""
         if check.means is Means.TEST:
             name, is_current = f"{check.by}::{check.name}", self._tests_are_current
             its = {outcome for ran, outcome in self._tests["outcomes"].items() if ran.partition("[")[0] == name}
@@ -245,20 +244,20 @@ class Evidence:
         return Outcome.PASSED if its == {"passed"} else Outcome.FAILED
 
     def said(self, check: Check) -> str:
-        """What the step that runs a check said last: its bounds, and what it found in them."""
+        """Return the summary of the step that runs a check, if it is current."""
         record, is_current = self._steps.get(check.by, (None, False))
         return record.said.removeprefix(f"{check.by}: ") if record and is_current else ""
 
     def mutants(self, check: Check) -> dict[str, Sequence[str]]:
-        """The mutants that a check has noticed, by what made them."""
+        """Return the mutants that a check killed, by their origin."""
         return mutants(check, self._records)
 
 
-# ---------------------------------------------------------------- which mutants they killed
+# ---- killed mutants
 
 
 def mutants(check: Check, records: Mapping[str, Record]) -> dict[str, Sequence[str]]:
-    """The mutants that a check has noticed, by what made them: the findings, or steps whose records are given."""
+    """Return the mutants that a check killed, by their origin: the findings, or a step."""
     found: dict[str, Sequence[str]] = {"findings": list(_without_repairs().get(check.name, ()))}
     found |= {by: record.noticed.get(check.name, ()) for by, record in records.items()}
     return {by: its for by, its in found.items() if its}
@@ -266,7 +265,7 @@ def mutants(check: Check, records: Mapping[str, Record]) -> dict[str, Sequence[s
 
 @cache
 def _without_repairs() -> dict[str, dict[str, None]]:
-    """For each check the repairs that cannot be left out, as it has shown: the examples are stored, and tested."""
+    """Return, for each check, the ablations that it detects according to the stored counterexamples."""
     from hammer2_oracle.operations import counterexamples
     from hammer2_proofs.decision import stored_matrix
     from hammer2_proofs.protocol import findings as protocol_findings

@@ -1,1 +1,1 @@
-"""One module per command; each defines ``command`` and imports what it works with when it is called."""
+"""One module for each command. Heavy imports happen when the command runs, to keep ``--help`` fast."""

@@ -1,4 +1,4 @@
-"""``hammer2-cluster check``: judge recorded calls of another implementation, and concurrent histories."""
+"""``hammer2-cluster check``: check recorded calls, traces and concurrent histories."""
 
 from functools import partial
 from pathlib import Path
@@ -22,18 +22,18 @@ from hammer2_spec.semantics import Semantics
     show_default=True,
     help="Number of differing fields to list and of histories to explain, 0 for all. All are counted.",
 )
-@click.option("--records", type=click.IntRange(min=1), help="There must be just so many: no file has been cut short.")
+@click.option("--records", type=click.IntRange(min=1), help="Require exactly this many records, to detect truncation.")
 @click.option(
     "--vectors",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Instead of files: all that a directory's manifest names, each to be accepted or rejected as it says.",
+    help="Check the vector set in this directory against its manifest, instead of files.",
 )
 @click.option(
     "--receipt",
     type=click.Path(path_type=Path, dir_okay=False),
     default="receipt.jsonl",
     show_default=True,
-    help="With --vectors: where the receipt is written.",
+    help="With --vectors: the receipt to write.",
 )
 @click.option(
     "--html", type=click.Path(path_type=Path, dir_okay=False), help="Draw the histories' timelines in this file."
@@ -69,11 +69,10 @@ def check(  # noqa: PLR0913 - one for each option
     memory_limit: int = 2048,
     failed_cas: str | None = None,
 ) -> Status:
-    """Judge the records in FILE... (JSON or JSON Lines, compressed or not; - for standard input).
+    """Check the records in FILE... (JSON or JSON Lines, optionally compressed; - for standard input).
 
-    A record says what an implementation was asked and what it answered, or what happened to a cluster; it agrees when
-    the reference answers the same, or allows it. A file that holds a concurrent history (JSON, or Jepsen's EDN) is
-    checked for linearizability.
+    A recorded call must match the reference, and a protocol trace must be allowed by the specification. A concurrent
+    history (JSON, or Jepsen's EDN) must be linearizable.
     """
     if bool(files) == (vectors is not None):
         raise click.UsageError("expected FILE... or --vectors DIR")
@@ -83,7 +82,7 @@ def check(  # noqa: PLR0913 - one for each option
         raise click.UsageError("--html draws histories: expected FILE... instead of --vectors")
     if vectors is not None:
         if as_json:
-            raise click.UsageError("with --vectors the receipt is the JSON: expected no --json")
+            raise click.UsageError("--vectors writes its JSON to the receipt; leave out --json")
         from hammer2_oracle.vectors.checking import run
 
         return run(vectors, receipt, decision)

@@ -1,4 +1,4 @@
-"""``hammer2-cluster claims``: what the original promises, what checks it, and what came of that."""
+"""``hammer2-cluster claims``: show the original's claims and the results of their checks."""
 
 import click
 
@@ -10,11 +10,10 @@ from hammer2_oracle.terminal.status import Status
 @click.argument("number", required=False, metavar="[C36]")
 @json_option
 def claims(number: str | None, as_json: bool) -> Status:
-    """Show each claim of the original with its standing, or one claim with all that checks it.
+    """Show the status of each claim of the 2015 original, or all checks of one claim.
 
-    The standing is that of the last `make verify` and `make test` in this directory: what has run with other
-    sources, or has not run, says so. The exit status is 1 if a check has failed or a claim has none, 3 if some did
-    not run with these sources.
+    The status comes from the last runs of `verify` and the tests. Exit status: 1 if a check failed or a claim has no
+    check, 3 if a check has not run on the current sources.
     """
     from hammer2_oracle.reports import claims as claims_report
 

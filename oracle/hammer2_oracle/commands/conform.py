@@ -1,4 +1,4 @@
-"""``hammer2-cluster conform``: examine an implementation that speaks JSON lines on its standard input and output."""
+"""``hammer2-cluster conform``: test an implementation over JSON Lines on its stdin and stdout."""
 
 from collections.abc import Sequence
 from contextlib import closing
@@ -16,7 +16,7 @@ from hammer2_oracle.terminal.options import (
     given_options,
     json_option,
     reject_options,
-    silence_option,
+    timeout_option,
 )
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support.options import seed_option
@@ -31,9 +31,9 @@ OF_CLUSTERS: Final = ("recovery_window", "clients", "fault_rounds", "concurrent_
 
 
 def _refuse_besides_vectors() -> None:
-    """Vectors say themselves what is asked and what is right, and the receipt is what is written."""
+    """Reject options that do not apply when vectors define the test cases."""
     for option in given_options("decision", "profile", *OF_CAMPAIGNS, *OF_VOTES, *OF_CLUSTERS):
-        raise click.UsageError(f"{option.opts[0]} and --vectors exclude each other")
+        raise click.UsageError(f"{option.opts[0]} does not apply to --vectors; leave it out")
 
 
 @click.command("conform", context_settings={"ignore_unknown_options": True})
@@ -43,14 +43,14 @@ def _refuse_besides_vectors() -> None:
     metavar="claimed|auto|seed|repaired|repaired-2|+NAME,..|-NAME,..",
     default="claimed",
     show_default=True,
-    help="Judge it by what it claims to have mended, by what its own answers say, or by these semantics.",
+    help="The expected repairs: those it claims, those inferred from its answers (auto), or the given set.",
 )
 @click.option(
     "--slots",
     type=click.IntRange(0, 4),
     default=2,
     show_default=True,
-    help="Ask all clusters of so many members; each one more takes 25 times as long.",
+    help="Test all clusters of up to this many members. Each further member takes 25 times as long.",
 )
 @click.option(
     "--examples",
@@ -59,26 +59,30 @@ def _refuse_besides_vectors() -> None:
     type=click.IntRange(min=0),
     default=200,
     show_default=True,
-    help="Then so many random lives of a cluster, of up to 24 calls each; and scenarios; and days of operations. What "
-    "goes wrong is shrunk.",
+    help="Random examples for each part: call sequences, scenarios, or runs of operations with faults.",
 )
 @click.option(
     "--programs",
     type=click.IntRange(min=0),
     default=1000,
     show_default=True,
-    help="Ask for the operations of so many programs in worlds, if it performs operations; there are some 800.",
+    help="The maximum number of programs whose operations are tested. There are about 800.",
 )
 @seed_option(least=0)
-@silence_option
+@timeout_option
 @click.option(
     "--vectors",
     type=click.Path(path_type=Path, file_okay=False, exists=True),
     metavar="DIR",
-    help="Ask what the vectors in DIR hold instead, and write a receipt.",
+    help="Run the vector set in DIR instead, and write a receipt.",
 )
 @click.option(
-    "--receipt", type=FILE, metavar="FILE", default="receipt.jsonl", show_default=True, help="Of a run over vectors."
+    "--receipt",
+    type=FILE,
+    metavar="FILE",
+    default="receipt.jsonl",
+    show_default=True,
+    help="With --vectors: the receipt to write.",
 )
 @click.option(
     "--save",
@@ -87,10 +91,10 @@ def _refuse_besides_vectors() -> None:
     default=DIRECTORY,
     show_default=True,
     metavar="DIR",
-    help="Where divergences are kept, for replay.",
+    help="Save failing cases here, for replay.",
 )
-@click.option("--junit", type=FILE, metavar="FILE", help="Write JUnit XML for a CI server, too.")
-@click.option("--html", type=FILE, metavar="FILE", help="Write a page that draws each divergence, too.")
+@click.option("--junit", type=FILE, metavar="FILE", help="Also write JUnit XML.")
+@click.option("--html", type=FILE, metavar="FILE", help="Also write an HTML page that draws each failure.")
 @click.option("--decision", type=click.Choice(list(KNOWN)), help="The function to test.  [default: those it offers]")
 @click.option(
     "--profile",
@@ -120,9 +124,9 @@ def _refuse_besides_vectors() -> None:
 )
 @click.option("--concurrent-only", is_flag=True, help="Run only the concurrent test.")
 @click.option(
-    "--properties-only", is_flag=True, help="Judge check and collect by the properties, not by exact answers."
+    "--properties-only", is_flag=True, help="Test check and collect against the properties, not exact answers."
 )
-@click.option("--baseline", type=FILE, metavar="FILE", help="Judge by the properties; fail on violations not in FILE.")
+@click.option("--baseline", type=FILE, metavar="FILE", help="Test the properties; fail only on violations not in FILE.")
 @click.option("--update-baseline", is_flag=True, help="Write the violations found to the baseline.")
 @json_option
 def conform(  # noqa: PLR0913 - one for each option
@@ -149,9 +153,10 @@ def conform(  # noqa: PLR0913 - one for each option
     fault_rounds: int = 7,
     concurrent_only: bool = False,
 ) -> Status:
-    """Examine the implementation that COMMAND starts. docs/reference/conform.md describes what the two say.
+    """Test the implementation that COMMAND starts, and shrink each failure.
 
-    Nothing is expected of what COMMAND prints on standard error; it passes through.
+    COMMAND exchanges JSON Lines on stdin and stdout; `hammer2-cluster harness` writes that code for you. Its stderr
+    passes through. docs/reference/conform.md describes the protocol.
     """
     if vectors:
         _refuse_besides_vectors()

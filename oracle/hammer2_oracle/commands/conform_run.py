@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster conform`` does and prints."""
+"""Run ``hammer2-cluster conform`` on a port of the 2015 code or on a cluster, and print the results."""
 
 import json
 import shlex
@@ -13,9 +13,9 @@ from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform import report as reports
 from hammer2_oracle.conform.divergence import AnyDivergence, save
 from hammer2_oracle.conform.examination import Examination
-from hammer2_oracle.conform.implementation import Misbehaved
+from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.report import Report
-from hammer2_oracle.conform.run import Plan, examine
+from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
@@ -25,10 +25,10 @@ from hammer2_spec.semantics import describe
 
 
 class Outputs(NamedTuple):
-    """What is written besides what is printed."""
+    """The files to write."""
 
     divergences: Path
-    """The directory where they are kept."""
+    """The directory for divergences."""
     junit: Path | None = None
     html: Path | None = None
 
@@ -38,31 +38,24 @@ def start(command: Sequence[str], timeout: float) -> Examination:
     try:
         with progress_display("starting the implementation"):
             return Examination(command, timeout)
-    except Misbehaved as misbehaved:
+    except ProtocolError as misbehaved:
         raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
 
 
 def run(
     command: Sequence[str], plan: Plan, outputs: Outputs, as_json: bool, started: Examination | None = None
 ) -> Status:
-    """Examine an implementation, keep and print what was found.
+    """Test an implementation, then save and print the results. Raise click.ClickException if it cannot start.
 
-    Args:
-        command: the implementation.
-        plan: what is asked.
-        outputs: what is written.
-        as_json: print one object.
-        started: the implementation, if it is running already.
-
-    Raises click.ClickException where it cannot be examined.
+    ``started`` is the implementation, if it is running already.
     """
     try:
         with progress_display("starting the implementation") as update:
-            report = examine(command, plan, lambda so_far: update(text=so_far.sentence), started)
-    except Misbehaved as misbehaved:
+            report = run_conformance(command, plan, lambda so_far: update(text=so_far.sentence), started)
+    except ProtocolError as misbehaved:
         raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
     except ValueError as error:
-        raise click.ClickException(f"{shlex.join(command)} introduces itself with {error}") from None
+        raise click.ClickException(f"{shlex.join(command)} cannot be tested: {error}") from None
     reproduce = reproduction(command, plan)
     kept, complaints = _written(report, reports.records(report, command, reproduce), outputs)
     if as_json:
@@ -77,7 +70,7 @@ def run(
 def _written(
     report: Report, divergences: Sequence[AnyDivergence], outputs: Outputs
 ) -> tuple[list[Path], Sequence[str]]:
-    """Where the divergences are kept, and what could not be written, and why."""
+    """Write the output files. Return the paths of the divergences, and a message for each failed write."""
     kept: list[Path] = []
 
     def keep() -> None:
@@ -102,7 +95,7 @@ def _written(
         try:
             work()
         except OSError as error:
-            complaints.append(f"could not be written: {error.filename}: {error.strerror}")
+            complaints.append(f"cannot write {error.filename}: {error.strerror}")
     return kept, complaints
 
 
@@ -116,7 +109,7 @@ def _show(report: Report, kept: Sequence[Path], reproduce: str) -> None:
 
 
 def reproduction(command: Sequence[str], plan: Plan) -> str:
-    """The command line that asks the same again."""
+    """Return the command line that repeats the test."""
     default = Plan()
     words = ["conform"]
     if plan.infer:

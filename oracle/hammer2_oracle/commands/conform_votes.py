@@ -13,7 +13,7 @@ from hammer2_oracle.commands.conform_run import Outputs
 from hammer2_oracle.conform import baseline, votes
 from hammer2_oracle.conform.divergence import VoteDivergence, save
 from hammer2_oracle.conform.examination import Examination, GivenUp, Skipped
-from hammer2_oracle.conform.implementation import Misbehaved, Misbehaviour
+from hammer2_oracle.conform.implementation import ProtocolError, ProtocolErrorKind
 from hammer2_oracle.conform.run import Plan
 from hammer2_oracle.conform.votes import AS_UPSTREAM, ONLY_HERE, VERDICTS, Counterexample, NoAnswer, Port, VoteReport
 from hammer2_oracle.records.reading import Unreadable
@@ -61,9 +61,9 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
             for it in report.counterexamples:
                 kept.append(_divergence(it, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
         examination.stop()
-    except (KeyboardInterrupt, GivenUp, Misbehaved) as error:
+    except (KeyboardInterrupt, GivenUp, ProtocolError) as error:
         reports[-1].stopped = str(error) or "interrupted"
-        status = Status.DIFFER if isinstance(error, Misbehaved) else Status.UNDECIDED
+        status = Status.DIFFER if isinstance(error, ProtocolError) else Status.UNDECIDED
     status = worst(status, *map(_status, reports))
 
     if as_json:
@@ -102,7 +102,7 @@ def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | 
     except NoAnswer as error:
         report.stopped = f"no answer: {error}"
         if not isinstance(error.reply, Skipped):
-            died = isinstance(error.reply, Misbehaved) and error.reply.kind is Misbehaviour.DIED
+            died = isinstance(error.reply, ProtocolError) and error.reply.kind is ProtocolErrorKind.DIED
             case = port.smallest(error.case, port.crashes) if died else error.case
             report.counterexamples.append(port.unanswered(case, error))
 

@@ -1,4 +1,4 @@
-"""``hammer2-cluster findings``: what is wrong with the original, and what mends it."""
+"""``hammer2-cluster findings``: show the defects that were found, and their repairs."""
 
 import re
 from itertools import groupby
@@ -12,19 +12,18 @@ from hammer2_oracle.terminal.status import Status
 
 @click.command("findings")
 @click.argument("number", required=False, metavar="[F01]")
-@click.option("--again", is_flag=True, help="Search for it again, and say what is found.")
+@click.option("--reproduce", "--again", "again", is_flag=True, help="Repeat the search that found it.")
 @decision_option
 @json_option
 def findings(number: str | None, again: bool, decision: Decision | Vote, as_json: bool) -> Status:
-    """Show what is wrong with the original and what mends it, or one finding in full.
+    """List the defects that were found and their repairs, or show one in full.
 
-    F... are those of the decision and the operations, P... those of the protocol of failures and
-    resynchronization, V... what breaks if the original's comments on these are read literally. Q... are those
-    of current HAMMER2; --decision check or collect lists them.
+    Q findings concern current HAMMER2; list them with --decision check or collect. The others concern the 2015
+    original: F its resolve and operations, P the failure and resynchronization protocol, and V a literal reading of its
+    comments on that protocol.
 
-    The overview has the matrix of properties: what holds in the original, what with all repairs, and the smallest
-    sets of repairs that are enough; and that of the protocol: what breaks without each ingredient. All of it was
-    found by machines; a stored result that is out of date is shown with a warning.
+    The list also shows which properties hold with and without the repairs, and what fails without each protocol
+    mechanism. Stored results that are out of date are shown with a warning.
     """
     from hammer2_oracle.reports import findings as findings_report
     from hammer2_oracle.reports import protocol as protocol_report
@@ -37,13 +36,13 @@ def findings(number: str | None, again: bool, decision: Decision | Vote, as_json
     findings_report.warn_if_out_of_date()
     if number is None:
         if again:
-            raise click.UsageError("--again needs the number of a finding, such as F01")
+            raise click.UsageError("--reproduce needs the number of a finding, such as F01")
         return findings_report.overview(decision, as_json)
     of_the_protocol = [] if number in FINDINGS else protocol_report.numbers()
     if number not in FINDINGS and number not in of_the_protocol:
         kinds = [[*kind] for _, kind in groupby(sorted([*FINDINGS, *of_the_protocol]), key=lambda it: it[0])]
         expected = ", ".join(f"{kind[0]} to {kind[-1]}" for kind in kinds)
-        raise click.UsageError(f"no finding is called {number!r}, expected {expected}")
+        raise click.UsageError(f"unknown finding {number!r}, expected {expected}")
     if again:
         from hammer2_oracle.reports import reproduce
 
@@ -63,5 +62,5 @@ def _of_the_vote(number: str | None, decision: Vote, as_json: bool) -> Status:
     elif number in FINDINGS:
         vote.finding(number, as_json)
     else:
-        raise click.UsageError(f"no finding is called {number!r}, expected {min(FINDINGS)} to {max(FINDINGS)}")
+        raise click.UsageError(f"unknown finding {number!r}, expected {min(FINDINGS)} to {max(FINDINGS)}")
     return Status.AGREE

@@ -1,4 +1,4 @@
-"""``hammer2-cluster harness``: the file that lets conform examine a port in some language."""
+"""``hammer2-cluster harness``: write the code that connects a port to ``conform``."""
 
 from pathlib import Path
 from typing import Final
@@ -22,14 +22,15 @@ DIRECTORY: Final = Path(__file__).parents[1] / "harnesses"
 @click.argument("language", type=click.Choice(list(FILES)))
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True), default=".")
 def harness(language: str, directory: Path) -> Status:
-    """Write the file that lets conform examine a port in LANGUAGE to DIRECTORY (here, unless you name one).
+    """Write the harness that connects a port to `conform` into DIRECTORY (default: the current one).
 
-    c-vote is for check and collect of current HAMMER2, and needs only libc. c-vote-example is a port that uses it.
+    c-vote is for check and collect of current HAMMER2, and needs only libc; c-vote-example is a port that uses it. c is
+    for the 2015 resolve, and c-cluster adds whole clusters. perl and python support both.
     """
     file = directory / FILES[language]
     text = (DIRECTORY / file.name).read_text()
     if file.exists() and file.read_text() != text:
-        raise click.ClickException(f"{file} is there already, and is another one")
+        raise click.ClickException(f"{file} exists with different content; remove it first")
     file.write_text(text)
-    click.echo(f"{file}: its first lines tell how to use it")
+    click.echo(f"wrote {file}; its opening comment explains how to use it")
     return Status.AGREE

@@ -1,4 +1,4 @@
-"""``hammer2-cluster prove``: ask the solvers for the proof obligations."""
+"""``hammer2-cluster prove``: run the SMT proofs."""
 
 from pathlib import Path
 
@@ -17,14 +17,14 @@ from hammer2_spec.vote.repairs import Repairs
     "--solver",
     type=click.Choice(["z3", "cvc5", "both"]),
     default=None,
-    help="Ask this one. Otherwise each obligation has the solvers that must prove it.",
+    help="The solver to use.  [default: those that each obligation requires]",
 )
 @click.option(
     "--timeout",
     type=SECONDS,
     default=None,
     metavar="SECONDS",
-    help="How long a solver may take for one question before it is undecided.",
+    help="Time limit for each solver query, after which it is undecided.",
 )
 @click.option("--list", "listing", is_flag=True, help="List the obligations and the solvers that must prove each.")
 @click.option(
@@ -48,11 +48,11 @@ def prove(
     decision: Decision | Vote,
     as_json: bool,
 ) -> Status:
-    """Prove the obligations whose names contain a NAME, or all.
+    """Prove all obligations, or those whose names contain a NAME.
 
-    The properties are proved for the decision with all repairs, unless --semantics says otherwise; the other families
-    speak of every semantics, or name those that they speak of. Each answer is proved, refuted (with a counterexample
-    that was run), vacuous (what it assumes cannot be), or undecided.
+    Properties are proved with all repairs unless --semantics selects others. The remaining obligations cover every set
+    of repairs, or name the set that they cover. Each result is proved, refuted (with a counterexample that was
+    executed), vacuous (its assumptions are contradictory) or undecided.
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
     """
@@ -68,11 +68,11 @@ def prove(
 
         if names or solver or timeout or listing or smt2 or semantics != REPAIRED:
             raise click.UsageError(
-                "--teeth judges all mutants: it takes no NAME, --solver, --timeout, --list, --smt2 or --semantics"
+                "--mutation tests all mutants: it takes no NAME, --solver, --timeout, --list, --smt2 or --semantics"
             )
         return prove_teeth(as_json)
     if (listing or smt2) and (solver or timeout):
-        raise click.UsageError("--list and --smt2 ask no solver: they take no --solver or --timeout")
+        raise click.UsageError("--list and --smt2 run no solver: they take no --solver or --timeout")
     if listing and smt2:
         raise click.UsageError("expected --list or --smt2, not both")
     from hammer2_oracle.reports import prove as prove_report
@@ -92,7 +92,7 @@ def prove(
     except Refused as refused:
         raise click.ClickException(f"outside the dialect: {refused}") from None
     except KeyboardInterrupt:
-        raise KeyboardInterrupt("while the sources were lifted; nothing was asked yet") from None
+        raise KeyboardInterrupt("while lifting the sources; nothing was proved yet") from None
     if listing:
         prove_report.list_obligations(asked, as_json)
         return Status.AGREE

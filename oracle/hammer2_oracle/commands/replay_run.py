@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster replay`` does and prints."""
+"""Run ``hammer2-cluster replay`` and print the results."""
 
 import json
 import shlex
@@ -11,10 +11,10 @@ import msgspec
 
 from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.divergence import read
-from hammer2_oracle.conform.implementation import Misbehaved
+from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.messages import Answer
 from hammer2_oracle.conform.operations import OperationJudgement
-from hammer2_oracle.conform.replaying import Fate, Replayed, replay
+from hammer2_oracle.conform.replaying import Replayed, ReplayOutcome, replay
 from hammer2_oracle.conform.report import AnyJudgement, drawn
 from hammer2_oracle.conform.scenarios import ScenarioJudgement
 from hammer2_oracle.conform.votes import Counterexample
@@ -26,13 +26,13 @@ from hammer2_oracle.vote.records import output_of
 
 
 def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> Status:
-    """Ask again and print what came of it. Raises click.ClickException where nothing can be read or asked."""
+    """Replay divergences and print the results. Raise click.ClickException if they cannot be read or run."""
     try:
         found = list(read(place))
         replayed = list(replay(iter(found), command, timeout))
     except Unreadable as unreadable:
         raise click.ClickException(str(unreadable)) from None
-    except Misbehaved as misbehaved:
+    except ProtocolError as misbehaved:
         raise click.ClickException(f"{shlex.join(command) or place}: {misbehaved}") from None
     status = worst(*(it.fate.status for it in replayed))
     options = [] if timeout == 10.0 else ["--timeout", f"{timeout:g}"]
@@ -47,14 +47,14 @@ def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> S
 def _show(replayed: Sequence[Replayed], status: Status, reproduce: str) -> None:
     screen = Screen()
     for path, divergence, fate, judgement, why in replayed:
-        style = {Fate.FIXED: "green", Fate.FAILS: "red", Fate.OPEN: "yellow"}[fate]
+        style = {ReplayOutcome.FIXED: "green", ReplayOutcome.FAILS: "red", ReplayOutcome.OPEN: "yellow"}[fate]
         screen.line(f"{from_here(str(path))}: {fate.value}{': ' if why else ''}{why}", style)
-        if fate is Fate.FAILS and judgement is not None:
+        if fate is ReplayOutcome.FAILS and judgement is not None:
             lines = judgement.lines if isinstance(judgement, Counterexample) else drawn(judgement, divergence.judged_by)
             for line in lines:
                 screen.line(f"    {line}")
     counts = Counter(it.fate for it in replayed)
-    parts = ", ".join(f"{counts[fate]} {fate.value}" for fate in Fate if counts[fate])
+    parts = ", ".join(f"{counts[fate]} {fate.value}" for fate in ReplayOutcome if counts[fate])
     screen.line(f"{counted(len(replayed), 'divergence')}: {parts}", "bold red" if status else "bold green")
     if status:
         screen.line(f"Reproduce with: {reproduce}")
@@ -65,7 +65,7 @@ def _as_json(replayed: Sequence[Replayed], command: Sequence[str], status: Statu
     return {
         "command": "replay",
         "implementation": [*command] or None,
-        **{fate.name.lower(): counts[fate] for fate in Fate},
+        **{fate.name.lower(): counts[fate] for fate in ReplayOutcome},
         "divergences": [
             {
                 "file": str(it.path),

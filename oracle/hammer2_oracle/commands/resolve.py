@@ -1,4 +1,4 @@
-"""``hammer2-cluster resolve``: decide one configuration, and say why."""
+"""``hammer2-cluster resolve``: explain one quorum decision."""
 
 import re
 from collections.abc import Sequence
@@ -22,12 +22,12 @@ from hammer2_spec.vote.repairs import Repairs
 
 
 class Number(click.ParamType[int]):
-    """A decimal or hexadecimal number; the configuration knows its range."""
+    """A decimal or hexadecimal number. Its range is validated with the configuration."""
 
     name = "number"
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """Read the text."""
+        """Parse a number."""
         try:
             return value if isinstance(value, int) else read_integer(str(value))
         except ValueError as error:
@@ -36,14 +36,16 @@ class Number(click.ParamType[int]):
 
 @click.command
 @click.argument("words", metavar="SLOT...", nargs=-1)
-@click.option("--nmasters", "pfs_nmasters", type=Number(), help="Masters that the PFS has, reachable or not: 0..255.")
+@click.option(
+    "--nmasters", "pfs_nmasters", type=Number(), help="The number of masters in the PFS, reachable or not: 0..255."
+)
 @click.option("--no-pfs", is_flag=True, help="The cluster belongs to no PFS (pmp is NULL).")
-@click.option("--prior", help="The focus before: none, foreign (no member any more), or a slot's number; or mark it *.")
+@click.option("--prior", help="The initial focus: none, foreign (not a member) or a slot number.")
 @click.option(
     "--flags",
     type=Number(),
     default=int(ClusterFlag.LOCKED),
-    help="The cluster's flag word before. Default: 0x4, LOCKED.",
+    help="The initial cluster flags.  [default: 0x4, LOCKED]",
 )
 @semantics_option("seed")
 @decision_option
@@ -58,10 +60,10 @@ def resolve(
     decision: Decision | Vote,
     as_json: bool,
 ) -> Status:
-    """Decide one configuration, and say who was counted, who was left out, and why.
+    """Run one quorum decision, and explain which members count and why.
 
-    A SLOT is TYPE:TID or TYPE:TID/ERROR, like master:6 or slave:5/1, or - for one that is absent. TYPE is a PFS type's
-    name or number. A * before a slot marks the focus before (quote it for the shell).
+    A SLOT is TYPE:TID or TYPE:TID/ERROR, like master:6 or slave:5/1, or - for an empty slot. TYPE is a PFS type's
+    name or number. A * before a slot marks the initial focus (quote it for the shell).
 
     With --decision check, TID may also be pending or ended. With --decision collect, give the nodes' types and then
     the events. docs/reference/current.md has the full notation.
@@ -100,7 +102,7 @@ def _explain_vote(
 
 
 def read_configuration(words: Sequence[str], pfs_nmasters: int | None, prior: str | None, flags: int) -> Configuration:
-    """The valid configuration that the arguments say. Raises ValueError with field, value and what was expected."""
+    """Build a configuration from the arguments. Raise ValueError if it is invalid."""
     parsed = [parse_slot(word) for word in words]
     marked: list[int | None] = [i for i, (_, is_prior) in enumerate(parsed) if is_prior]
     if prior is not None:
@@ -113,7 +115,7 @@ def read_configuration(words: Sequence[str], pfs_nmasters: int | None, prior: st
 
 
 def read_focus(text: str) -> int | None:
-    """Read a focus. Raises ValueError."""
+    """Parse a focus. Raise ValueError."""
     words = {"none": None, "foreign": FOREIGN}
     if text in words:
         return words[text]

@@ -1,4 +1,4 @@
-"""``hammer2-cluster vectors``: questions and right answers for implementations that cannot be asked."""
+"""``hammer2-cluster vectors``: write test vectors for offline use."""
 
 import json
 import os
@@ -31,11 +31,11 @@ from hammer2_spec.vote.repairs import Repairs
     type=click.Choice(["quick", "full"]),
     default="quick",
     show_default=True,
-    help="Half a minute and 1 MB, or a minute and 4 MB.",
+    help="quick: about 30 s and 1 MB. full: about 60 s and 4 MB.",
 )
 @seed_option(least=0)
 @click.option(
-    "--strength", "measured", is_flag=True, help="Also say which wrong versions of the specification they tell apart."
+    "--mutation", "--strength", "measured", is_flag=True, help="Also measure the mutation score of the vectors."
 )
 @click.option(
     "--every",
@@ -43,14 +43,16 @@ from hammer2_spec.vote.repairs import Repairs
     metavar="N",
     default=1,
     show_default=True,
-    help="With --strength: only each N-th of them.",
+    help="With --mutation: use every N-th mutant.",
 )
 @click.option(
+    "--min-score",
     "--least",
+    "least",
     type=click.IntRange(0, 100),
     metavar="PERCENT",
     default=0,
-    help="With --strength: fail if fewer mutants of any kind are killed.",
+    help="With --mutation: fail if any kind of vector kills fewer mutants.",
 )
 @click.option("--itf", is_flag=True, help="Also write each legal scenario as ITF, for Apalache's and Quint's tools.")
 @decision_option
@@ -69,10 +71,10 @@ def vectors(  # noqa: PLR0913 - one for each option
     decision: Decision | Vote = DECISIONS[SEED_DECISION],
     profile: str = "cluster",
 ) -> Status:
-    """Write vectors of decisions and traces of operations and of clusters: right ones, and wrong ones to be rejected.
+    """Write test vectors and traces: valid ones to accept, and invalid ones to reject.
 
-    docs/reference/vectors.md describes the files, the manifest, and the receipt of a run over them. With --decision
-    check or collect, the output is a file of records and the same vectors as a C table.
+    With --decision check or collect, write a file of records and the same vectors as a C table.
+    docs/reference/vectors.md describes the files.
     """
     if isinstance(semantics, Repairs):
         from hammer2_oracle.vote.profile import Profile
@@ -109,7 +111,9 @@ def vectors(  # noqa: PLR0913 - one for each option
         for name, it in found.items():
             click.echo(f"{out / 'strength.json'}: {name}: {it.sentence}", err=as_json)
         weak = any(100 * it.killed < least * (it.mutants - len(it.inconclusive)) for it in found.values())
-    click.echo(text.decode() if as_json else f"{out / FILE}: what they hold, with their hashes", nl=not as_json)
+    click.echo(
+        text.decode() if as_json else f"{out / FILE}: the files, their coverage and their hashes", nl=not as_json
+    )
     return Status.DIFFER if weak else Status.AGREE
 
 
@@ -122,7 +126,7 @@ def _write_files(directory: Path, files: dict[str, bytes], as_json: bool) -> Non
 
 
 def _write_itf(directory: Path, lines: Sequence[bytes]) -> None:
-    """A file for each scenario."""
+    """Write each scenario to its own ITF file."""
     from hammer2_oracle.protocol.itf import text_of
     from hammer2_oracle.protocol.record import decode
 

@@ -1,6 +1,8 @@
-"""``hammer2-cluster conform``: asks an implementation in any language, over its standard input and output."""
+"""Conformance testing of an implementation in any language, over its stdin and stdout. See ``run``."""
 
 from typing import Final
 
+__all__ = ["DIRECTORY", "run"]
+
 DIRECTORY: Final = "divergences"
-"""Where divergences are kept unless another place is named."""
+"""The default directory for divergences."""

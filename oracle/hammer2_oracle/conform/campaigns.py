@@ -1,4 +1,4 @@
-"""What an implementation of resolve is asked: a few questions that tell, then all small ones, then those at edges."""
+"""The fixed test cases for resolve: a smoke test, all small clusters and boundary values."""
 
 from collections.abc import Iterator
 from itertools import product
@@ -23,7 +23,7 @@ MEMBERS: Final = (
         for error in (0, 1)
     ),
 )
-"""Every kind of member that is told from the others; of those that no quorum looks at, one tid."""
+"""One member of each class that resolve distinguishes. Types that never vote need only one tid."""
 
 LARGEST_NMASTERS: Final = 3
 
@@ -36,20 +36,20 @@ EDGES: Final = (
     *(Slot(True, PfsType.MASTER, 2**63, error) for error in (1, 2**8, 2**16, 2**31 - 1, -1, -(2**31))),
     *(Slot(True, kind + 2**bit, 2**63, 0) for kind in (PfsType.MASTER, PfsType.SLAVE) for bit in range(4, 8)),
 )
-"""Members whose numbers are lost where fewer bits are kept, or a sign is seen."""
+"""Members whose values change under truncation or a signed comparison."""
 
 RIVALS: Final = tuple(
     Slot(True, kind, tid, error) for kind in (PfsType.MASTER, PfsType.SLAVE) for tid, error in ((1, 0), (2, 0), (1, 1))
 )
-"""Members of a quorum that are as good as one another, a little better, or of no use."""
+"""Members that tie with, beat or lose to each other."""
 
 
 def smoke() -> list[Configuration]:
-    """The plainest clusters, and the smallest example of everything known to go wrong somewhere; small ones first."""
+    """Return the simplest clusters and the smallest counterexample of each finding, smallest first."""
     healthy = Slot(True, PfsType.MASTER, 7, 0)
     plain = [Configuration((healthy,) * masters, masters, None, ClusterFlag.LOCKED) for masters in range(1, 4)]
     plain.append(Configuration((healthy, healthy._replace(tid=6)), 1, None, ClusterFlag.LOCKED))  # counted_masters
-    assertions = [  # each of them: an implementation that dies of one is spared it from then on
+    assertions = [  # a port that exits on these is not sent further asserting cases
         Configuration((Slot(True, kind, 7, 0),) * 2, 1, None, ClusterFlag.LOCKED)
         for kind in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE)
     ]
@@ -60,7 +60,7 @@ def smoke() -> list[Configuration]:
 
 
 def size(configuration: Configuration) -> tuple[object, ...]:
-    """Small ones come first: few slots, then few masters, no focus, small numbers, no PFS last."""
+    """Return a sort key: fewer slots, fewer masters, no focus and smaller numbers come first."""
     slots, pfs_nmasters, prior, flags = configuration
     number_or_last = (pfs_nmasters is None, pfs_nmasters or 0)
     members = [(slot.present, slot.type, slot.tid, abs(slot.error), slot.error < 0) for slot in slots]
@@ -68,7 +68,7 @@ def size(configuration: Configuration) -> tuple[object, ...]:
 
 
 def edges() -> Iterator[Configuration]:
-    """All pairs of members with numbers at an edge; then every number of masters beside every number that is needed."""
+    """Yield all pairs of boundary members, then all combinations of member count and ``pfs_nmasters``."""
     for pair in product(EDGES, repeat=2):
         yield Configuration(pair, 1, None, ClusterFlag.LOCKED)
     healthy = Slot(True, PfsType.MASTER, 2**63, 0)
@@ -78,10 +78,9 @@ def edges() -> Iterator[Configuration]:
 
 
 def rivals() -> Iterator[Configuration]:
-    """Members between which only their order, or the number of an error, decides.
+    """Yield clusters in which only slot order, a tid or an error number breaks the tie.
 
-    Clusters of three masters and slaves, as two slaves compete only where a master's vote makes a quorum; and like
-    members in pairs: of two the better one has the higher tid, and then the lower error, wherever it stands.
+    They have three members, because two slaves compete only if a master provides the quorum. Pairs of one type follow.
     """
     for slots in product(RIVALS, repeat=3):
         for pfs_nmasters in range(LARGEST_NMASTERS + 1):
@@ -93,7 +92,7 @@ def rivals() -> Iterator[Configuration]:
 
 
 def small(most: int) -> Iterator[Configuration]:
-    """All clusters of at most so many slots, smallest first; the flags before are some, then others."""
+    """Yield all clusters of at most ``most`` slots, smallest first, cycling through three initial flag words."""
     before = (ClusterFlag.LOCKED, ClusterFlag.LOCKED | CLUSTER_ZFLAGS, 2**31 | ClusterFlag.RDHARD)
     asked = 0
     for count in range(most + 1):

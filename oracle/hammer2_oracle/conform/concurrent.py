@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.faults import Phase, schedule
-from hammer2_oracle.conform.messages import Came, Get, NemesisStep, Put, Remove, ScenarioQuestion, Step
+from hammer2_oracle.conform.messages import Get, NemesisStep, Put, Remove, ScenarioQuestion, Step, StepResult
 from hammer2_oracle.history import History, Verdict, check_history
 
 CLUSTER: Final = ScenarioQuestion(["master"] * 3, 3)
@@ -61,7 +61,7 @@ class _Aborted(Exception):
 def run_concurrent(
     examination: Examination, workload: Workload, result: ConcurrentResult, progress: Callable[[], None]
 ) -> None:
-    """Run the test and fill in the result. Raise Misbehaved or GivenUp, after checking the history so far."""
+    """Run the test and fill in the result. Raise ProtocolError or GivenUp, after checking the history so far."""
     driver = _Driver(examination, workload, result)
     rounds = schedule(CLUSTER.masters, examination.introduction.capabilities, workload.rounds, workload.seed)
     try:
@@ -95,7 +95,7 @@ class _Driver:
         self._frozen: str | None = None
         """A key that is only read while a majority may be missing, so that no new write hides a lost one."""
         self._removes = True
-        self._nemesis_reply: Came | Skipped | Failed | None = None
+        self._nemesis_reply: StepResult | Skipped | Failed | None = None
         self._since = 0
         """The run number after which operations count for ``_served`` and ``_probed``."""
         self._latest = 0
@@ -122,9 +122,9 @@ class _Driver:
         if isinstance(reply, Skipped):
             self._result.skipped.append(reply.reason)
             self._result.incomplete = f"the concurrent test needs a step that was skipped: {reply.reason}"
-        elif not isinstance(reply, Came):
+        elif not isinstance(reply, StepResult):
             self._result.error = reply.reason if isinstance(reply, Failed) else str(reply)
-        if not isinstance(reply, Came):
+        if not isinstance(reply, StepResult):
             raise _Aborted
 
     def hold(self, phase: Phase) -> None:
@@ -149,7 +149,7 @@ class _Driver:
             with suppress(_Aborted):
                 self._receive()
 
-    def _inject(self, step: NemesisStep) -> Came | Skipped | Failed | None:
+    def _inject(self, step: NemesisStep) -> StepResult | Skipped | Failed | None:
         self._nemesis_reply = None
         self._send(step)
         self._run_until(lambda: self._nemesis_reply is not None)
@@ -188,7 +188,7 @@ class _Driver:
         step = self._pending.pop(number)
         if not isinstance(step, Put | Get | Remove):
             self._nemesis_reply = reply
-        elif isinstance(reply, Came):
+        elif isinstance(reply, StepResult):
             self._complete(step, OUTCOMES[reply.ended], reply.content, counts=number > self._since)
         else:
             self._complete(step, "fail" if isinstance(reply, Skipped) else "info", None, counts=False)

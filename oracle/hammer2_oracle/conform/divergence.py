@@ -1,4 +1,4 @@
-"""The record of a reply that is not good: found once, kept in a file of its own, asked again as often as wanted."""
+"""Saved divergences: one failing test case in each file, for ``replay``."""
 
 import hashlib
 import json
@@ -11,7 +11,6 @@ from msgspec import Meta
 
 from hammer2_oracle.conform.messages import (
     Answer,
-    Came,
     Done,
     Introduction,
     Message,
@@ -19,6 +18,7 @@ from hammer2_oracle.conform.messages import (
     Question,
     ScenarioQuestion,
     Step,
+    StepResult,
 )
 from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
@@ -33,76 +33,78 @@ ENDING: Final = ".divergence.json"
 
 
 class Kept(Message, tag_field="part", kw_only=True):
-    """What every one of them has."""
+    """The fields that all divergences have."""
 
     standing: Literal["differs", "failed", "misbehaved"]
-    detail: Annotated[str | None, Meta(description="what happened instead of an answer")]
+    detail: Annotated[str | None, Meta(description="the error, if there was no answer")]
     stable: Annotated[
         bool | None,
-        Meta(description="asked again, on its own and repeatedly, it went wrong alike; null: not asked again"),
+        Meta(description="the failure recurred when repeated alone; null: not repeated"),
     ]
-    more: Annotated[int, Meta(ge=0, description="so many others went wrong in the same way")] = 0
-    semantics: Annotated[str, Meta(description="what it is judged by, as --semantics has it")]
+    more: Annotated[int, Meta(ge=0, description="the number of other failures in the same class")] = 0
+    semantics: Annotated[str, Meta(description="the expected semantics, as for --semantics")]
     implementation: Annotated[list[str], Meta(min_length=1, description="the command that starts it")]
-    introduction: Annotated[Introduction, Meta(description="what it said of itself")]
+    introduction: Annotated[Introduction, Meta(description="its handshake")]
     reproduce: Annotated[str, Meta(description="the command line that found it")]
 
     def __post_init__(self) -> None:
-        """Look at what single fields cannot say. Raises ValueError."""
+        """Validate the semantics. Raise ValueError."""
         parse(self.semantics)
 
     @property
     def judged_by(self) -> Semantics:
-        """What it is judged by."""
+        """The semantics that the implementation was compared with."""
         return parse(self.semantics)
 
 
 class Divergence(Kept, tag="resolve", kw_only=True):
-    """A decision that is not good."""
+    """A failing call of resolve."""
 
     question: Question
     expected: Answer
-    got: Annotated[Answer | None, Meta(description="null: it gave no answer, detail says what happened")]
+    got: Annotated[Answer | None, Meta(description="null: there was no answer; see detail")]
     fields: Annotated[list[str], Meta(description="which fields differ: outcome, focus, error, flags")]
-    like: Annotated[list[str], Meta(description="whose answer it is instead")]
-    rules: Annotated[list[str], Meta(description="why the expected answer is right, and what the other breaks")]
+    like: Annotated[list[str], Meta(description="the known semantics that give this answer")]
+    rules: Annotated[list[str], Meta(description="the reasons for the expected answer, and the violated properties")]
 
 
 class OperationDivergence(Kept, tag="operations", kw_only=True):
-    """An operation that is not good."""
+    """A failing operation."""
 
     question: OperationQuestion
-    calls: Annotated[list[AnyCall], Meta(description="the calls that it should make, each with what it is answered")]
+    calls: Annotated[list[AnyCall], Meta(description="the expected calls with their effects")]
     expected: Done
-    field: Annotated[str, Meta(description="where it differs first: a call, the outcome, the result, the state")]
-    right: Annotated[Any, Meta(description="what is right there; null: nothing")]
-    got: Annotated[Any, Meta(description="what it said there; null: nothing")]
-    like: Annotated[list[str], Meta(description="whose answer it is instead")] = msgspec.field(default_factory=list)
-    rules: Annotated[list[str], Meta(description="what the original promises of the operation")] = msgspec.field(
+    field: Annotated[str, Meta(description="the first difference: a call, the outcome, the result, the state")]
+    right: Annotated[Any, Meta(description="the expected value; null: absent")]
+    got: Annotated[Any, Meta(description="the actual value; null: absent")]
+    like: Annotated[list[str], Meta(description="the known semantics that give this answer")] = msgspec.field(
+        default_factory=list
+    )
+    rules: Annotated[list[str], Meta(description="the original's claims about the operation")] = msgspec.field(
         default_factory=list
     )
 
 
 class ScenarioProgram(Message):
-    """A cluster to begin with, and what is done to it."""
+    """An initial cluster and the steps to apply to it."""
 
     scenario: ScenarioQuestion
     steps: list[Step]
 
     def __post_init__(self) -> None:
-        """Look at what single fields cannot say. Raises ValueError."""
+        """Validate the node numbers. Raise ValueError."""
         if any(getattr(step, "node", 0) >= len(self.scenario.nodes) for step in self.steps):
             raise ValueError("Expected steps about nodes that are in `scenario`")
 
 
 class ScenarioDivergence(Kept, tag="scenarios", kw_only=True):
-    """A scenario that is not good."""
+    """A failing scenario."""
 
     question: ScenarioProgram
-    came: Annotated[list[Came], Meta(description="what came of the steps, until one went wrong")]
-    expected: Annotated[str | None, Meta(description="what the last of them should have come to")]
-    got: Annotated[str | None, Meta(description="null: it gave no answer, detail says what happened")]
-    rules: Annotated[list[str], Meta(description="the sentences that it breaks; the first one decides")]
+    came: Annotated[list[StepResult], Meta(description="the results of the steps up to the failure")]
+    expected: Annotated[str | None, Meta(description="the expected result of the last step")]
+    got: Annotated[str | None, Meta(description="null: there was no answer; see detail")]
+    rules: Annotated[list[str], Meta(description="the violated rule, then related ones")]
     strict: Annotated[bool, Meta(description="it was found with --profile strict")] = True
     window: Annotated[float, Meta(ge=0, le=1e6, description="the recovery window in seconds")] = 0.0
 
@@ -135,14 +137,14 @@ Stored: TypeAlias = AnyDivergence | VoteDivergence
 
 
 def file_name(divergence: Stored) -> str:
-    """The same for the same question, whoever was asked: a directory keeps one divergence once."""
+    """Return a name that depends only on the test case, so that a directory holds each case once."""
     about = msgspec.json.encode([divergence.semantics, divergence.question])
     part = divergence.__struct_config__.tag
     return f"{part}-{hashlib.sha256(about).hexdigest()[:12]}{ENDING}"
 
 
 def save(divergences: Sequence[Stored], directory: Path) -> list[Path]:
-    """Write each to a file, which are returned: whole, or not at all. Raises OSError, which names the file."""
+    """Write each divergence atomically, and return the paths. Raise OSError."""
     if divergences:
         directory.mkdir(parents=True, exist_ok=True)
     paths = [directory / file_name(it) for it in divergences]
@@ -153,14 +155,14 @@ def save(divergences: Sequence[Stored], directory: Path) -> list[Path]:
 
 
 def read(place: Path) -> Iterator[tuple[Path, Stored]]:
-    """Read a file, or all divergences in a directory, in the order of their names. Raises Unreadable, OSError."""
+    """Read a file, or a directory's divergences in name order. Raise Unreadable or OSError."""
     paths = sorted(place.glob(f"*{ENDING}")) if place.is_dir() else [place]
     if not paths:
-        raise Unreadable(str(place), None, None, f"holds no divergence: expected files named *{ENDING}")
+        raise Unreadable(str(place), None, None, f"contains no divergences: expected files named *{ENDING}")
     for path in paths:
         try:
             with Lines(str(path)) as lines:
                 for _, text in json_texts(lines):
                     yield path, msgspec.convert(json.loads(text), Stored, str_keys=True)
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
-            raise Unreadable(str(path), None, None, f"is no divergence: {error}") from None
+            raise Unreadable(str(path), None, None, f"is not a divergence:  {error}") from None

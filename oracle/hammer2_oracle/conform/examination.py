@@ -1,4 +1,4 @@
-"""Asking: questions go out in batches, several at a time, and what comes back is a reply to each, whatever happens."""
+"""Send requests to an implementation, validate its replies, and restart it after a protocol error."""
 
 import secrets
 import time
@@ -10,13 +10,12 @@ from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 import msgspec
 from msgspec import UNSET
 
-from hammer2_oracle.conform.implementation import Implementation, Misbehaved, Misbehaviour, shown
+from hammer2_oracle.conform.implementation import Implementation, ProtocolError, ProtocolErrorKind, shown
 from hammer2_oracle.conform.messages import (
     ENDINGS,
     Answer,
     Answered,
     AskedCall,
-    Came,
     Done,
     Effects,
     Introduction,
@@ -32,6 +31,7 @@ from hammer2_oracle.conform.messages import (
     Status,
     Step,
     Stepped,
+    StepResult,
     Voted,
     question,
 )
@@ -42,13 +42,13 @@ from hammer2_proofs.vote.evaluation import Answers, Case, decision_of
 from hammer2_spec.configuration import Configuration
 
 BATCH: Final = 256
-"""Questions in one run."""
+"""Test cases in one request."""
 AHEAD: Final = 4
-"""Runs that are under way at a time."""
+"""Requests in flight."""
 STRIDE: Final = 2**20
-"""The number of a run is larger than the one before by at most so much: nobody can foretell it."""
+"""The largest increment between run numbers, which are random so that a port cannot predict them."""
 RESTARTS: Final = 20
-"""How often an implementation is started anew before it is given up."""
+"""Restarts after which the test is abandoned."""
 TIMEOUTS: Final = 3
 """Number of timeouts that end the test. Two are enough to find the input that causes an endless loop."""
 
@@ -58,39 +58,39 @@ VOTE_DECODER: Final = msgspec.json.Decoder(Voted)
 
 
 class Skipped(NamedTuple):
-    """The implementation does not do this, and says why."""
+    """The implementation does not support a request."""
 
     reason: str
 
 
 class Failed(NamedTuple):
-    """The implementation could not do this, and says why."""
+    """The implementation reported an error."""
 
     reason: str
 
 
-Reply: TypeAlias = Answer | Skipped | Failed | Misbehaved
+Reply: TypeAlias = Answer | Skipped | Failed | ProtocolError
 Batch: TypeAlias = Sequence[Configuration]
 A = TypeVar("A", Answered, Stepped, Voted)
 Below: TypeAlias = Callable[[AskedCall], dict[str, Any]]
-"""The layer below: what a call changes and returns. Raises Diverged where that call should not be made."""
+"""Returns the effects of a call on the chain layer. Raises Diverged for an unexpected call."""
 
 
 class GivenUp(Exception):
-    """The implementation has been started anew too often."""
+    """The implementation was restarted or timed out too often."""
 
 
 class Examination:
-    """A conversation with an implementation, which is started anew where it breaks the protocol.
+    """A connection to an implementation, which is restarted after each protocol error.
 
     Args:
         command: the program and its arguments.
-        timeout: seconds that it may be silent while it is asked.
-        stride: by how much the number of a run is larger than the one before, at most.
+        timeout: seconds to wait for each reply.
+        stride: the largest increment between run numbers.
 
     Raises:
-        Misbehaved: it cannot even be started, or does not say who it is.
-        GivenUp: from whatever asks, once it has been started anew RESTARTS times; every reply has been given by then.
+        ProtocolError: it cannot be started, or does not complete the handshake.
+        GivenUp: from any request after too many restarts. All earlier replies have been delivered.
     """
 
     def __init__(self, command: Sequence[str], timeout: float, stride: int = STRIDE) -> None:
@@ -103,11 +103,11 @@ class Examination:
         self.introduction: Introduction = self._implementation.introduction
 
     def ask(self, configurations: Batch) -> list[Reply]:
-        """Ask all at once. What breaks the protocol then is found by asking one by one."""
+        """Return the replies to some calls of resolve."""
         return [reply for _, reply in self.ask_all(configurations)]
 
     def ask_all(self, configurations: Iterable[Configuration]) -> Iterator[tuple[Configuration, Reply]]:
-        """Ask in batches, and give the replies in order."""
+        """Yield the replies in order, pipelining batches. A batch that breaks the protocol is retried case by case."""
         rest = iter(configurations)
         batches: Iterator[Batch] = iter(lambda: list(islice(rest, BATCH)), [])
         under_way: deque[tuple[int, Batch]] = deque()
@@ -119,34 +119,34 @@ class Examination:
             number, batch = under_way.popleft()
             try:
                 replies = self._receive(number, batch)
-            except Misbehaved as misbehaved:
+            except ProtocolError as misbehaved:
                 self._restart()
                 yield from self._one_by_one(batch, misbehaved)
                 under_way = deque((self._send(later), later) for _, later in under_way)
             else:
                 yield from zip(batch, replies, strict=True)
 
-    def _one_by_one(self, batch: Batch, misbehaved: Misbehaved) -> Iterator[tuple[Configuration, Reply]]:
-        """Who is to blame for what has happened? If nobody is, asked alone, it has happened all the same."""
+    def _one_by_one(self, batch: Batch, misbehaved: ProtocolError) -> Iterator[tuple[Configuration, Reply]]:
+        """Find the case that broke the protocol. If none does so alone, attribute the error to the last."""
         if len(batch) == 1:
             yield batch[0], misbehaved
             return
         innocent = True
         for configuration in batch[:-1]:
             reply = self._ask_one(configuration)
-            innocent &= not isinstance(reply, Misbehaved)
+            innocent &= not isinstance(reply, ProtocolError)
             yield configuration, reply
         reply = self._ask_one(batch[-1])
-        if innocent and not isinstance(reply, Misbehaved):
-            detail = f"{misbehaved.detail}; in a run of {len(batch)} questions, none of which does that alone"
-            reply = Misbehaved(misbehaved.kind, detail, by_many=True)
+        if innocent and not isinstance(reply, ProtocolError):
+            detail = f"{misbehaved.detail}; in a batch of {len(batch)} cases, none of which fails alone"
+            reply = ProtocolError(misbehaved.kind, detail, by_many=True)
         yield batch[-1], reply
 
     def _ask_one(self, configuration: Configuration) -> Reply:
         number = self._send([configuration])
         try:
             return self._receive(number, [configuration])[0]
-        except Misbehaved as misbehaved:
+        except ProtocolError as misbehaved:
             self._restart()
             return misbehaved
 
@@ -164,7 +164,7 @@ class Examination:
             return [Failed(answered.error)] * len(batch)
         if not isinstance(answered.result, list) or len(answered.result) != len(batch):
             got = len(answered.result) if isinstance(answered.result, list) else 0
-            raise misbehaved(Misbehaviour.WRONG_ANSWER, f"{got} results for {len(batch)} questions")
+            raise misbehaved(ProtocolErrorKind.WRONG_ANSWER, f"{got} results for {len(batch)} cases")
         return list(answered.result)
 
     def _answered(self, number: int) -> Answered:
@@ -177,19 +177,19 @@ class Examination:
             answered = decoder.decode(line)
             key = key_twice(line)
         except msgspec.ValidationError as error:
-            raise misbehaved(Misbehaviour.WRONG_ANSWER, f"{error}: {shown(line)}") from None
+            raise misbehaved(ProtocolErrorKind.WRONG_ANSWER, f"{error}: {shown(line)}") from None
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-            raise misbehaved(Misbehaviour.GARBLED, shown(line)) from None
+            raise misbehaved(ProtocolErrorKind.GARBLED, shown(line)) from None
         if key is not None:
-            raise misbehaved(Misbehaviour.KEY_TWICE, f"{key!r} in {shown(line)}")
+            raise misbehaved(ProtocolErrorKind.KEY_TWICE, f"{key!r} in {shown(line)}")
         if answered.run not in numbers:
             expected = " or ".join(map(str, numbers)) or "no answer"
-            raise misbehaved(Misbehaviour.WRONG_NUMBER, f"run {answered.run}, expected {expected}")
+            raise misbehaved(ProtocolErrorKind.WRONG_NUMBER, f"run {answered.run}, expected {expected}")
         return answered
 
     # ---- check and collect
 
-    def vote(self, cases: Sequence[Case]) -> list[Answers] | Skipped | Failed | Misbehaved:
+    def vote(self, cases: Sequence[Case]) -> list[Answers] | Skipped | Failed | ProtocolError:
         """Send one batch of calls or runs. Raise GivenUp after too many timeouts."""
         self._count_on()
         request = RunCheck if decision_of(cases[0]) == "check" else RunCollect
@@ -197,33 +197,32 @@ class Examination:
         try:
             self._implementation.send(request(self._number, inputs))
             voted = self._decoded(VOTE_DECODER, [self._number])
-        except Misbehaved as reply:
+        except ProtocolError as reply:
             self._timeouts += self._implementation.timed_out
             self.renew()  # not limited, because shrinking a crash needs many restarts
             return reply
         if voted.result is UNSET:
             return Failed(str(voted.error)) if voted.skipped is UNSET else Skipped(voted.skipped)
         if len(voted.result) != len(cases):
-            return Misbehaved(Misbehaviour.WRONG_ANSWER, f"{len(voted.result)} results for {len(cases)} questions")
+            return ProtocolError(ProtocolErrorKind.WRONG_ANSWER, f"{len(voted.result)} results for {len(cases)} cases")
         try:
             return list(map(answers_of, cases, voted.result))
         except ValueError as error:
-            return Misbehaved(Misbehaviour.WRONG_ANSWER, str(error))
+            return ProtocolError(ProtocolErrorKind.WRONG_ANSWER, str(error))
 
     # ---- operations
 
-    def perform(self, asked: OperationQuestion, below: Below) -> Done | Skipped | Failed | Misbehaved | Diverged:
-        """Have an operation performed, and let a layer below answer its calls.
+    def perform(self, asked: OperationQuestion, below: Below) -> Done | Skipped | Failed | ProtocolError | Diverged:
+        """Run an operation, answering its chain-layer calls with ``below``. Raise GivenUp.
 
-        A call that is not answered is a Diverged; the implementation, which still waits for an answer, is started anew.
-        Raises GivenUp.
+        If ``below`` refuses a call, the implementation is still waiting for an answer and is restarted.
         """
         self._count_on()
         try:
             self._implementation.send(RunOperation(self._number, asked))
             while (answered := self._answered(self._number)).call is not UNSET:
                 self._implementation.send(Effects(self._number, below(answered.call)))
-        except (Misbehaved, Diverged) as reply:
+        except (ProtocolError, Diverged) as reply:
             self._restart()
             return reply
         if isinstance(answered.skipped, str):
@@ -231,22 +230,24 @@ class Examination:
         if isinstance(answered.error, str):
             return Failed(answered.error)
         if not isinstance(answered.result, Done):
-            wrong = self._implementation.misbehaved(Misbehaviour.WRONG_ANSWER, "decisions, expected how it ended")
+            wrong = self._implementation.misbehaved(
+                ProtocolErrorKind.WRONG_ANSWER, "a list of decisions, expected the result of an operation"
+            )
             self._restart()
             return wrong
         return answered.result
 
     # ---- scenarios
 
-    def take(self, step: ScenarioQuestion | Step, nodes: int) -> Came | Skipped | Failed | Misbehaved:
-        """Begin a scenario, or take a step of the one that has begun; of so many nodes. Raises GivenUp."""
+    def take(self, step: ScenarioQuestion | Step, nodes: int) -> StepResult | Skipped | Failed | ProtocolError:
+        """Start a scenario, or run one step of it on a cluster of ``nodes`` nodes. Raise GivenUp."""
         self._count_on()
         number = self._number
         run = RunScenario(number, step) if isinstance(step, ScenarioQuestion) else RunStep(number, step)
         try:
             self._implementation.send(run)
             return self._step_reply(step, self._decoded(STEP_DECODER, [number]), nodes)
-        except Misbehaved as reply:
+        except ProtocolError as reply:
             self._restart()
             return reply
 
@@ -259,11 +260,13 @@ class Examination:
 
     def next_reply(
         self, pending: Mapping[int, Step | NemesisStep], seconds: float
-    ) -> tuple[int, Came | Skipped | Failed] | None:
-        """Wait up to some seconds for the reply to any submitted step. Raise Misbehaved."""
+    ) -> tuple[int, StepResult | Skipped | Failed] | None:
+        """Wait up to some seconds for the reply to any submitted step. Raise ProtocolError."""
         for number, step in pending.items():
             if time.monotonic() > self._deadlines[number]:
-                raise self._implementation.expired(Misbehaviour.SILENT, f"no reply to {step.__struct_config__.tag}")
+                raise self._implementation.expired(
+                    ProtocolErrorKind.SILENT, f"no reply to {step.__struct_config__.tag}"
+                )
         if not self._implementation.has_output(seconds):
             return None
         stepped = self._decoded(STEP_DECODER, pending)
@@ -272,31 +275,31 @@ class Examination:
 
     def _step_reply(
         self, step: ScenarioQuestion | Step | NemesisStep, stepped: Stepped, nodes: int
-    ) -> Came | Skipped | Failed:
+    ) -> StepResult | Skipped | Failed:
         if isinstance(stepped.skipped, str):
             return Skipped(stepped.skipped)
         if isinstance(stepped.error, str):
             return Failed(stepped.error)
-        assert isinstance(stepped.result, Came)  # noqa: S101 - exactly one of them is there
+        assert isinstance(stepped.result, StepResult)  # noqa: S101 - validated on decoding
         self._check(step, stepped.result, nodes)
         return stepped.result
 
-    def _check(self, step: ScenarioQuestion | Step | NemesisStep, came: Came, nodes: int) -> None:
-        """Raises Misbehaved where a step cannot end in this way."""
+    def _check(self, step: ScenarioQuestion | Step | NemesisStep, came: StepResult, nodes: int) -> None:
+        """Raise ProtocolError if the result does not fit the step."""
         endings = ENDINGS[type(step)]
         if came.ended not in endings:
             detail = f"{came.ended}, expected {' or '.join(endings)}"
-            raise self._implementation.misbehaved(Misbehaviour.WRONG_ANSWER, detail)
+            raise self._implementation.misbehaved(ProtocolErrorKind.WRONG_ANSWER, detail)
         if isinstance(step, Status) and came.nodes is not UNSET and len(came.nodes) != nodes:
             detail = f"the status of {len(came.nodes)} nodes, expected {nodes}"
-            raise self._implementation.misbehaved(Misbehaviour.WRONG_ANSWER, detail)
+            raise self._implementation.misbehaved(ProtocolErrorKind.WRONG_ANSWER, detail)
 
     def _count_on(self) -> None:
         self._must_not_be_given_up()
         self._number += 1 + secrets.randbelow(self.stride)
 
     def _restart(self) -> None:
-        """Start anew; once that was done too often, the next question raises GivenUp."""
+        """Restart the implementation. Beyond the limits, the next request raises GivenUp instead."""
         self.restarts += 1
         self._timeouts += self._implementation.timed_out
         if self.restarts <= RESTARTS and self._timeouts < TIMEOUTS:
@@ -304,20 +307,20 @@ class Examination:
 
     def _must_not_be_given_up(self) -> None:
         if self._timeouts >= TIMEOUTS:
-            raise GivenUp(f"it has timed out {TIMEOUTS} times")
+            raise GivenUp(f"the implementation timed out {TIMEOUTS} times")
         if self.restarts > RESTARTS:
-            raise GivenUp(f"it has been started anew {RESTARTS} times")
+            raise GivenUp(f"the implementation was restarted {RESTARTS} times")
 
     def renew(self) -> None:
-        """Go on with a process that has not been asked anything yet."""
+        """Replace the process with a fresh one."""
         self._implementation.end()
         self._implementation = Implementation(self.command, self.timeout)
 
     def stop(self) -> None:
-        """Tell the implementation to stop. Raises Misbehaved where it does not end as it should, GivenUp if it has."""
+        """Stop the implementation. Raise ProtocolError if it does not exit cleanly, or GivenUp."""
         self._must_not_be_given_up()
         self._implementation.stop()
 
     def close(self) -> None:
-        """End the implementation at once."""
+        """Kill the implementation."""
         self._implementation.end()

@@ -1,9 +1,7 @@
-"""What must be in a cluster, by what was acknowledged: the ghost content, and who is there.
+"""The checker of sequential scenarios.
 
-The judge knows only what was asked and answered. It holds every content that the files can have by that: what was
-acknowledged is in all of them; what came to an unknown end may be taken up later, as a whole, but not once a later
-change was acknowledged without it, because a version has all that the one before it has. Of media that are
-lost it knows how many there are: as long as a majority has kept what it had, nothing is lost.
+It sees only requests and replies. From them it tracks the possible file contents, and which nodes are up, in sync and
+intact. No data may be lost while a majority of the masters keeps its media.
 """
 
 from enum import Enum
@@ -13,7 +11,6 @@ from hammer2_oracle.conform import scenario_rules as rules
 from hammer2_oracle.conform.contents import Change, Linearizable, NestedVersions
 from hammer2_oracle.conform.contents import Possible as Possible  # noqa: PLC0414 - released here
 from hammer2_oracle.conform.messages import (
-    Came,
     Crash,
     Fail,
     Get,
@@ -25,24 +22,25 @@ from hammer2_oracle.conform.messages import (
     ScenarioQuestion,
     Status,
     Step,
+    StepResult,
 )
 from hammer2_oracle.conform.scenario_rules import Rule
 
 
 class Presence(Enum):
-    """Whether a node is there."""
+    """The reachability of a node."""
 
-    THERE = "there"
-    LEAVING = "leaving"
-    """It goes away in the middle of something that is yet to come, or has come."""
-    AWAY = "away"
+    THERE = "up"
+    LEAVING = "failing"
+    """It will fail, or has failed, during a flush or resync."""
+    AWAY = "down"
 
 
-class Breach(NamedTuple):
-    """A sentence of the specification that an answer breaks."""
+class Violation(NamedTuple):
+    """A violation of the specification."""
 
     rules: tuple[Rule, ...]
-    """The one that decides, then others that tell more."""
+    """The violated rule first, then related ones."""
     expected: str
     got: str
     node: int | None = None
@@ -66,66 +64,66 @@ class Guarantees(NamedTuple):
 STRICT: Final = Guarantees()
 
 
-class Ghost:
-    """Judges the steps of one scenario, one after the other."""
+class ScenarioChecker:
+    """Checks the steps of one scenario in order."""
 
     def __init__(self, scenario: ScenarioQuestion, *, strict: bool = True) -> None:
-        """Everybody is there and in step, and there is no file."""
+        """Start with all nodes up and in sync, and no files."""
         count = len(scenario.nodes)
         self._masters: Final = range(scenario.masters)
         self._majority: Final = scenario.pfs_nmasters // 2 + 1
         self.presence: Final = [Presence.THERE] * count
         self._sound: Final = [True] * count
-        """Nodes that nothing has happened to since they were in step."""
+        """Nodes that have had no fault since they were last in sync."""
         self._missed: Final = [False] * count
-        """Nodes that are away, and have been since before something was acknowledged."""
+        """Nodes that have been down since before an acknowledged change."""
         self._believed: Final = [False] * count
-        """Nodes that are sound because a status said so."""
+        """Nodes that count as in sync only because a status said so."""
         self._settled = [False] * count
-        """Nodes that have just been resynchronized, and nothing has happened since."""
+        """Nodes that were just resynchronized, with no change or fault since."""
         self._intact: Final = [True] * count
-        """Nodes whose media have all that they had when they were last in step."""
+        """Nodes whose media have not been replaced since they were last in sync."""
         self._empty: Final = [False] * count
-        """Nodes whose media are new, since when there was no majority from which to fill them."""
+        """Nodes with new media that no majority could have filled yet."""
         self._lost = False
-        """Too many media are: what the files have is not known any more."""
+        """So many media were replaced that the contents are unknown."""
         self._crashed = False
         self._strict: Final = strict
         self._contents: Final = NestedVersions() if strict else Linearizable()
         self._fates: Final[dict[Change, str]] = {}
 
-    # ---- who is there
+    # ---- node state
 
     @property
     def may_serve(self) -> bool:
-        """Whether a majority of the masters may be there, with what they had, or can have been given since."""
+        """Whether a majority of the masters may be up and have data."""
         there = (self.presence[n] is not Presence.AWAY and not self._empty[n] for n in self._masters)
         return sum(there) >= self._majority
 
     @property
     def must_serve(self) -> bool:
-        """Whether a majority of the masters is there and in step."""
+        """Whether a majority of the masters is certainly up and in sync."""
         there = (self.presence[n] is Presence.THERE and self._sound[n] for n in self._masters)
         return sum(there) >= self._majority
 
     @property
     def may_recover(self) -> bool:
-        """Whether a majority of the masters is there with what they had, and nobody is leaving."""
+        """Whether a majority of the masters is up and intact, with no fault pending."""
         there = sum(self.presence[n] is Presence.THERE and self._intact[n] for n in self._masters)
         return there >= self._majority and Presence.LEAVING not in self.presence
 
     def can_lose(self, node: int) -> bool:
-        """Whether all is still known, and kept by a majority, without the media of a node."""
+        """Return whether a majority stays intact if a node's media are replaced."""
         return sum(self._intact[n] for n in self._masters if n != node) >= self._majority
 
-    # ---- what is answered
+    # ---- replies
 
-    def judge(self, step: Step, came: Came) -> Breach | None:
-        """Take note of a step and what came of it; the sentence that this breaks."""
+    def judge(self, step: Step, came: StepResult) -> Violation | None:
+        """Record a step and its result, and return the violation, if any."""
         breach = self._judge(step, came)
         return None if self._lost and breach is not None and breach.rules[0] is not rules.QUORUM else breach
 
-    def _judge(self, step: Step, came: Came) -> Breach | None:
+    def _judge(self, step: Step, came: StepResult) -> Violation | None:
         match step:
             case Put(name, content):
                 return self._change((name, content), came.ended)
@@ -142,13 +140,13 @@ class Ghost:
         return None
 
     def prepare(self, step: Step) -> None:
-        """What a step does to the nodes, whatever comes of it."""
+        """Apply a step's effect on the nodes."""
         match step:
             case Fail(node, at) | Crash(node, at):
                 self._leave(node, now=at == "now", crashes=isinstance(step, Crash))
             case Reconnect(node):
                 self.presence[node] = Presence.THERE
-                self._missed[node] = False  # from now on it may be brought into step at any time
+                self._missed[node] = False  # it may now catch up at any time
             case Replace(node):
                 self._leave(node, now=True, crashes=True)
                 self._lost |= not self.can_lose(node)
@@ -165,38 +163,38 @@ class Ghost:
         self._settled = [False] * len(self.presence)
         self._crashed |= crashes
 
-    def _change(self, change: Change, ended: str) -> Breach | None:
+    def _change(self, change: Change, ended: str) -> Violation | None:
         self._settled = [False] * len(self.presence)
         self._fates[change] = ended
         if ended == "acknowledged":
             if not self.may_serve:
-                return Breach((rules.QUORUM,), "not acknowledged: no majority of the masters is there", ended)
+                return Violation((rules.QUORUM,), "not acknowledged: no majority of the masters is up", ended)
             if self._contents.change(change, acknowledged=True):
                 self._missed[:] = [it is Presence.AWAY for it in self.presence]
             return None
         if ended == "unknown":
             self._contents.change(change, acknowledged=False)
         if self.must_serve:
-            return Breach(
-                (rules.CHANGES_GO_ON, *self._belief()), "acknowledged: a majority is there and in step", ended
+            return Violation(
+                (rules.CHANGES_GO_ON, *self._belief()), "acknowledged: a majority is up and in sync", ended
             )
         return None
 
     def _belief(self) -> tuple[Rule, ...]:
-        """What else is broken where nodes are taken to be in step because the implementation said so."""
+        """Return the rule that is also violated if the nodes were in sync only by the cluster's own report."""
         return (rules.DECLARED,) if any(self._believed) else ()
 
-    def _read(self, name: str, came: Came) -> Breach | None:
+    def _read(self, name: str, came: StepResult) -> Violation | None:
         if came.ended == "refused":
             if self.must_serve:
-                expected = f"{self._expected(name)}: a majority is there and in step"
-                return Breach((rules.READS_GO_ON, *self._belief()), expected, came.ended)
+                expected = f"{self._expected(name)}: a majority is up and in sync"
+                return Violation((rules.READS_GO_ON, *self._belief()), expected, came.ended)
             return None
         content = came.content if isinstance(came.content, str) else None
         if self._strict and not self.may_serve:
-            return Breach((rules.QUORUM,), "refused: no majority of the masters is there", _quoted(content))
+            return Violation((rules.QUORUM,), "refused: no majority of the masters is up", _quoted(content))
         if not self._contents.read(name, content):
-            return Breach((*self._why_not((name, content)), *self._belief()), self._expected(name), _quoted(content))
+            return Violation((*self._why_not((name, content)), *self._belief()), self._expected(name), _quoted(content))
         return None
 
     def _expected(self, name: str) -> str:
@@ -204,9 +202,9 @@ class Ghost:
         return " or ".join(map(_quoted, sorted(contents, key=lambda it: (it is not None, it or ""))))
 
     def _why_not(self, read: Change) -> tuple[Rule, ...]:
-        """Which sentence a content breaks that the file cannot have."""
+        """Return the rules that an impossible read violates."""
         lost, fate = rules.SURVIVES if self._crashed else rules.CURRENT, self._fates.get(read)
-        if read[1] is None:  # no file: that may be an old state, or a change that was not to be
+        if read[1] is None:  # no file: an old state, or a refused removal
             return (lost, rules.RETRIED) if fate == "refused" else (lost,)
         match fate:
             case None:
@@ -218,24 +216,26 @@ class Ghost:
             case _:
                 return (lost,)
 
-    def _resync(self, ended: str) -> Breach | None:
+    def _resync(self, ended: str) -> Violation | None:
         if ended == "done" and self.may_recover:
             for n, presence in enumerate(self.presence):
                 self._sound[n] |= presence is Presence.THERE
                 self._intact[n] |= presence is Presence.THERE
                 self._settled[n] = presence is Presence.THERE
         if ended == "refused" and self.may_recover:
-            return Breach((rules.ENDS_WELL,), "done: a majority of the masters is there", ended)
+            return Violation((rules.ENDS_WELL,), "done: a majority of the masters is up", ended)
         return None
 
-    def _status(self, shown: list[str]) -> Breach | None:
+    def _status(self, shown: list[str]) -> Violation | None:
         for n, (presence, said) in enumerate(zip(self.presence, shown, strict=True)):
             if said == "synchronized" and self._missed[n]:
-                return Breach((rules.DECLARED,), f"node {n} not synchronized: it is away, and missed a change", said, n)
+                return Violation(
+                    (rules.DECLARED,), f"node {n} not synchronized: it is down and missed a change", said, n
+                )
             if said == "synchronized" and self._empty[n]:
-                return Breach((rules.DECLARED,), f"node {n} not synchronized: its media are new, and empty", said, n)
+                return Violation((rules.DECLARED,), f"node {n} not synchronized: its media are new and empty", said, n)
             if said != "synchronized" and self._settled[n]:
-                return Breach((rules.ENDS_WELL,), f"node {n} synchronized: it has just been resynchronized", said, n)
+                return Violation((rules.ENDS_WELL,), f"node {n} synchronized: it has just been resynchronized", said, n)
             if said == "synchronized" and presence is Presence.THERE and not self._sound[n]:
                 self._sound[n] = self._believed[n] = self._intact[n] = True
         return None
@@ -243,3 +243,8 @@ class Ghost:
 
 def _quoted(content: str | None) -> str:
     return "no file" if content is None else f"'{content}'"
+
+
+# Released names.
+Ghost = ScenarioChecker
+Breach = Violation

@@ -1,4 +1,4 @@
-"""What an implementation with these repairs would say of an operation: every call, and how it ends."""
+"""Predict the calls and the result of an operation under a given set of repairs."""
 
 from typing import Any, Final, NamedTuple, Self
 
@@ -6,7 +6,7 @@ import msgspec
 from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.messages import ASKED, AskedCall, Done
-from hammer2_oracle.conform.operation_case import MOST_LOST, NOTHING, Performance, world_of
+from hammer2_oracle.conform.operation_case import MOST_LOST, NOTHING, OperationCase, world_of
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged, Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay
@@ -16,22 +16,22 @@ SWITCHES: Final = frozenset(Semantics._fields)
 
 
 class Said(NamedTuple):
-    """All that is said by one who is asked to perform an operation."""
+    """The calls and the result of one operation."""
 
     calls: list[AskedCall]
     done: Done | None
-    """None: it did not come to an end."""
+    """None if the operation did not finish."""
 
 
 def as_said(calls: list[AskedCall], done: Done) -> Said:
-    """As the reference writes it: nothing instead of what is empty, and what was freed in order."""
+    """Normalize a reply: omit empty fields and sort the freed clusters."""
     parts = {name: getattr(done.state, name) or UNSET for name in done.state.__struct_fields__}
     parts["freed"] = sorted(done.state.freed or ()) or UNSET
     return Said(calls, Done(done.outcome, done.result, records.State(**parts)))
 
 
 def likeness(one: Said, other: Said) -> float:
-    """How far the two say the same: 1 is to the end."""
+    """Return the share of calls that match before the first difference. 1 means identical."""
     if one == other:
         return 1.0
     longer = max(len(one.calls), len(other.calls))
@@ -44,41 +44,41 @@ def likeness(one: Said, other: Said) -> float:
 
 
 class Watched(Semantics):
-    """Semantics that keeps which of its switches were asked for."""
+    """Semantics that record which repairs were consulted."""
 
     read: set[str]
 
     def __new__(cls, *switches: bool) -> Self:
-        """With these switches."""
+        """Create semantics with these repairs."""
         watched = super().__new__(cls, *switches)
         watched.read = set()
         return watched
 
     def __getattribute__(self, name: str) -> Any:  # noqa: ANN401 - any attribute
-        """An attribute; a switch is kept."""
+        """Return an attribute, recording it if it is a repair."""
         if name in SWITCHES:
             self.read.add(name)
         return super().__getattribute__(name)
 
     def __eq__(self, other: object) -> bool:
-        """Equal to none: the contracts that hold for one semantics alone are not looked at."""
+        """Compare by identity, which disables the contracts that apply to one semantics only."""
         return self is other
 
     def __ne__(self, other: object) -> bool:
-        """See __eq__; a tuple has its own."""
+        """Compare by identity, overriding the tuple's method."""
         return self is not other
 
     __hash__ = Semantics.__hash__
 
 
 class Listening(Recorded):
-    """A layer below that answers as ``Below`` does, and keeps what it was asked."""
+    """A chain layer that answers like ``Below`` and records the calls."""
 
     def __init__(self, world: RecordedWorld) -> None:
         super().__init__(world)
         self.said: Final[list[AskedCall]] = []
         self.answered: Final[list[records.AnyCall]] = []
-        """The same with their effects."""
+        """The same calls with their effects."""
         self._lost = 0
 
     def _next(self, call: Any) -> Any:  # noqa: ANN401 - any call
@@ -103,27 +103,27 @@ class Listening(Recorded):
         return call
 
 
-def said_by(semantics: Semantics, performance: Performance) -> Said:
-    """What an implementation with these repairs would say where the layer below does what it does in a performance."""
+def said_by(semantics: Semantics, performance: OperationCase) -> Said:
+    """Predict a port's reply to a test case under some repairs."""
     layer, done = _performed(semantics, performance)
     return Said(layer.said, done)
 
 
-def like(performance: Performance, said: Said) -> tuple[str, ...]:
-    """Whose answer it is: the original's, that of the repaired operations, or nobody's."""
+def like(performance: OperationCase, said: Said) -> tuple[str, ...]:
+    """Return the known semantics that would give this reply."""
     known = {"the original": SEED, "the repaired operations": REPAIRED}
     return tuple(name for name, semantics in known.items() if said_by(semantics, performance) == said)
 
 
-def right_for(semantics: Semantics, performance: Performance) -> Performance | None:
-    """The same question with what these repairs make right of it; None where they come to no end."""
+def right_for(semantics: Semantics, performance: OperationCase) -> OperationCase | None:
+    """Return the test case with the expectations of other repairs, or None if the operation does not finish."""
     layer, done = _performed(semantics, performance)
-    return None if done is None else Performance(performance.question, layer.answered, done)
+    return None if done is None else OperationCase(performance.question, layer.answered, done)
 
 
-def _performed(semantics: Semantics, performance: Performance) -> tuple[Listening, Done | None]:
+def _performed(semantics: Semantics, performance: OperationCase) -> tuple[Listening, Done | None]:
     if not isinstance(semantics, Watched):
-        semantics = Watched(*semantics)  # what others do below may break the contracts, and a port has none
+        semantics = Watched(*semantics)  # these replies may violate contracts, which a port does not have
     question = performance.question
     world = world_of(question.world)
     layer = Listening(world)

@@ -1,4 +1,4 @@
-"""An implementation under test: a process that answers lines with lines, or does whatever else a process may do."""
+"""The process under test: line-based I/O with timeouts, and cleanup."""
 
 import contextlib
 import os
@@ -18,56 +18,48 @@ from hammer2_oracle.conform.messages import PROTOCOL, Introduction, Opening, Sta
 from hammer2_oracle.records.reading import LINE_LIMIT, key_twice
 
 PIECE: Final = 2**18
-"""Bytes that are read or written at a time."""
+"""Bytes to read or write at a time."""
 SHOWN: Final = 60
-"""Bytes of a strange line that are shown."""
+"""Bytes of an unexpected line to show."""
 ENCODE: Final = msgspec.json.Encoder().encode
 STOPPING_SECONDS: Final = 0.02
-"""How often it is looked whether an implementation that was told to stop has ended."""
+"""The polling interval while waiting for the process to exit."""
 LAST_WORDS_SECONDS: Final = 2.0
-"""How long an implementation may take to end when it is told to."""
+"""The time to wait for the exit status after the process closes its output."""
 WATCHDOG: Final = ("/bin/sh", "-c", 'read -r _; kill -s KILL -- "-$0"')
 """Kills a process group when its own input closes, so that the port ends even if this process is killed."""
 
 
-class Misbehaviour(Enum):
-    """What an implementation can do instead of answering."""
+class ProtocolErrorKind(Enum):
+    """The kinds of protocol error."""
 
     NOT_STARTED = "could not be started"
-    VERSION = "speaks another version of the protocol"
-    SILENT = "does not answer"
-    SLOW = "does not come to the end of an answer"
-    DIED = "ended"
-    GARBLED = "says what is no message"
-    WRONG_NUMBER = "answers another question"
-    WRONG_ANSWER = "answers with what is no answer"
-    KEY_TWICE = "says a key twice"
-    TOO_EARLY = "answers before it is asked"
+    VERSION = "uses another protocol version"
+    SILENT = "timed out"
+    SLOW = "timed out in the middle of a reply"
+    DIED = "exited"
+    GARBLED = "sent a malformed message"
+    WRONG_NUMBER = "replied with the wrong run number"
+    WRONG_ANSWER = "sent an invalid reply"
+    KEY_TWICE = "sent a duplicate key"
+    TOO_EARLY = "replied before the request"
 
 
-class Misbehaved(Exception):
-    """An implementation broke the protocol, and has been ended.
+class ProtocolError(Exception):
+    """The implementation broke the protocol and was killed.
 
-    Args:
-        kind: in which way.
-        detail: what was seen.
-        by_many: it did so when many questions were asked at once, and at none of them when it was asked alone.
+    ``by_many`` means that this happened for a batch, and for none of its test cases alone.
     """
 
-    def __init__(self, kind: Misbehaviour, detail: str, *, by_many: bool = False) -> None:
+    def __init__(self, kind: ProtocolErrorKind, detail: str, *, by_many: bool = False) -> None:
         super().__init__(f"{kind.value}: {detail}")
         self.kind, self.detail, self.by_many = kind, detail, by_many
 
 
 class Implementation:
-    """A running implementation. What it writes on standard error passes through.
+    """A running implementation, whose stderr passes through.
 
-    Args:
-        command: the program and its arguments.
-        timeout: seconds of silence after which it counts as silent.
-
-    Raises:
-        Misbehaved: from every method; the process has been ended by then.
+    ``timeout`` is the number of seconds to wait for a line. Any method may kill the process and raise ProtocolError.
     """
 
     def __init__(self, command: Sequence[str], timeout: float) -> None:
@@ -76,16 +68,16 @@ class Implementation:
         self._out = bytearray()
         self._in = bytearray()
         self._owed = 0
-        """Lines that it has been asked for and has not said, as far as is known."""
+        """The number of outstanding replies."""
         self._unasked: bytes | bytearray | None = None
-        """The beginning of a line that nobody had asked for when it came."""
+        """A line that arrived before its request."""
         try:
-            self.process = subprocess.Popen(  # noqa: S603 - what the user has asked for
+            self.process = subprocess.Popen(  # noqa: S603 - the user's command
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, start_new_session=True
             )
         except (OSError, ValueError) as error:
             reason = getattr(error, "strerror", None) or str(error)
-            raise Misbehaved(Misbehaviour.NOT_STARTED, f"{command[0]}: {reason}") from None
+            raise ProtocolError(ProtocolErrorKind.NOT_STARTED, f"{command[0]}: {reason}") from None
         self._watchdog = subprocess.Popen(  # noqa: S603 - a fixed script
             [*WATCHDOG, str(self.process.pid)],
             stdin=subprocess.PIPE,
@@ -113,14 +105,14 @@ class Implementation:
         try:
             introduction = msgspec.json.decode(line, type=Started).started
             if (key := key_twice(line)) is not None:
-                raise self.misbehaved(Misbehaviour.KEY_TWICE, f"{key!r} in {shown(line)}")
+                raise self.misbehaved(ProtocolErrorKind.KEY_TWICE, f"{key!r} in {shown(line)}")
             return self._checked(introduction)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            raise self.misbehaved(Misbehaviour.GARBLED, f"{shown(line)} is no introduction: {error}") from None
+            raise self.misbehaved(ProtocolErrorKind.GARBLED, f"{shown(line)} is not a handshake: {error}") from None
 
     def _checked(self, introduction: Introduction) -> Introduction:
         if introduction.protocol != PROTOCOL:
-            raise self.misbehaved(Misbehaviour.VERSION, f"{introduction.protocol}, expected {PROTOCOL}")
+            raise self.misbehaved(ProtocolErrorKind.VERSION, f"{introduction.protocol}, expected {PROTOCOL}")
         return introduction
 
     def __enter__(self) -> Self:
@@ -131,40 +123,40 @@ class Implementation:
     ) -> None:
         self.end()
 
-    # ---- lines
+    # ---- input and output
 
     def send(self, message: msgspec.Struct) -> None:
-        """Send a message; what does not fit into the pipe leaves while answers are waited for."""
+        """Queue a message. Bytes that do not fit into the pipe are written while waiting for replies."""
         if not isinstance(message, Start):
             self._notice_what_is_unasked()
-        self._owed += 1  # whatever is sent is answered by one line
+        self._owed += 1  # each message gets one line in reply
         self._out += ENCODE(message)
         self._out += b"\n"
         self._write()
 
     def _notice_what_is_unasked(self) -> None:
-        """What is there before it is asked for is no answer, whatever number it bears."""
+        """Detect a reply that precedes its request, whatever its run number."""
         with contextlib.suppress(BlockingIOError):
             self._in += os.read(self._stdout, PIECE)
         if self._unasked is None and self._in.count(b"\n") > self._owed:
             self._unasked = self._in.split(b"\n")[self._owed]
 
     def receive(self) -> bytes:
-        """The next line that the implementation says, without its end."""
+        """Return the next line, without its line end."""
         if self._unasked is not None:
-            raise self.misbehaved(Misbehaviour.TOO_EARLY, shown(bytes(self._unasked)))
+            raise self.misbehaved(ProtocolErrorKind.TOO_EARLY, shown(bytes(self._unasked)))
         searched, heard = 0, bool(self._in)
         deadline = time.monotonic() + self.timeout
         while (end := self._in.find(b"\n", searched)) < 0:
             searched = len(self._in)
             if searched > LINE_LIMIT:
-                raise self.misbehaved(Misbehaviour.GARBLED, f"a line of more than {LINE_LIMIT:,} bytes")
+                raise self.misbehaved(ProtocolErrorKind.GARBLED, f"a line of more than {LINE_LIMIT:,} bytes")
             waiting = self._both if self._out else self._answers
             ready = waiting.poll(max(0.0, deadline - time.monotonic()) * 1000)
             if not ready:
-                if self.process.poll() is not None:  # and something that it has started holds the pipe
+                if self.process.poll() is not None:  # a child of the process holds the pipe open
                     raise self._died()
-                raise self.expired(Misbehaviour.SLOW if heard else Misbehaviour.SILENT, "no line")
+                raise self.expired(ProtocolErrorKind.SLOW if heard else ProtocolErrorKind.SILENT, "no line")
             for pipe, _ in ready:
                 if pipe == self._stdout:
                     heard |= self._read()
@@ -197,14 +189,14 @@ class Implementation:
         except BlockingIOError:
             pass
         except BrokenPipeError:
-            self._out.clear()  # it reads no more; what it still says, or its end, is waited for
+            self._out.clear()  # it stopped reading; wait for its output or exit
 
-    # ---- the end
+    # ---- shutdown
 
-    def _died(self) -> Misbehaved:
+    def _died(self) -> ProtocolError:
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(LAST_WORDS_SECONDS)
-        return self.misbehaved(Misbehaviour.DIED, self._how_it_ended())
+        return self.misbehaved(ProtocolErrorKind.DIED, self._how_it_ended())
 
     def _how_it_ended(self) -> str:
         status = self.process.poll()
@@ -215,18 +207,18 @@ class Implementation:
             return f"killed by {names.get(-status, f'signal {-status}')}"
         return f"exit status {status}"
 
-    def misbehaved(self, kind: Misbehaviour, detail: str) -> Misbehaved:
-        """End the process, and say why."""
+    def misbehaved(self, kind: ProtocolErrorKind, detail: str) -> ProtocolError:
+        """Kill the process, and return the exception to raise."""
         self.end()
-        return Misbehaved(kind, detail)
+        return ProtocolError(kind, detail)
 
-    def expired(self, kind: Misbehaviour, missing: str) -> Misbehaved:
+    def expired(self, kind: ProtocolErrorKind, missing: str) -> ProtocolError:
         """Kill the process after a timeout, and return the exception to raise."""
         self.timed_out = True
         return self.misbehaved(kind, f"{missing} within {self.timeout:g} s")
 
     def stop(self) -> None:
-        """Tell it to stop, and see that it ends as it should, and says no more."""
+        """Send stop, and check that the process exits with status 0 and no further output."""
         self.send(Stop(stop=True))
         deadline = time.monotonic() + self.timeout
         while self.process.poll() is None:
@@ -234,23 +226,23 @@ class Implementation:
                 self._pipes[0].close()
             left = deadline - time.monotonic()
             if left <= 0:
-                detail = f"told to stop, it runs on after {self.timeout:g} s"
-                raise self.misbehaved(Misbehaviour.SILENT, detail)
+                detail = f"still running {self.timeout:g} s after stop"
+                raise self.misbehaved(ProtocolErrorKind.SILENT, detail)
             waiting = self._both if self._out else self._answers
             for pipe, _ in waiting.poll(min(left, STOPPING_SECONDS) * 1000):
                 if pipe == self._stdin:
                     self._write()
                 elif not self._drain():
-                    time.sleep(STOPPING_SECONDS)  # it has closed its output, and ends
+                    time.sleep(STOPPING_SECONDS)  # it closed its output and is exiting
         self._drain()
         if self.process.returncode:
-            raise self.misbehaved(Misbehaviour.DIED, f"told to stop: {self._how_it_ended()}")
+            raise self.misbehaved(ProtocolErrorKind.DIED, f"after stop: {self._how_it_ended()}")
         if self._in:
-            raise self.misbehaved(Misbehaviour.GARBLED, f"after its last answer: {shown(bytes(self._in[:PIECE]))}")
+            raise self.misbehaved(ProtocolErrorKind.GARBLED, f"after its last reply: {shown(bytes(self._in[:PIECE]))}")
         self.end()
 
     def _drain(self) -> bool:
-        """Take what it says now, as far as it is shown. Returns whether it may say more."""
+        """Read pending output, keeping only the part to show. Return whether more may follow."""
         try:
             piece = os.read(self._stdout, PIECE)  # only once: a port may write without end
         except BlockingIOError:
@@ -260,7 +252,7 @@ class Implementation:
         return bool(piece)
 
     def end(self) -> None:
-        """End the process and whatever it has started, at once."""
+        """Kill the process group."""
         if self._pipes[1].closed:  # ended before, so its id may belong to another process by now
             return
         with contextlib.suppress(ProcessLookupError, PermissionError):
@@ -274,5 +266,10 @@ class Implementation:
 
 
 def shown(line: bytes) -> str:
-    """The beginning of a line that nobody expected."""
+    """Return the escaped start of an unexpected line."""
     return repr(line[:SHOWN])[1:] + ("..." if len(line) > SHOWN else "")
+
+
+# Released names.
+Misbehaved = ProtocolError
+Misbehaviour = ProtocolErrorKind

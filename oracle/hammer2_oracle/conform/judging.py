@@ -1,4 +1,4 @@
-"""What a reply means: does it agree with what the implementation claims, and if not, whom does it agree with?"""
+"""Compare replies with the reference, count the results, and infer a port's repairs."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -10,7 +10,7 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.conform.campaigns import size
 from hammer2_oracle.conform.examination import Failed, Reply, Skipped
-from hammer2_oracle.conform.implementation import Misbehaved
+from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.messages import Answer, answer
 from hammer2_oracle.decision.rules import broken, rules
 from hammer2_spec.configuration import Configuration, Outcome, Verdict
@@ -19,38 +19,38 @@ from hammer2_spec.semantics import BASES, REPAIRED, RESOLVE_REPAIRS, SEED, Seman
 DECISION_REPAIRS: Final = (*RESOLVE_REPAIRS, "counted_masters")
 
 
-class Standing(Enum):
-    """What a reply is, in words that follow a number."""
+class CaseResult(Enum):
+    """The result of a test case. Each value reads well after a count."""
 
     AGREES = "agreed"
     DIFFERS = "differed"
     UNDEFINED = "undefined in the original"
-    """An assertion of the original fires here: nothing that an implementation does instead is wrong."""
+    """The original asserts on this input, so any behaviour is accepted."""
     SKIPPED = "skipped"
     FAILED = "failed"
     MISBEHAVED = "broke the protocol"
 
 
-GOOD: Final = (Standing.AGREES, Standing.UNDEFINED, Standing.SKIPPED)
+GOOD: Final = (CaseResult.AGREES, CaseResult.UNDEFINED, CaseResult.SKIPPED)
 
 NOBODY: Final = "nobody known"
-"""Whose answers those are that no semantics gives."""
+"""The label for answers that match no known semantics."""
 
 INTRODUCTION: Final = "introduction"
-"""What comes before the first campaign."""
+"""The name of the phase before the first campaign."""
 
 
 class Judgement(NamedTuple):
-    """A question, and what came of it."""
+    """A call of resolve and its result."""
 
     configuration: Configuration
     expected: Verdict
     reply: Reply
-    standing: Standing
+    standing: CaseResult
 
     @property
     def fields(self) -> Iterator[tuple[str, object, object]]:
-        """The fields that differ, as they are written on the wire: expected, and got."""
+        """The name, expected value and actual value of each differing field, in wire format."""
         if isinstance(self.reply, Answer):
             right = answer(self.expected)
             for name, key in zip(Verdict._fields, Answer.__struct_fields__, strict=True):
@@ -59,7 +59,7 @@ class Judgement(NamedTuple):
 
     @property
     def like(self) -> tuple[str, ...]:
-        """Whose answer it is instead: the original's, the repaired decision's, or nobody's."""
+        """The known semantics that would give this answer."""
         if not isinstance(self.reply, Answer):
             return ()
         known = {"the original": SEED, "the repaired decision": REPAIRED}
@@ -68,70 +68,70 @@ class Judgement(NamedTuple):
 
     @property
     def size(self) -> tuple[object, ...]:
-        """That of the cluster."""
+        """The sort key of the cluster."""
         return size(self.configuration)
 
     @property
     def kind(self) -> tuple[object, ...]:
-        """How it goes wrong: the fields that differ, and the first sentence that is broken; or what it did instead."""
+        """The failure class: the differing fields and first violated property, or the protocol error."""
         if not isinstance(self.reply, Answer):
             return self.standing, getattr(self.reply, "kind", None)
         sentences = broken(self.configuration, self.expected, self.reply.verdict)
         return self.standing, *(name for name, _, _ in self.fields), *(it.sentence for it in sentences[:1])
 
     def rules(self, semantics: Semantics) -> Iterator[str]:
-        """Which rules decide it, if an answer differs."""
+        """Yield the explanation of a differing answer."""
         if isinstance(self.reply, Answer):
             yield from rules(self.configuration, semantics, [name for name, _, _ in self.fields], self.reply.verdict)
 
 
 def asserts(configuration: Configuration, semantics: Semantics) -> bool:
-    """Whether an assertion fires."""
+    """Return whether an assertion of the original fails."""
     return resolve(*configuration, semantics).outcome is not Outcome.OK
 
 
 def judge(configuration: Configuration, reply: Reply, semantics: Semantics) -> Judgement:
-    """Judge a reply by the semantics that the implementation claims to have."""
+    """Compare a reply with the reference."""
     expected = resolve(*configuration, semantics)
     return Judgement(configuration, expected, reply, _standing(expected, reply))
 
 
-def _standing(expected: Verdict, reply: Reply) -> Standing:
+def _standing(expected: Verdict, reply: Reply) -> CaseResult:
     if isinstance(reply, Skipped):
-        return Standing.SKIPPED
+        return CaseResult.SKIPPED
     if isinstance(reply, Answer) and reply.verdict == expected:
-        return Standing.AGREES
-    if isinstance(reply, Misbehaved) and reply.by_many:
-        return Standing.MISBEHAVED
+        return CaseResult.AGREES
+    if isinstance(reply, ProtocolError) and reply.by_many:
+        return CaseResult.MISBEHAVED
     if expected.outcome is not Outcome.OK:
-        return Standing.UNDEFINED
+        return CaseResult.UNDEFINED
     if isinstance(reply, Failed):
-        return Standing.FAILED
-    return Standing.MISBEHAVED if isinstance(reply, Misbehaved) else Standing.DIFFERS
+        return CaseResult.FAILED
+    return CaseResult.MISBEHAVED if isinstance(reply, ProtocolError) else CaseResult.DIFFERS
 
 
 class Judged(Protocol):
-    """What came of a question, whatever it was."""
+    """The result of any kind of test case."""
 
     @property
     def reply(self) -> object:
-        """What was said, or happened instead."""
+        """The reply, or the protocol error."""
 
     @property
-    def standing(self) -> Standing:
-        """What that is."""
+    def standing(self) -> CaseResult:
+        """The result."""
 
     @property
     def like(self) -> tuple[str, ...] | None:
-        """Whose answer it is, if it differs; None where nobody asks that."""
+        """The known semantics that would give this answer, or None if that does not apply."""
 
     @property
     def kind(self) -> tuple[object, ...]:
-        """How it goes wrong: of those that do so alike the smallest is kept."""
+        """The failure class. The smallest case of each class is kept."""
 
     @property
     def size(self) -> tuple[object, ...]:
-        """By which they are compared, and come in order."""
+        """The sort key."""
 
 
 J = TypeVar("J", bound=Judged)
@@ -139,42 +139,42 @@ J = TypeVar("J", bound=Judged)
 
 @dataclass
 class Tally(Generic[J]):
-    """What came of all questions so far."""
+    """The results so far."""
 
-    campaigns: dict[str, Counter[Standing]] = field(default_factory=dict)
-    """What came of each campaign, in the order in which they began."""
+    campaigns: dict[str, Counter[CaseResult]] = field(default_factory=dict)
+    """The counts of each campaign, in order."""
     not_asked: int = 0
-    """Questions on which the original asserts, which an implementation that dies of one is spared."""
+    """Cases left out because the original asserts on them and the implementation would exit."""
     reasons: Counter[str] = field(default_factory=Counter)
-    """Of what was skipped."""
+    """The reasons for skipped cases."""
     like: Counter[str] = field(default_factory=Counter)
-    """Whose answers those are that differ."""
+    """The number of differing answers that match each known semantics."""
     kinds: Counter[tuple[object, ...]] = field(default_factory=Counter)
-    """How many are not good, of each kind."""
+    """The number of failures in each class."""
     kept: int = 20
-    """Kinds of decisions, of operations and of scenarios each, of which an example is kept."""
+    """The number of classes to keep an example of, separately for decisions, operations and scenarios."""
 
     def __post_init__(self) -> None:
-        """Begin."""
+        """Start the first phase."""
         self._smallest = dict[tuple[object, ...], J]()
         self.begin(INTRODUCTION)
 
     def begin(self, campaign: str) -> None:
-        """Count under this name from now on."""
+        """Count the following results under a campaign."""
         self._now = self.campaigns.setdefault(campaign, Counter())
 
     def note(self, judgement: J) -> None:
-        """Count it, and keep it if it is bad and the smallest of its kind."""
+        """Count a result, and keep it if it is the smallest failure of its class."""
         self.count(judgement.standing)
         if isinstance(judgement.reply, Skipped):
             self.reasons[judgement.reply.reason] += 1
-        if judgement.standing is Standing.DIFFERS and judgement.like is not None:
+        if judgement.standing is CaseResult.DIFFERS and judgement.like is not None:
             self.like[" and ".join(judgement.like) or NOBODY] += 1
         if judgement.standing not in GOOD:
             self.kinds[self.keep(judgement)] += 1
 
     def keep(self, judgement: J) -> tuple[object, ...]:
-        """Keep it if it is smaller than what is kept of its kind, or the first and there is room. Returns the kind."""
+        """Keep a failure if it is the smallest of its class, within the limit of classes. Return the class."""
         kind = judgement.kind
         if kind in self._smallest:
             wanted = judgement.size < self._smallest[kind].size
@@ -186,37 +186,37 @@ class Tally(Generic[J]):
 
     @property
     def first(self) -> list[J]:
-        """The smallest of each kind, smaller ones first."""
+        """The smallest failure of each class, smallest first."""
         return sorted(self._smallest.values(), key=lambda it: it.size)
 
     def more_like(self, judgement: J) -> int:
-        """How many others went wrong in the same way."""
+        """Return the number of other failures in the same class."""
         return self.kinds[judgement.kind] - 1
 
-    def count(self, standing: Standing) -> None:
-        """Count one of these."""
+    def count(self, standing: CaseResult) -> None:
+        """Count one result."""
         self._now[standing] += 1
 
     @property
-    def counts(self) -> Counter[Standing]:
-        """What came of all campaigns."""
+    def counts(self) -> Counter[CaseResult]:
+        """The totals over all campaigns."""
         return sum(self.campaigns.values(), Counter())
 
     @property
     def bad(self) -> int:
-        """How many are not good."""
+        """The number of failures."""
         return bad(self.counts)
 
 
-def bad(counts: Counter[Standing]) -> int:
-    """How many are not good."""
+def bad(counts: Counter[CaseResult]) -> int:
+    """Return the number of failures."""
     return sum(count for standing, count in counts.items() if standing not in GOOD)
 
 
 def inferred(asked: Sequence[tuple[Configuration, Reply]]) -> tuple[Semantics, int]:
-    """The semantics of the decision that fits the answers best, and how many answers it does not explain.
+    """Return the best-fitting repairs of resolve, and the number of answers that they do not explain.
 
-    Of several that fit alike the one with the fewest repairs.
+    Ties go to the set with the fewest repairs.
     """
     answers = [(configuration, reply.verdict) for configuration, reply in asked if isinstance(reply, Answer)]
     choices = sorted(product([False, True], repeat=len(DECISION_REPAIRS)), key=sum)
@@ -230,7 +230,11 @@ def inferred(asked: Sequence[tuple[Configuration, Reply]]) -> tuple[Semantics, i
 
 
 def described(semantics: Semantics) -> str:
-    """Semantics of the decision in words: what the operations' repairs are plays no part."""
+    """Return the shortest name for the repairs of resolve, ignoring those of the operations."""
     own = {name: getattr(semantics, name) for name in DECISION_REPAIRS}
     alike = [base._replace(**own) for base in BASES.values()]
     return min(map(describe, alike), key=len)
+
+
+# Released name.
+Standing = CaseResult

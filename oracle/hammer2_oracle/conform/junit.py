@@ -1,4 +1,4 @@
-"""The report of an examination as JUnit XML, which CI servers read."""
+"""Write conformance results as JUnit XML."""
 
 from collections.abc import Sequence
 from io import BytesIO
@@ -8,17 +8,17 @@ from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from hammer2_oracle.conform.cluster_report import FAILED, PASSED
 from hammer2_oracle.conform.divergence import AnyDivergence, Divergence, OperationDivergence
-from hammer2_oracle.conform.judging import Standing, bad
+from hammer2_oracle.conform.judging import CaseResult, bad
 from hammer2_oracle.conform.messages import Introduction
 from hammer2_oracle.conform.page import title
-from hammer2_oracle.conform.report import Report, drawn, in_counts
+from hammer2_oracle.conform.report import Report, campaign_title, drawn, in_counts
 from hammer2_oracle.conform.votes import HOLDS, VoteReport
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.words import escaped
 
 
 def write(path: Path, report: Report, divergences: Sequence[AnyDivergence]) -> None:
-    """Write a test case for each campaign, then one for each divergence. Raises OSError."""
+    """Write a test case for each verdict, campaign and divergence. Raise OSError."""
     who = report.introduction
     suite = TestSuite(printable(f"conform {who.name} {who.version}"))
     for name, value in (("semantics", report.described), ("language", who.language)):
@@ -82,15 +82,15 @@ def _campaigns(report: Report) -> list[TestCase]:
             case.result = [Failure(f"{name} {verdict}") if verdict == FAILED else Skipped(verdict)]
         cases.append(case)
     for name, counts in report.tally.campaigns.items():
-        case = TestCase(name, "conform.campaigns")
-        case.system_out = in_counts(counts) or "nothing to judge"
+        case = TestCase(campaign_title(name), "conform.campaigns")
+        case.system_out = in_counts(counts) or "no test cases"
         if bad(counts):
             case.result = [Failure(in_counts(counts), "campaign")]
-        elif counts[Standing.SKIPPED] and not counts[Standing.AGREES]:
+        elif counts[CaseResult.SKIPPED] and not counts[CaseResult.AGREES]:
             case.result = [Skipped(printable("; ".join(report.tally.reasons)))]
         cases.append(case)
     if report.stopped:
-        case = TestCase("everything that was planned is asked", "conform.campaigns")
+        case = TestCase("the test is complete", "conform.campaigns")
         case.result = [Error(printable(report.stopped), "stopped")]
         cases.append(case)
     return cases

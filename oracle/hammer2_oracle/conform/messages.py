@@ -1,8 +1,7 @@
-"""The protocol of ``conform``: one JSON object a line, asked on standard input, answered on standard output.
+"""The ``conform`` protocol: one JSON object per line, with requests on stdin and replies on stdout.
 
-The oracle never says what it expects. Each run carries a number that the answer repeats, and each answer has exactly
-one of result, call, skipped and error. Runs are answered in the order in which they were asked; several may be under
-way.
+Requests never contain the expected answer. Each has a run number, which its reply repeats. Several requests may be in
+flight. Replies come in request order, except in the concurrent test.
 """
 
 import functools
@@ -29,7 +28,7 @@ from hammer2_spec.configuration import ABSENT, Configuration, Slot, Verdict
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 
 PROTOCOL: Final = 1
-"""The version; another one is refused at the start."""
+"""The protocol version. Any other is rejected in the handshake."""
 
 Text: TypeAlias = Annotated[str, Meta(max_length=1_000)]
 Reason: TypeAlias = Annotated[str, Meta(pattern=r"\S", max_length=1_000)]
@@ -37,27 +36,27 @@ Number: TypeAlias = Annotated[int, Meta(ge=0)]
 
 
 class Message(Struct, omit_defaults=True, forbid_unknown_fields=True):
-    """Strict, and absent fields stay absent."""
+    """A message that rejects unknown fields and omits defaults."""
 
 
-# ---- what the oracle says
+# ---- requests
 
 
 class Opening(Message):
-    """The first thing that an implementation is told."""
+    """The oracle's half of the handshake."""
 
     protocol: Literal[1]
     oracle: Annotated[Text, Meta(description="name and version of the oracle")]
 
 
 class Start(Message):
-    """Say who you are: answered by Started."""
+    """Start the handshake. The reply is Started."""
 
     start: Opening
 
 
 class Question(Message):
-    """One cluster, on which resolve is to be called, written as in a resolve vector."""
+    """The input of one call of resolve, as in a resolve vector."""
 
     m: Annotated[Annotated[int, Meta(ge=0, le=NMASTERS_MAX)] | None, Meta(description="pfs_nmasters, null: no PFS")]
     f: Annotated[U32, Meta(description="cluster flags before")]
@@ -66,13 +65,13 @@ class Question(Message):
 
     @property
     def configuration(self) -> Configuration:
-        """The question as the decision takes it."""
+        """The arguments of resolve."""
         slots = tuple([ABSENT if member is None else Slot(True, *member) for member in self.s])
         return Configuration(slots, self.m, focus_read(self.p), self.f)
 
 
 class RunResolve(Message):
-    """Decide these clusters, each on its own."""
+    """Call resolve on each of these clusters independently."""
 
     run: Number
     resolve: list[Question]
@@ -93,17 +92,17 @@ class RunCollect(Message):
 
 
 class GivenWorld(Message):
-    """All that there is before an operation, written as in an operation trace, but for clusters that are gone."""
+    """The state before an operation, as in an operation trace but without freed clusters."""
 
     pmps: list[records.PfsRecord]
     inodes: list[records.InodeRecord]
-    chains: Annotated[list[records.ChainRecord], Meta(description="a chain's number is its place; new ones follow")]
+    chains: Annotated[list[records.ChainRecord], Meta(description="indexed by chain number; new chains are appended")]
     clusters: dict[records.Id, records.ClusterRecord]
     next_cluster: Annotated[records.Id, Meta(description="the number of the next cluster that is allocated")]
 
 
 class OperationQuestion(Message):
-    """An operation that is to be performed, its name and arguments as in an operation trace."""
+    """An operation and its arguments, as in an operation trace."""
 
     op: Annotated[str, Meta(max_length=100)]
     args: dict[str, Any]
@@ -111,27 +110,27 @@ class OperationQuestion(Message):
 
 
 class RunOperation(Message):
-    """Perform this, calling the layers below over the wire: answered by Answered, with call until it has ended."""
+    """Perform an operation. The replies are Answered: one for each chain-layer call, then the result."""
 
     run: Number
     operation: OperationQuestion
 
 
 class Effects(Message):
-    """The answer to a call: what it changes and returns, as the fx of a call in an operation trace."""
+    """The effects and return value of a chain-layer call, as in an operation trace."""
 
     run: Number
     fx: Annotated[
         dict[str, Any],
         Meta(
-            description="nothing, or what this call has as fx in operation-trace.schema.json: new, a list of chains;"
-            " set, a list of [chain, field, value]; data, a list of [chain, data]; and what it returns"
+            description="empty, or the fx of this call as in operation-trace.schema.json: new, a list of chains;"
+            " set, a list of [chain, field, value]; data, a list of [chain, data]; and the return value"
         ),
     ]
 
 
 class ScenarioQuestion(Message):
-    """A cluster to begin with: every node is there, all are in step, and there is no file."""
+    """The initial cluster of a scenario: all nodes up and in sync, and no files."""
 
     nodes: Annotated[
         list[Literal["master", "slave"]], Meta(min_length=1, max_length=MAXCLUSTER, description="masters first")
@@ -139,7 +138,7 @@ class ScenarioQuestion(Message):
     pfs_nmasters: Annotated[int, Meta(ge=1, le=MAXCLUSTER, description="at least as many as there are masters")]
 
     def __post_init__(self) -> None:
-        """Look at what single fields cannot say. Raises ValueError."""
+        """Validate the number and order of the masters. Raise ValueError."""
         if not 1 <= self.masters <= self.pfs_nmasters:
             raise ValueError("Expected 1 to `pfs_nmasters` masters")
         if "slave" in self.nodes[: self.masters]:
@@ -147,12 +146,12 @@ class ScenarioQuestion(Message):
 
     @property
     def masters(self) -> int:
-        """How many there are."""
+        """The number of masters."""
         return self.nodes.count("master")
 
 
 class RunScenario(Message):
-    """Begin anew with this cluster, whatever was before: answered by Stepped, done."""
+    """Discard any previous state and start a scenario. The reply is Stepped, and ends as done."""
 
     run: Number
     scenario: ScenarioQuestion
@@ -162,8 +161,8 @@ Node: TypeAlias = Annotated[int, Meta(ge=0, lt=MAXCLUSTER)]
 When: TypeAlias = Annotated[
     Literal["now", "flush", "resync"],
     Meta(
-        description="at once; or later, in the middle of something: when the node next has a change in its memory that "
-        "is not on its media yet; when it is next being resynchronized"
+        description="now: immediately; flush: when the node next has an unflushed change; "
+        "resync: during its next resynchronization"
     ),
 ]
 
@@ -175,7 +174,7 @@ Client: TypeAlias = Annotated[
 
 
 class Put(Message, tag_field="do", tag="put"):
-    """Let a file have this content, whatever it had: acknowledged, refused or unknown."""
+    """Set a file's content. Ends as acknowledged, refused or unknown."""
 
     name: Text
     content: Text
@@ -183,51 +182,51 @@ class Put(Message, tag_field="do", tag="put"):
 
 
 class Remove(Message, tag_field="do", tag="remove"):
-    """Let there be no such file: acknowledged too if there is none."""
+    """Remove a file, if it exists. Ends as acknowledged, refused or unknown."""
 
     name: Text
     client: Client = 0
 
 
 class Get(Message, tag_field="do", tag="get"):
-    """Read a file, hard: read, or refused."""
+    """Read a file's current content. Ends as read or refused."""
 
     name: Text
     client: Client = 0
 
 
 class Fail(Message, tag_field="do", tag="fail"):
-    """A node goes away, and keeps its media: done."""
+    """Disconnect a node, which keeps its media. Ends as done."""
 
     node: Node
     at: When = "now"
 
 
 class Crash(Message, tag_field="do", tag="crash"):
-    """A node goes away, with all that is in its memory: done."""
+    """Crash a node, which loses its memory. Ends as done."""
 
     node: Node
     at: When = "now"
 
 
 class Reconnect(Message, tag_field="do", tag="reconnect"):
-    """A node that went away, or was going to, is there and stays: done."""
+    """Bring a node back, and cancel its pending fault. Ends as done."""
 
     node: Node
 
 
 class Replace(Message, tag_field="do", tag="replace"):
-    """The media of a node are lost, and the node is there with empty ones: done. Of those that declare replace."""
+    """Restart a node with empty media. Needs the capability replace. Ends as done."""
 
     node: Node
 
 
 class Resync(Message, tag_field="do", tag="resync"):
-    """Bring all nodes that are there into step, and wait for it: done, or refused."""
+    """Wait until all reachable nodes are in sync. Ends as done or refused."""
 
 
 class Status(Message, tag_field="do", tag="status"):
-    """Say what is known of each node: shown."""
+    """Report the state of each node. Ends as shown."""
 
 
 class Partition(Message, tag_field="do", tag="partition"):
@@ -258,33 +257,33 @@ NemesisStep: TypeAlias = Crash | Reconnect | Partition | Heal | Pause | Resume
 
 
 class RunStep(Message):
-    """Do this in the scenario that has begun: answered by Stepped."""
+    """Perform a step of the current scenario. The reply is Stepped."""
 
     run: Number
     step: Step | NemesisStep
 
 
 class Stop(Message):
-    """End, with exit status 0."""
+    """Exit with status 0."""
 
     stop: Literal[True]
 
 
-# ---- what an implementation says
+# ---- replies
 
 
 Capability: TypeAlias = Literal["clients", "replace", "concurrent", "partition", "pause"]
 
 
 class Introduction(Message):
-    """Who is speaking, and what it claims to do."""
+    """The implementation's identity and features."""
 
     protocol: int
     name: Text
     language: Text
     version: Text
     parts: Annotated[list[Literal["resolve", "operations", "scenarios", "check", "collect"]], Meta(min_length=1)]
-    semantics: Annotated[Text, Meta(description="seed, repaired, +NAME,.. or -NAME,..: what of the original is mended")]
+    semantics: Annotated[Text, Meta(description="seed, repaired, +NAME,.. or -NAME,..: the repairs that it has")]
     capabilities: Annotated[
         list[Capability],
         Meta(description="optional steps that a cluster supports; partition and pause need concurrent"),
@@ -292,13 +291,13 @@ class Introduction(Message):
 
 
 class Started(Message):
-    """The answer to Start."""
+    """The reply to Start."""
 
     started: Introduction
 
 
 class Answer(Message):
-    """What resolve left behind, written as in a resolve vector."""
+    """The result of resolve, as in a resolve vector."""
 
     o: Annotated[str, Meta(max_length=100, description="outcome: ok, or the name of an assertion: kkassert:L510")]
     F: Annotated[U8 | Foreign | None, Meta(description="focus after")]
@@ -307,22 +306,22 @@ class Answer(Message):
 
     @property
     def verdict(self) -> Verdict | None:
-        """The answer as the decision gives it, None if the decision never gives it."""
+        """The result as a Verdict, or None if its outcome is unknown."""
         return Verdict(OUTCOMES[self.o], focus_read(self.F), self.e, self.g) if self.o in OUTCOMES else None
 
 
 class Done(Message):
-    """How an operation ended, written as in an operation trace."""
+    """The result of an operation, as in an operation trace."""
 
     outcome: Annotated[str, Meta(max_length=100, description="ok, kkassert:L359, panic:.., fault")]
-    result: Annotated[Any, Meta(description="of operations that return something; absent unless the outcome is ok")] = (
-        UNSET
+    result: Annotated[Any, Meta(description="the return value; absent unless the outcome is ok")] = UNSET
+    state: Annotated[records.State, Meta(description="the changed objects")] = msgspec.field(
+        default_factory=records.State
     )
-    state: Annotated[records.State, Meta(description="what has changed")] = msgspec.field(default_factory=records.State)
 
 
-def _asked(call: type[records.Call]) -> Any:  # noqa: ANN401 - a type, to msgspec
-    """A call as it is said: without its effects."""
+def _asked(call: type[records.Call]) -> Any:  # noqa: ANN401 - a msgspec type
+    """Return the wire type of a call, which lacks its effects."""
     fields: list[Any] = [
         (it.name, it.type) if it.required else (it.name, it.type, it.default)
         for it in msgspec.structs.fields(call)
@@ -335,7 +334,7 @@ def _asked(call: type[records.Call]) -> Any:  # noqa: ANN401 - a type, to msgspe
 
 
 ASKED: Final[dict[type[records.AnyCall], Any]] = {call: _asked(call) for call in get_args(records.AnyCall)}
-"""Each call as it is said."""
+"""The wire type of each call."""
 if TYPE_CHECKING:
     AskedCall: TypeAlias = records.AnyCall
 else:
@@ -343,21 +342,21 @@ else:
 
 
 class Answered(Message):
-    """The answer to a run: exactly one of the last four."""
+    """The reply to RunResolve or RunOperation, with exactly one of result, call, skipped and error."""
 
     run: Number
     result: Annotated[
         list[Answer] | Done | UnsetType,
-        Meta(description="of resolve: one for each question, in order; of an operation"),
+        Meta(description="for resolve, one answer for each case in order; or an operation's result"),
     ] = UNSET
     call: Annotated[AskedCall | UnsetType, Meta(description="a call that an operation makes; answered by Effects")] = (
         UNSET
     )
-    skipped: Annotated[Reason | UnsetType, Meta(description="why the implementation does not do this")] = UNSET
-    error: Annotated[Reason | UnsetType, Meta(description="why the implementation could not do this")] = UNSET
+    skipped: Annotated[Reason | UnsetType, Meta(description="why the request is not supported")] = UNSET
+    error: Annotated[Reason | UnsetType, Meta(description="why the request failed")] = UNSET
 
     def __post_init__(self) -> None:
-        """Look at what single fields cannot say. Raises ValueError."""
+        """Require exactly one outcome. Raise ValueError."""
         if sum(part is not UNSET for part in (self.result, self.call, self.skipped, self.error)) != 1:
             raise ValueError("Expected exactly one of `result`, `call`, `skipped` and `error`")
 
@@ -379,49 +378,49 @@ ENDINGS: Final[dict[type[Message], tuple[Ended, ...]]] = {
     Resync: ("done", "refused"),
     Status: ("shown",),
 }
-"""How each step can end."""
+"""The allowed results of each step."""
 
 
-class Came(Message):
-    """What came of a step."""
+class StepResult(Message):
+    """The result of a step."""
 
     ended: Annotated[
         Ended,
         Meta(
-            description="acknowledged: it is durable, and seen from now on; refused: it was not done, and never will "
-            "be; unknown: it may be seen later, or not"
+            description="acknowledged: durable and visible from now on; refused: no effect, now or later; "
+            "unknown: it may take effect later"
         ),
     ]
-    content: Annotated[Text | UnsetType | None, Meta(description="of a file that was read; null: there is none")] = (
-        UNSET
-    )
+    content: Annotated[
+        Text | UnsetType | None, Meta(description="with read: the content, or null if there is no such file")
+    ] = UNSET
     nodes: Annotated[
         list[Literal["synchronized", "behind", "away"]] | UnsetType,
-        Meta(description="of a status that is shown: each node as the cluster knows it"),
+        Meta(description="with shown: the state of each node"),
     ] = UNSET
 
     def __post_init__(self) -> None:
-        """Look at what single fields cannot say. Raises ValueError."""
+        """Require the fields that belong to the result. Raise ValueError."""
         if (self.content is not UNSET) != (self.ended == "read"):
-            raise ValueError("Expected `content` of what was read, and of nothing else")
+            raise ValueError("Expected `content` if and only if `ended` is read")
         if (self.nodes is not UNSET) != (self.ended == "shown"):
-            raise ValueError("Expected `nodes` of what is shown, and of nothing else")
+            raise ValueError("Expected `nodes` if and only if `ended` is shown")
 
 
 class Stepped(Message):
-    """The answer to a scenario, and to each of its steps: exactly one of the last three."""
+    """The reply to RunScenario or RunStep, with exactly one of result, skipped and error."""
 
     run: Number
-    result: Came | UnsetType = UNSET
-    skipped: Annotated[Reason | UnsetType, Meta(description="why the implementation does not do this")] = UNSET
-    error: Annotated[Reason | UnsetType, Meta(description="why the implementation could not do this")] = UNSET
+    result: StepResult | UnsetType = UNSET
+    skipped: Annotated[Reason | UnsetType, Meta(description="why the request is not supported")] = UNSET
+    error: Annotated[Reason | UnsetType, Meta(description="why the request failed")] = UNSET
 
     def __post_init__(self) -> None:
         _require_one_outcome(self)
 
 
 class Voted(Message):
-    """The answer to RunCheck or RunCollect: exactly one of the last three."""
+    """The reply to RunCheck or RunCollect, with exactly one of result, skipped and error."""
 
     run: Number
     result: Annotated[
@@ -444,16 +443,20 @@ MESSAGES: Final = (
     *(Start, RunResolve, RunOperation, Effects, RunScenario, RunStep, RunCheck, RunCollect, Stop),
     *(Started, Answered, Stepped, Voted),
 )
-"""All that is ever said."""
+"""All message types."""
 
 
 def question(configuration: Configuration) -> Question:
-    """A configuration as it is asked."""
+    """Convert a configuration to wire format."""
     slots, pfs_nmasters, prior, flags = configuration
     members: list[Member | None] = [(slot.type, slot.tid, slot.error) if slot.present else None for slot in slots]
     return Question(pfs_nmasters, flags, focus_written(prior), members)
 
 
 def answer(verdict: Verdict) -> Answer:
-    """A verdict as it is answered."""
+    """Convert a verdict to wire format."""
     return Answer(verdict.outcome.text, focus_written(verdict.focus), verdict.error, verdict.flags)
+
+
+# Released name.
+Came = StepResult

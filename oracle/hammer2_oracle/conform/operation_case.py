@@ -10,22 +10,22 @@ from hammer2_oracle.operations.recorded import RecordedWorld
 OK: Final = "ok"
 
 
-class Performance(NamedTuple):
-    """One operation on a given world: what is asked, and what is right."""
+class OperationCase(NamedTuple):
+    """An operation in a given state, with its expected calls and result."""
 
     question: OperationQuestion
     calls: Sequence[records.AnyCall]
-    """The calls that it makes, and what each changes and returns."""
+    """The expected calls with their effects."""
     expected: Done
 
     @property
     def asserts(self) -> bool:
-        """Whether the original comes to no good end here."""
+        """Whether the original asserts or faults here."""
         return self.expected.outcome != OK
 
 
 def world_of(given: GivenWorld) -> RecordedWorld:
-    """The objects of a world."""
+    """Build the objects of an initial state."""
     world = RecordedWorld(records.World(given.pmps, given.inodes, given.chains, []))
     world.become(records.State(clusters=given.clusters))
     world.next_cluster = given.next_cluster
@@ -39,6 +39,10 @@ NOTHING: Final[dict[type[records.AnyCall], dict[str, Any]]] = {
     records.InodeCreate: {"ip": None, "error": 5, "cluster": None},
     records.Uuidgen: {"byte": 0},
 }
-"""What calls are answered that should not be made, where it is not simply that nothing changes."""
+"""The replies to unexpected calls that need a return value."""
 MOST_LOST: Final = 100
-"""Calls that are still answered after the first wrong one."""
+"""The number of calls that are still answered after the first unexpected one."""
+
+
+# Released name.
+Performance = OperationCase

@@ -1,4 +1,4 @@
-"""Which repairs an implementation of the operations has, by what it says when it performs some of them."""
+"""Infer a port's repairs from the way it performs operations."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 from hammer2_oracle.conform import campaigns
 from hammer2_oracle.conform.examination import Examination
 from hammer2_oracle.conform.hypotheses import Said, Watched, as_said, likeness, right_for, said_by
-from hammer2_oracle.conform.implementation import Misbehaved
+from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.messages import AskedCall, Done, GivenWorld, OperationQuestion
-from hammer2_oracle.conform.operation_case import OK, Performance
-from hammer2_oracle.conform.operation_questions import good_days
+from hammer2_oracle.conform.operation_case import OK, OperationCase
+from hammer2_oracle.conform.operation_questions import fault_free_cases
 from hammer2_oracle.conform.operations import Below, OperationJudgement, OperationReply, judged, performances
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.counterexamples import STORED
@@ -23,35 +23,35 @@ from hammer2_spec.semantics import BASES, REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, ClusterFlag, Resolve
 
 PROGRAMS: Final = 400
-"""Programs in worlds, of whose operations those are asked that the original does in another way than the repaired."""
+"""The number of programs to search for operations that the repairs change."""
 ALIKE: Final = 8
-"""So many of each operation at the most: what an implementation has not ported is told by the others."""
+"""The maximum number of such cases for each operation."""
 
 
 class Heard(NamedTuple):
-    """An operation, and what the implementation said of it."""
+    """A test case and the port's reply."""
 
-    performance: Performance
+    performance: OperationCase
     said: Said
 
 
 class Inferred(NamedTuple):
-    """What the answers tell."""
+    """The result of an inference."""
 
     semantics: Semantics
     unexplained: int
-    """Answers that are not those of the semantics."""
+    """The number of answers that the semantics does not explain."""
     untold: tuple[str, ...]
-    """Repairs that make no difference to any answer: they are taken to be as claimed."""
+    """Repairs that affect no answer. They keep their claimed value."""
 
 
 @cache
-def questions() -> tuple[Performance, ...]:
-    """Operations in which repairs show: the stored counterexamples, each of one; decisions; and some of good days."""
+def questions() -> tuple[OperationCase, ...]:
+    """Return the cases that distinguish repairs: stored counterexamples, decisions and fault-free runs."""
     return tuple(_questions())
 
 
-def _questions() -> Iterator[Performance]:
+def _questions() -> Iterator[OperationCase]:
     for line in STORED.read_bytes().splitlines():
         yield from performances(decode(line))
     for configuration in campaigns.smoke():
@@ -60,15 +60,15 @@ def _questions() -> Iterator[Performance]:
         yield decision(unlocked, "lock", how=Resolve.ALWAYS)
     for semantics in (SEED, REPAIRED):
         asked = Counter[str]()
-        for performance in good_days(semantics, PROGRAMS):
+        for performance in fault_free_cases(semantics, PROGRAMS):
             op = performance.question.op
             if asked[op] < ALIKE and said_by(SEED, performance) != said_by(REPAIRED, performance):
                 asked[op] += 1
                 yield performance
 
 
-def decision(configuration: Configuration, op: str = "resolve", **args: int) -> Performance:
-    """The operation resolve on a cluster, or another that decides it."""
+def decision(configuration: Configuration, op: str = "resolve", **args: int) -> OperationCase:
+    """Build the case that applies resolve, or another operation that resolves, to a configuration."""
     slots, pfs_nmasters, prior, flags = configuration
     pmp = None if pfs_nmasters is None else 0
     types = [slot.type if slot.present else 0 for slot in slots] + [0] * (MAXCLUSTER - len(slots))
@@ -83,31 +83,26 @@ def decision(configuration: Configuration, op: str = "resolve", **args: int) -> 
     k = records.ClusterRecord(pmp, 1, flags, len(slots), focus, 0, 0, numbers, [0] * MAXCLUSTER)
     pmps = [] if pfs_nmasters is None else [records.PfsRecord(types, pfs_nmasters)]
     world = GivenWorld(pmps, [records.InodeRecord(False, 0)] * 3, chains, {0: k}, 1)
-    return Performance(OperationQuestion(op, {"cluster": 0, **args}, world), [], Done("ok"))
+    return OperationCase(OperationQuestion(op, {"cluster": 0, **args}, world), [], Done("ok"))
 
 
 def _chain(tid: int, error: int, pmp: int | None) -> records.ChainRecord:
-    """An inode's chain."""
+    """Build the chain of an inode."""
     return records.ChainRecord(BrefType.INODE, 0, 0, 0, 0, 0, 0, tid, 0, 0, 1024, 0, error, None, 0, pmp, 1, 1, None)
 
 
 class Inquiry:
-    """Asks what tells the repairs apart, infers them from the answers, and judges the answers by them.
+    """Runs the distinguishing cases, infers the repairs, and checks the replies against them.
 
-    Args:
-        claimed: what the implementation says that it is.
-        known: repairs of which it is known already that they are as claimed.
+    ``known`` names the repairs whose claimed value is already confirmed.
     """
 
     def __init__(self, claimed: Semantics, known: Sequence[str]) -> None:
         self.claimed, self.known = claimed, known
-        self._replies = list[tuple[Performance, list[AskedCall], OperationReply]]()
+        self._replies = list[tuple[OperationCase, list[AskedCall], OperationReply]]()
 
     def ask(self, examination: Examination) -> None:
-        """Ask all. One that dies where the claimed one comes to no good end is spared that from then on.
-
-        Raises GivenUp.
-        """
+        """Run all cases. Once the port exits on an assertion, leave out other asserting cases. Raise GivenUp."""
         spare = False
         for performance in questions():
             done = said_by(self.claimed, performance).done
@@ -115,20 +110,20 @@ class Inquiry:
             if not (spare and ends_badly):
                 below = Below(performance.calls)
                 reply = examination.perform(performance.question, below)
-                spare |= ends_badly and isinstance(reply, Misbehaved)
+                spare |= ends_badly and isinstance(reply, ProtocolError)
                 self._replies.append((performance, below.said, reply))
 
     def infer(self) -> Inferred:
-        """What the answers tell."""
+        """Infer the repairs from the replies so far."""
         return infer([Heard(it, said) for it, said in self._heard()], self.claimed, self.known)
 
-    def _heard(self) -> Iterator[tuple[Performance, Said]]:
+    def _heard(self) -> Iterator[tuple[OperationCase, Said]]:
         for performance, calls, reply in self._replies:
             if isinstance(reply, Done):
                 yield performance, as_said(calls, reply)
 
     def judged(self, semantics: Semantics) -> Iterator[OperationJudgement]:
-        """The answers, judged by these semantics."""
+        """Yield the result of each case under the given semantics."""
         for performance, calls, reply in self._replies:
             right = right_for(semantics, performance)
             if right is not None:
@@ -136,7 +131,7 @@ class Inquiry:
 
 
 def _asked_again(right: Sequence[records.AnyCall], calls: Sequence[AskedCall]) -> Below:
-    """A layer below that was asked these calls, where those are right."""
+    """Feed the port's recorded calls to a chain layer that expects ``right``."""
     below = Below(right)
     for call in calls:
         with suppress(Diverged):
@@ -145,34 +140,34 @@ def _asked_again(right: Sequence[records.AnyCall], calls: Sequence[AskedCall]) -
 
 
 class Look(NamedTuple):
-    """What some semantics has to say of an operation, beside what was heard."""
+    """The fit of one semantics to one reply."""
 
     likeness: float
     read: frozenset[str]
-    """The repairs that play a part in it."""
+    """The repairs that the operation consulted."""
 
 
 class Fit(NamedTuple):
-    """Some semantics beside all that was heard."""
+    """The fit of one semantics to all replies."""
 
     semantics: Semantics
     looks: list[Look]
 
     @property
     def score(self) -> float:
-        """How much of it is explained."""
+        """The total similarity."""
         return sum(look.likeness for look in self.looks)
 
 
 class _Beside:
-    """Semantics beside what was heard. Repairs that play no part in an operation change nothing that is said."""
+    """Compares semantics with the replies, caching on the repairs that each operation consults."""
 
     def __init__(self, heard: Sequence[Heard]) -> None:
         self._heard = heard
         self._known: list[list[tuple[Semantics, Look]]] = [[] for _ in heard]
 
     def look(self, semantics: Semantics, n: int) -> Look:
-        """What they have to say of the n-th."""
+        """Return the fit to the n-th reply."""
         for before, look in self._known[n]:
             if all(getattr(before, name) == getattr(semantics, name) for name in look.read):
                 return look
@@ -183,12 +178,9 @@ class _Beside:
 
 
 def infer(heard: Sequence[Heard], claimed: Semantics, known: Sequence[str] = ()) -> Inferred:
-    """The semantics that explains most of what was heard, and of several that do, one that is near to the claimed.
+    """Return the semantics that best explains the replies, preferring the claimed repairs in a tie.
 
-    Args:
-        heard: what the implementation said.
-        claimed: what it says that it is.
-        known: repairs of which it is known already that they are as claimed.
+    ``known`` names the repairs whose claimed value is already confirmed.
     """
     switches = [name for name in Semantics._fields if name not in known]
     beside = _Beside(heard)
@@ -210,7 +202,7 @@ def infer(heard: Sequence[Heard], claimed: Semantics, known: Sequence[str] = ())
 
 
 def _climbed(fit: Fit, beside: _Beside, switches: Sequence[str]) -> Fit:
-    """Change one switch after the other for the better, until that helps no more."""
+    """Toggle repairs greedily until the score stops improving."""
     while fit.score < len(fit.looks):
         before = fit.score
         for name in switches:
@@ -222,6 +214,6 @@ def _climbed(fit: Fit, beside: _Beside, switches: Sequence[str]) -> Fit:
 
 
 def _other(fit: Fit, name: str, beside: _Beside) -> Fit:
-    """With that switch the other way; what it plays no part in stays."""
+    """Return the fit with one repair toggled."""
     other = fit.semantics._replace(**{name: not getattr(fit.semantics, name)})
     return Fit(other, [beside.look(other, n) if name in look.read else look for n, look in enumerate(fit.looks)])

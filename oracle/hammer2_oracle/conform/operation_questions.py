@@ -1,4 +1,4 @@
-"""Which operations an implementation is asked: those of all programs on a good day, then random days."""
+"""Test cases for operations: fault-free runs of all programs, then runs with random faults."""
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
@@ -9,7 +9,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from hammer2_oracle.conform.examination import Examination
-from hammer2_oracle.conform.operation_case import Performance
+from hammer2_oracle.conform.operation_case import OperationCase
 from hammer2_oracle.conform.operations import OperationJudgement, judge_performance, performances
 from hammer2_oracle.operations.recorder import record_case
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
@@ -18,35 +18,35 @@ from hammer2_proofs.support.isolation import ahead
 from hammer2_spec.semantics import Semantics
 
 MOST_ANSWERS: Final = 60
-"""Answers of the layer below that are drawn; the good day's follow."""
+"""The maximum number of random chain-layer answers in a run. Later calls succeed."""
 LARGEST_ANSWER: Final = 3
 DRAWERS: Final = 2
-"""One process alone draws operations more slowly than they can be asked."""
+"""The number of generator processes. One is slower than a port can answer."""
 
 
 def every_case() -> list[Case]:
-    """All programs in all worlds."""
+    """Return every program in every world."""
     return cases(PROGRAMS, WORLDS)
 
 
-def of_case(case: Case, picks: list[int], semantics: Semantics) -> Iterator[Performance]:
-    """The operations of one run, each on its own."""
+def of_case(case: Case, picks: list[int], semantics: Semantics) -> Iterator[OperationCase]:
+    """Yield the operations of one run as independent test cases."""
     trace, _ = record_case(case, picks, semantics, "")
     return performances(trace)
 
 
-Day: TypeAlias = list[tuple[bytes, Performance]]
+Day: TypeAlias = list[tuple[bytes, OperationCase]]
 """The operations of one program, each with its digest."""
 
 
 def _days(cases: Iterable[Case], semantics: Semantics) -> Iterator[Day]:
-    """All goes well below."""
+    """Yield the operations of each program's fault-free run."""
     for case in cases:
         asked = of_case(case, [], semantics)
         yield [(sha256(msgspec.msgpack.encode([it.question, it.calls])).digest(), it) for it in asked]
 
 
-def _each_once(days: Iterable[Day]) -> Iterator[Performance]:
+def _each_once(days: Iterable[Day]) -> Iterator[OperationCase]:
     seen = set()
     for digest, performance in chain.from_iterable(days):
         if digest not in seen:
@@ -54,13 +54,13 @@ def _each_once(days: Iterable[Day]) -> Iterator[Performance]:
             yield performance
 
 
-def good_days(semantics: Semantics, most: int) -> Iterator[Performance]:
-    """The operations of so many programs at the most, where all goes well below; simple worlds first, none twice."""
+def fault_free_cases(semantics: Semantics, most: int) -> Iterator[OperationCase]:
+    """Yield the distinct operations of up to ``most`` fault-free runs, simple worlds first."""
     return _each_once(_days(every_case()[:most], semantics))
 
 
-def drawn_ahead(semantics: Semantics, most: int) -> Iterator[Performance]:
-    """The same, drawn by DRAWERS processes while they are asked, each of which takes every so many-th program."""
+def drawn_ahead(semantics: Semantics, most: int) -> Iterator[OperationCase]:
+    """Yield the same cases as ``fault_free_cases``, generating them in background processes."""
     programs = every_case()[:most]
     shares = [ahead(partial(_days, programs[n::DRAWERS], semantics)) for n in range(DRAWERS)]
     return _each_once(chain.from_iterable(zip_longest(*shares, fillvalue=[])))
@@ -74,17 +74,15 @@ def search(
     spare: bool,
     note: Callable[[OperationJudgement], None],
 ) -> OperationJudgement | None:
-    """Look for a bad operation in so many random days, and shrink what is found.
+    """Run programs with random faults, and return the shrunk failure or None. Raise GivenUp.
 
     Args:
         examination: the implementation.
-        semantics: what it claims.
-        examples: how many days: programs, in worlds, with random answers of the layer below.
-        seed_number: decides every random choice.
-        spare: do not ask where the original comes to no good end.
-        note: is told of every good reply, until a bad one is found.
-
-    Returns the smallest bad reply, None if there is none. Raises GivenUp.
+        semantics: the expected semantics.
+        examples: the number of runs.
+        seed_number: the random seed.
+        spare: leave out the cases on which the original asserts.
+        note: receives each result before the first failure.
     """
     from hypothesis import strategies as st
 
@@ -101,3 +99,7 @@ def search(
     days = st.tuples(st.sampled_from(every_case()), answers)
     found: OperationJudgement | None = smallest_bad(days, day, examples, seed_number)
     return found
+
+
+# Released name.
+good_days = fault_free_cases

@@ -1,4 +1,4 @@
-"""What the original promises of each operation: the claims of its lines."""
+"""Find the claims that cite the lines of an operation."""
 
 import re
 from typing import Final
@@ -14,16 +14,16 @@ PLACES: Final = {
     "wdata": (1271, 1276),
     "load_async": (1278, 1372),
 }
-"""The lines of those operations whose name no claim begins with, or of whose lines several claims speak."""
+"""The lines of the operations that no single claim names."""
 
 
 def _ranges(lines: str) -> list[tuple[int, int]]:
-    """Claims say ``543-551, 632``."""
+    """Parse line ranges such as ``543-551, 632``."""
     return [(int(first), int(last or first)) for first, last in re.findall(r"(\d+)(?:-(\d+))?", lines)]
 
 
 def places(op: str) -> list[tuple[int, int]]:
-    """The lines of an operation: those of the claim that begins with its name, as ``type, modified: ..`` does."""
+    """Return an operation's lines, by default from the claim that starts with its name."""
     if op in PLACES:
         return [PLACES[op]]
     own = [claim for claim in CLAIMS.values() if op in claim.promise.partition(":")[0].split(", ")]
@@ -31,7 +31,7 @@ def places(op: str) -> list[tuple[int, int]]:
 
 
 def rules(op: str) -> list[str]:
-    """The claims that speak of an operation's lines, each with its number and lines."""
+    """Return the claims that cite an operation's lines."""
     there = places(op)
     return [
         f"{number}: {claim.promise.rstrip('.')} (L{claim.lines.replace(', ', ', L')})"

@@ -1,4 +1,4 @@
-"""Operations over the wire: what is asked, the layer below that answers the calls, and what came of it."""
+"""Test one operation, answering its chain-layer calls over the pipe."""
 
 import math
 import re
@@ -10,49 +10,49 @@ from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.hypotheses import as_said, like
-from hammer2_oracle.conform.implementation import Misbehaved
-from hammer2_oracle.conform.judging import Standing
+from hammer2_oracle.conform.implementation import ProtocolError
+from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.messages import ASKED, AskedCall, Done, GivenWorld, OperationQuestion
 from hammer2_oracle.conform.operation_case import (
     MOST_LOST,
     NOTHING,
-    Performance,
+    OperationCase,
     world_of,  # noqa: F401 - released under this name
 )
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.operations.replay import compare_result, compare_state
 
-OperationReply: TypeAlias = Done | Skipped | Failed | Misbehaved | Diverged
+OperationReply: TypeAlias = Done | Skipped | Failed | ProtocolError | Diverged
 
 
 class OperationJudgement(NamedTuple):
-    """An operation, and what came of it."""
+    """An operation's test case and its result."""
 
-    performance: Performance
+    performance: OperationCase
     reply: OperationReply
-    standing: Standing
+    standing: CaseResult
     field: str = ""
-    """Where it differs first."""
+    """The first field that differs."""
     expected: Any = None
     got: Any = None
     like: tuple[str, ...] | None = None
-    """Whose answer it is instead; None where it does not differ, or came to no end."""
+    """The known semantics that would give this reply. None if it agrees or did not finish."""
 
     @property
     def size(self) -> tuple[object, ...]:
-        """All alike: small ones are asked first, and decisions before them."""
+        """A constant that sorts operations after decisions, in the order in which they ran."""
         return (math.inf,)
 
     @property
     def kind(self) -> tuple[object, ...]:
-        """How it goes wrong: the operation, and where it differs, whichever call or object it is; or what it did."""
+        """The failure class: the operation and the field without its indices, or the protocol error."""
         where = re.sub(r"\[\d+\]", "", self.field)
         return self.performance.question.op, self.standing, where, getattr(self.reply, "kind", None)
 
 
-def performances(trace: records.Trace) -> Iterator[Performance]:
-    """Every operation of a trace on its own, with the world as it is before it."""
+def performances(trace: records.Trace) -> Iterator[OperationCase]:
+    """Yield each operation of a trace as a test case with its own initial state."""
     world = trace.world
     pmps, inodes, chains = [*world.pmps], [*world.inodes], [*world.chains]
     clusters, following = dict(enumerate(world.clusters)), len(world.clusters)
@@ -63,7 +63,7 @@ def performances(trace: records.Trace) -> Iterator[Performance]:
             args = {name: msgspec.to_builtins(value) for name, value in structs.asdict(step.args).items()}
             result = getattr(step, "result", UNSET)
             expected = Done(step.outcome, UNSET if result is UNSET else msgspec.to_builtins(result), step.state)
-            yield Performance(OperationQuestion(op, args, given), step.calls, expected)
+            yield OperationCase(OperationQuestion(op, args, given), step.calls, expected)
         for n, change in sorted((step.state.chains or {}).items()):
             fields = {name: value for name, value in structs.asdict(change).items() if value is not UNSET}
             if n == len(chains):
@@ -81,17 +81,17 @@ def performances(trace: records.Trace) -> Iterator[Performance]:
 
 
 def _allocates(call: records.AnyCall) -> bool:
-    """Whether a call uses up the number of a cluster."""
+    """Return whether a call allocates a cluster number."""
     return isinstance(call, records.Kmalloc) or (isinstance(call, records.InodeCreate) and call.fx.cluster is not None)
 
 
 def call_of(question: OperationQuestion) -> str:
-    """The operation and its arguments."""
+    """Format an operation with its arguments."""
     return f"{question.op}({', '.join(f'{name} {in_json(value)}' for name, value in question.args.items())})"
 
 
 def in_json(value: object) -> str:
-    """A value of the wire."""
+    """Format a wire value."""
     return "nothing" if value is None else msgspec.json.encode(value).decode()
 
 
@@ -99,20 +99,20 @@ SAID: Final = {said: call for call, said in ASKED.items()}
 
 
 class Below:
-    """The layer below one operation: answers the calls that it should make, in their order.
+    """A chain layer that expects a given sequence of calls.
 
-    From the first wrong call on nothing is found and nothing changes, so that the operation may come to its end.
+    After the first unexpected call, lookups find nothing and calls have no effect, so that the operation can finish.
     """
 
     def __init__(self, calls: Sequence[records.AnyCall]) -> None:
         self.calls, self.answered, self._lost = calls, 0, 0
         self.said: Final[list[AskedCall]] = []
-        """All calls that were made."""
+        """The calls received."""
         self.diverged: Diverged | None = None
-        """The first wrong call."""
+        """The first unexpected call."""
 
     def __call__(self, said: AskedCall) -> dict[str, Any]:
-        """What a call changes and returns. Raises Diverged where there is no end of wrong ones."""
+        """Return a call's effects. Raise Diverged after too many unexpected calls."""
         self.said.append(said)
         if self.diverged is None:
             try:
@@ -140,50 +140,52 @@ class Below:
         return {} if fx is UNSET else msgspec.to_builtins(fx)
 
     def finish(self) -> None:
-        """Raises Diverged if a call was not made."""
+        """Raise Diverged if an expected call is missing."""
         if self.answered < len(self.calls):
             raise Diverged(f"calls[{self.answered}]", spoken(self.calls[self.answered]), None)
 
 
 def spoken(call: records.AnyCall) -> dict[str, Any]:
-    """A call as it is said."""
+    """Convert a call to wire format, without its effects."""
     said: dict[str, Any] = msgspec.to_builtins(call)
     said.pop("fx", None)
     return said
 
 
-def judge_performance(performance: Performance, examination: Examination) -> OperationJudgement:
-    """Have an operation performed, and judge it. Raises GivenUp."""
+def judge_performance(performance: OperationCase, examination: Examination) -> OperationJudgement:
+    """Run an operation and check it. Raise GivenUp."""
     below = Below(performance.calls)
     return judged(performance, examination.perform(performance.question, below), below)
 
 
-def judged(performance: Performance, reply: OperationReply, below: Below) -> OperationJudgement:
-    """Judge what came of an operation, of which a layer below has answered the calls."""
+def judged(performance: OperationCase, reply: OperationReply, below: Below) -> OperationJudgement:
+    """Check an operation's reply and the calls that ``below`` received."""
     said = reply
-    reply = below.diverged or reply  # whatever became of it after that
+    reply = below.diverged or reply  # an unexpected call takes precedence
     if isinstance(reply, Skipped):
-        return OperationJudgement(performance, reply, Standing.SKIPPED)
+        return OperationJudgement(performance, reply, CaseResult.SKIPPED)
     if isinstance(reply, Done):
         try:
             _compare(performance, reply, below)
         except Diverged as at:
             reply = at
         else:
-            return OperationJudgement(performance, reply, Standing.AGREES)
+            return OperationJudgement(performance, reply, CaseResult.AGREES)
     if performance.asserts:
-        return OperationJudgement(performance, reply, Standing.UNDEFINED)
+        return OperationJudgement(performance, reply, CaseResult.UNDEFINED)
     if isinstance(reply, Diverged):
         whose = _whose(performance, said, below)
-        return OperationJudgement(performance, reply, Standing.DIFFERS, reply.field, reply.expected, reply.got, whose)
-    return OperationJudgement(performance, reply, Standing.FAILED if isinstance(reply, Failed) else Standing.MISBEHAVED)
+        return OperationJudgement(performance, reply, CaseResult.DIFFERS, reply.field, reply.expected, reply.got, whose)
+    return OperationJudgement(
+        performance, reply, CaseResult.FAILED if isinstance(reply, Failed) else CaseResult.MISBEHAVED
+    )
 
 
-def _whose(performance: Performance, said: OperationReply, below: Below) -> tuple[str, ...] | None:
+def _whose(performance: OperationCase, said: OperationReply, below: Below) -> tuple[str, ...] | None:
     return like(performance, as_said(below.said, said)) if isinstance(said, Done) else None
 
 
-def _compare(performance: Performance, done: Done, below: Below) -> None:
+def _compare(performance: OperationCase, done: Done, below: Below) -> None:
     expected = performance.expected
     if done.outcome != expected.outcome:
         raise Diverged("outcome", expected.outcome, done.outcome)
@@ -197,3 +199,6 @@ def _compare(performance: Performance, done: Done, below: Below) -> None:
 
 def _plain(value: object) -> Any:  # noqa: ANN401 - any JSON
     return None if value is UNSET else msgspec.to_builtins(value)
+
+
+Performance = OperationCase  # released under this name

@@ -1,4 +1,4 @@
-"""The report of an examination as one page of HTML that needs nothing else: each divergence drawn as a table."""
+"""Write conformance results as a self-contained HTML page, with a table for each divergence."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -12,7 +12,7 @@ from hammer2_oracle.conform.judging import described
 from hammer2_oracle.conform.messages import Answer
 from hammer2_oracle.conform.operation_case import world_of
 from hammer2_oracle.conform.operations import call_of, in_json, spoken
-from hammer2_oracle.conform.report import Report, in_counts
+from hammer2_oracle.conform.report import Report, campaign_title, in_counts
 from hammer2_oracle.conform.scenarios import Program, rows, step_in_words
 from hammer2_oracle.conform.scenarios import in_words as scenario_in_words
 from hammer2_oracle.decision.explanation import explain
@@ -37,16 +37,16 @@ NO_CELL: Final = -1
 
 
 class Step(NamedTuple):
-    """One row of a picture: what happens at every node."""
+    """A table row, with a cell for each node."""
 
     name: str
     cells: list[str]
     kind: str = ""
-    """How it is drawn: expected, got, or plainly."""
+    """The CSS class: expected, got or none."""
     remark: str = ""
-    """What is no node's: a focus that is none."""
+    """Text after the last cell."""
     wrong: int | None = None
-    """Which cell alone is not as it should be; NO_CELL: the remark alone; None: the row is drawn as a whole."""
+    """The cell to highlight. NO_CELL highlights the remark, and None the whole row."""
 
 
 class Value(NamedTuple):
@@ -60,7 +60,7 @@ class Value(NamedTuple):
 
 
 class Picture(NamedTuple):
-    """A divergence as it is drawn."""
+    """The data for drawing one divergence."""
 
     title: str
     file: str
@@ -74,23 +74,20 @@ class Picture(NamedTuple):
 
 
 def page(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence[Path]) -> str:
-    """The page.
-
-    Args:
-        report: what is known.
-        divergences: those that are drawn.
-        kept: where they are kept; nothing where they are not.
-    """
+    """Return the page. ``kept`` has the files of the divergences, or is empty if they were not saved."""
     paths = [*map(str, kept), *[""] * (len(divergences) - len(kept))]
     return ENVIRONMENT.get_template("page.html").render(
         report=report,
-        campaigns=[(name, in_counts(counts) or "nothing to judge") for name, counts in report.tally.campaigns.items()],
+        campaigns=[
+            (campaign_title(name), in_counts(counts) or "no test cases")
+            for name, counts in report.tally.campaigns.items()
+        ],
         pictures=[picture(it, path) for it, path in zip(divergences, paths, strict=True)],
     )
 
 
 def title(divergence: AnyDivergence) -> str:
-    """A divergence in a few words: the cluster, or the operation."""
+    """Return a short description of a divergence's cluster or operation."""
     if isinstance(divergence, OperationDivergence):
         return call_of(divergence.question)
     if isinstance(divergence, ScenarioDivergence):
@@ -101,7 +98,7 @@ def title(divergence: AnyDivergence) -> str:
 
 
 def picture(divergence: AnyDivergence, path: str) -> Picture:
-    """Draw a divergence: the nodes are columns, the steps rows."""
+    """Draw a divergence with nodes as columns and steps as rows."""
     commands = [pasted("replay", from_here(path))] if path else []
     if isinstance(divergence, OperationDivergence):
         return _operation(divergence, path, commands)
@@ -111,7 +108,7 @@ def picture(divergence: AnyDivergence, path: str) -> Picture:
 
 
 def _operation(divergence: OperationDivergence, path: str, commands: list[str]) -> Picture:
-    """Draw an operation: the calls that it should make are rows, each in the column of the node that it is for."""
+    """Draw an operation: each expected call is a row, marked in its node's column."""
     world = divergence.question.world
     numbers = [divergence.question.args.get(name) for name in ("cluster", "cparent")]
     clusters = [world.clusters[n] for n in numbers if n in world.clusters]
@@ -141,11 +138,11 @@ def _operation(divergence: OperationDivergence, path: str, commands: list[str]) 
 
 def _besides(divergence: AnyDivergence) -> str:
     more = f"; and {divergence.more:,} more like it" if divergence.more else ""
-    return more + ("; asked again, it answered in another way" if divergence.stable is False else "")
+    return more + ("; the result changed when the case was repeated" if divergence.stable is False else "")
 
 
 def _scenario(divergence: ScenarioDivergence, path: str, commands: list[str]) -> Picture:
-    """Draw a scenario: what happens to a node, and as what it is shown, is in its column."""
+    """Draw a scenario, with each node's state in its column."""
     question, came = divergence.question, divergence.came
     answered, unanswered = question.steps[: len(came)], question.steps[len(came) :]
     drawn = rows(Program(question.scenario, tuple(answered)), came)
@@ -155,18 +152,18 @@ def _scenario(divergence: ScenarioDivergence, path: str, commands: list[str]) ->
         steps[-1] = steps[-1]._replace(kind="got")
     wrong = divergence.standing == "differs"
     values = [Value("answer", "", divergence.expected or "", divergence.got or "", True)] if wrong else []
-    what = (divergence.detail or "breaks a sentence of the specification") + _besides(divergence)
+    what = (divergence.detail or "violates the specification") + _besides(divergence)
     columns = [f"{kind} {n}" for n, kind in enumerate(question.scenario.nodes)]
     return Picture(title(divergence), Path(path).name, what, columns, steps, values, divergence.rules, [], commands)
 
 
 def _decision(divergence: Divergence, path: str, replay: list[str]) -> Picture:
-    """Draw a decision: its steps are rows."""
+    """Draw a call of resolve."""
     configuration, semantics = divergence.question.configuration, divergence.judged_by
     parts = explain(configuration, semantics).parts
     commands = [pasted("resolve", "--semantics", described(semantics), *arguments(configuration)), *replay]
-    wrong = f"answers otherwise: {', '.join(divergence.fields)}" if divergence.got else str(divergence.detail)
-    like = f"; that is the answer of {' and '.join(divergence.like)}" if divergence.like else ""
+    wrong = f"differs in {', '.join(divergence.fields)}" if divergence.got else str(divergence.detail)
+    like = f"; this matches {' and '.join(divergence.like)}" if divergence.like else ""
     return Picture(
         title(divergence),
         Path(path).name,

@@ -1,4 +1,4 @@
-"""Random questions, shrunk over the wire: the life of a cluster, whose members change between calls of resolve."""
+"""Random sequences of calls of resolve on a cluster whose members change."""
 
 from collections.abc import Callable
 from typing import Final
@@ -15,14 +15,11 @@ from hammer2_spec.configuration import FOREIGN, Configuration, Outcome
 from hammer2_spec.semantics import Semantics
 
 LIFE: Final = 24
-"""Calls of resolve on one cluster at the most."""
+"""The maximum number of calls in a sequence."""
 
 
 def life(calls: list[tuple[Configuration, bool]], ask: Callable[[Configuration], Judgement]) -> None:
-    """Ask one after the other; where a call is marked, with the focus and the flags that the one before has left.
-
-    Raises what ``ask`` raises.
-    """
+    """Run a sequence of calls. A marked call starts from the focus and flags that the previous one returned."""
     left: Answer | None = None
     for drawn, goes_on in calls:
         slots, pfs_nmasters, prior, flags = drawn
@@ -43,23 +40,21 @@ def search(
     spare: bool,
     note: Callable[[Judgement], None],
 ) -> Judgement | None:
-    """Look for a bad reply in so many random lives, and shrink what is found to the smallest one.
+    """Run random sequences, and return the shrunk failure or None. Raise GivenUp.
 
     Args:
         examination: the implementation.
-        semantics: what it claims.
-        examples: how many lives.
-        seed_number: decides every random choice.
-        spare: do not ask where the original asserts.
-        note: is told of every good reply, until a bad one is found.
-
-    Returns the smallest bad reply, None if there is none. Raises GivenUp.
+        semantics: the expected semantics.
+        examples: the number of sequences.
+        seed_number: the random seed.
+        spare: leave out the cases on which the original asserts.
+        note: receives each result before the first failure.
     """
     notes: Notes[Judgement] = Notes(note)
 
     def ask(configuration: Configuration) -> Judgement:
         if spare and asserts(configuration, semantics):
-            return judge(configuration, Skipped("it ends where the original asserts"), semantics)
+            return judge(configuration, Skipped("the implementation exits where the original asserts"), semantics)
         return notes.take(judge(configuration, examination.ask([configuration])[0], semantics))
 
     lives = st.lists(st.tuples(configurations(), st.booleans()), min_size=1, max_size=LIFE)

@@ -1,11 +1,11 @@
-"""What is known of an implementation, in lines for people and as an object for machines."""
+"""The results of a conformance test, as text and as JSON."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import zip_longest
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
@@ -20,9 +20,9 @@ from hammer2_oracle.conform.divergence import (
 )
 from hammer2_oracle.conform.examination import Failed
 from hammer2_oracle.conform.ghost import STRICT, Guarantees
-from hammer2_oracle.conform.implementation import Misbehaved
-from hammer2_oracle.conform.judging import NOBODY, Judgement, Standing, Tally, described
-from hammer2_oracle.conform.messages import Answer, Came, Introduction, answer, question
+from hammer2_oracle.conform.implementation import ProtocolError
+from hammer2_oracle.conform.judging import NOBODY, CaseResult, Judgement, Tally, described
+from hammer2_oracle.conform.messages import Answer, Introduction, StepResult, answer, question
 from hammer2_oracle.conform.operation_case import world_of
 from hammer2_oracle.conform.operation_rules import rules
 from hammer2_oracle.conform.operations import OperationJudgement, call_of, in_json, spoken
@@ -36,26 +36,39 @@ from hammer2_spec.notation import arguments, draw, format_flags, format_nmasters
 from hammer2_spec.semantics import Semantics, describe
 
 AnyJudgement: TypeAlias = Judgement | OperationJudgement | ScenarioJudgement
+CAMPAIGN_TITLES: Final = {
+    "introduction": "handshake",
+    "numbers at their edges": "boundary values",
+    "members of like worth": "ties between members",
+    "random lives": "random call sequences",
+    "that tell repairs apart": "that distinguish repairs",
+    "on good days": "without faults",
+    "random days": "runs with random faults",
+    "scenarios that tell": "scripted scenarios",
+    "random ones": "random",
+    "told to stop": "shutdown",
+}
+"""Replacements that turn the names of campaigns, which are released JSON keys, into titles."""
 
 
 @dataclass
 class Report:
-    """All that is known of an implementation."""
+    """The results of a conformance test."""
 
     introduction: Introduction
     semantics: Semantics
-    """What it is judged by."""
+    """The semantics that the implementation is compared with."""
     unexplained: int | None = None
-    """How many answers the inferred semantics does not explain; None: the semantics was not inferred."""
+    """The number of answers that the inferred semantics does not explain, or None without inference."""
     tally: Tally[AnyJudgement] = field(default_factory=Tally)
     stable: list[AnyJudgement] = field(default_factory=list)
-    """Those that were answered in the same way when the same was asked again."""
+    """Failures that recurred when repeated."""
     unstable: list[AnyJudgement] = field(default_factory=list)
-    """Those that were answered in another way when the same was asked again."""
+    """Failures whose result changed when repeated."""
     stopped: str = ""
-    """Why not everything was asked."""
+    """Why the test is incomplete."""
     untold: tuple[str, ...] = ()
-    """Repairs that no answer told, in an inference from operations."""
+    """Repairs that could not be inferred from any operation."""
     cluster: ClusterReport | None = None
     """The verdicts on a whole cluster, if the implementation runs one."""
 
@@ -66,32 +79,32 @@ class Report:
 
     @property
     def status(self) -> Status:
-        """How the command ends."""
+        """The exit status."""
         if self.tally.bad or (self.cluster and self.cluster.failed):
             return Status.DIFFER
-        tested = self.tally.counts[Standing.AGREES] or (self.cluster and self.cluster.concurrent)
+        tested = self.tally.counts[CaseResult.AGREES] or (self.cluster and self.cluster.concurrent)
         return Status.UNDECIDED if self.stopped or not tested else Status.AGREE
 
     @property
     def matches(self) -> bool | None:
-        """Tell whether the inferred semantics explains all answers, including later ones. None without inference."""
+        """Whether the inferred semantics explains all answers, including later ones. None without inference."""
         if self.unexplained is None:
             return None
         compared = (counts for name, counts in self.tally.campaigns.items() if not name.startswith("scenarios"))
-        return not self.unexplained and not any(counts[Standing.DIFFERS] for counts in compared)
+        return not self.unexplained and not any(counts[CaseResult.DIFFERS] for counts in compared)
 
     @property
     def described(self) -> str:
-        """What it is judged by, in words."""
+        """The name of the semantics."""
         return (describe if "operations" in self.introduction.parts else described)(self.semantics)
 
     @property
     def sentence(self) -> str:
-        """The result in one line."""
+        """The one-line summary."""
         counts = self.tally.counts
         parts = [in_counts(counts)] if counts else []
         if self.tally.not_asked:
-            parts.append(f"{self.tally.not_asked:,} not asked, because the original asserts there")
+            parts.append(f"{self.tally.not_asked:,} not run, because the original asserts on them")
         others = any(name.startswith(("operations", "scenarios")) for name in self.tally.campaigns)
         noun = "test cases" if others or self.cluster else "decisions"
         cases = f"{counts.total():,} {noun}: {', '.join(parts) or 'nothing was run'}"
@@ -104,33 +117,36 @@ class Report:
     def verdicts(self) -> dict[str, str]:
         """The verdicts on the safety and the availability of a cluster."""
         return (
-            self.cluster.verdicts(complete=not self.stopped and not self.tally.counts[Standing.MISBEHAVED])
+            self.cluster.verdicts(complete=not self.stopped and not self.tally.counts[CaseResult.MISBEHAVED])
             if self.cluster
             else {}
         )
 
 
-def in_counts(counts: Counter[Standing]) -> str:
-    """How many there are of each."""
-    return ", ".join(f"{counts[standing]:,} {standing.value}" for standing in Standing if counts[standing])
+def campaign_title(name: str) -> str:
+    """Return the title of a campaign."""
+    for key, title in CAMPAIGN_TITLES.items():
+        name = name.replace(key, title)
+    return name
+
+
+def in_counts(counts: Counter[CaseResult]) -> str:
+    """Format the count of each result."""
+    return ", ".join(f"{counts[standing]:,} {standing.value}" for standing in CaseResult if counts[standing])
 
 
 def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
-    """The report for people, but for its last line.
-
-    Args:
-        report: what is known.
-        kept: the files in which the divergences are kept.
-    """
+    """Yield the text report without its summary. ``kept`` has the files of the divergences."""
     who = report.introduction
     yield f"{who.name} {who.version} ({who.language}), which claims to be {who.semantics}"
     if report.matches:
-        yield f"its answers are those of {report.described}"
+        yield f"its answers match {report.described}"
     elif report.matches is not None:
         yield f"it matches none of the known semantics; the closest is {report.described}"
     if report.untold:
-        yield f"none of them tells, and its own word is taken for: {', '.join(report.untold)}"
-    yield f"judged by {report.described}"
+        yield f"not observable, so assumed as claimed: {', '.join(report.untold)}"
+    if {"resolve", "operations"} & {*who.parts}:
+        yield f"compared with {report.described}"
     for judgement, path in zip_longest(report.tally.first, kept):
         yield ""
         yield from drawn(judgement, report.semantics)
@@ -139,12 +155,12 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
         if more := report.tally.more_like(judgement):
             yield f"    and {more:,} more like it"
         if judgement in report.unstable:
-            yield "asked again, it answered in another way"
+            yield "the result changed when the case was repeated"
     if report.tally.first:
         yield ""
     for whose, count in report.tally.like.most_common():
-        known = f"those of {whose}" if whose != NOBODY else "neither the original's nor repaired ones"
-        yield f"{count:,} of the answers that differ are {known}"
+        known = whose if whose != NOBODY else "neither the original nor the repaired code"
+        yield f"{count:,} of the differing answers match {known}"
     for reason, count in report.tally.reasons.most_common():
         yield f"{count:,} skipped: {reason}"
     if report.cluster:
@@ -154,7 +170,7 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
 
 
 def drawn(judgement: AnyJudgement, semantics: Semantics) -> Iterator[str]:
-    """A reply that is not good, in lines of text."""
+    """Yield the lines that describe a failure."""
     if isinstance(judgement, OperationJudgement):
         return _drawn_operation(judgement)
     if isinstance(judgement, ScenarioJudgement):
@@ -163,10 +179,10 @@ def drawn(judgement: AnyJudgement, semantics: Semantics) -> Iterator[str]:
 
 
 def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
-    """The world, what should be done, and where something else was."""
+    """Yield the initial state, the expected calls and the first difference."""
     performance, reply, standing = judgement[:3]
     question = performance.question
-    said = {Misbehaved: f": {reply}", Failed: f": {getattr(reply, 'reason', '')}"}.get(type(reply), "")
+    said = {ProtocolError: f": {reply}", Failed: f": {getattr(reply, 'reason', '')}"}.get(type(reply), "")
     yield f"{call_of(question)}: {standing.value}{said}"
     yield from (f"    {line}" for line in draw_world(world_of(question.world).clusters.values()))
     for n, call in enumerate(performance.calls):
@@ -175,25 +191,25 @@ def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
     if judgement.field:
         yield f"    {judgement.field}: expected {in_json(judgement.expected)}, got {in_json(judgement.got)}"
         if judgement.like:
-            yield f"    that is what {' and '.join(judgement.like)} would say"
-        yield from (f"    promised: {rule}" for rule in rules(question.op))
+            yield f"    this matches {' and '.join(judgement.like)}"
+        yield from (f"    claim: {rule}" for rule in rules(question.op))
 
 
 def _drawn_decision(judgement: Judgement, semantics: Semantics) -> Iterator[str]:
-    """The slots in a row, expected beside got, and the rules that decide."""
+    """Yield the slots, the differing fields and the rules that apply."""
     configuration, expected, reply, standing = judgement
     marks: dict[str, int | None] = {"focus before": configuration.prior, "expected focus": expected.focus}
     if isinstance(reply, Answer):
         marks["got focus"] = focus_read(reply.F)
-        yield "differs from what it claims"
+        yield "resolve differs from the reference"
     else:
-        yield f"{standing.value}: {reply if isinstance(reply, Misbehaved) else reply.reason}"
+        yield f"{standing.value}: {reply if isinstance(reply, ProtocolError) else reply.reason}"
     yield from (f"    {line}" for line in draw(configuration.slots, marks))
     yield f"    {format_nmasters(configuration.pfs_nmasters)}, flags before {format_flags(configuration.flags)}"
     for name, right, got in judgement.fields:
         yield f"    {name}: expected {_shown(name, right)}, got {_shown(name, got)}"
     if judgement.like:
-        yield f"    that is the answer of {' and '.join(judgement.like)}"
+        yield f"    this matches {' and '.join(judgement.like)}"
     yield from (f"    {line}" for line in judgement.rules(semantics))
     parts = explain(configuration, semantics).parts
     for i, part in enumerate(parts):
@@ -207,7 +223,7 @@ def _shown(name: str, value: object) -> str:
 
 
 def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str, Any]:
-    """The report for machines."""
+    """Return the object that ``--json`` prints."""
     counts = report.tally.counts
     return {
         "command": "conform",
@@ -220,7 +236,7 @@ def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str,
         "untold": [*report.untold],
         "status": report.status,
         "decisions": counts.total(),
-        **{standing.name.lower(): counts[standing] for standing in Standing},
+        **{standing.name.lower(): counts[standing] for standing in CaseResult},
         "campaigns": {
             name: {standing.name.lower(): count for standing, count in came.items()}
             for name, came in report.tally.campaigns.items()
@@ -236,7 +252,7 @@ def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str,
 
 
 def record(judgement: AnyJudgement, report: Report, command: Sequence[str], reproduce: str) -> AnyDivergence:
-    """One reply that is not good."""
+    """Convert a failure to a divergence record."""
     reply = judgement.reply
     common: dict[str, Any] = {
         "standing": judgement.standing.name.lower(),
@@ -246,7 +262,11 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
         "introduction": report.introduction,
         "reproduce": reproduce,
         "more": report.tally.more_like(judgement),
-        "detail": reply.reason if isinstance(reply, Failed) else str(reply) if isinstance(reply, Misbehaved) else None,
+        "detail": reply.reason
+        if isinstance(reply, Failed)
+        else str(reply)
+        if isinstance(reply, ProtocolError)
+        else None,
     }
     if isinstance(judgement, OperationJudgement):
         return OperationDivergence(
@@ -257,14 +277,14 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
             right=judgement.expected,
             got=judgement.got,
             like=[*(judgement.like or ())],
-            rules=rules(judgement.performance.question.op) if judgement.standing is Standing.DIFFERS else [],
+            rules=rules(judgement.performance.question.op) if judgement.standing is CaseResult.DIFFERS else [],
             **common,
         )
     if isinstance(judgement, ScenarioJudgement):
         breach = judgement.breach
         return ScenarioDivergence(
             question=ScenarioProgram(judgement.program.scenario, [*judgement.asked.steps]),
-            came=[it for it in judgement.replies if isinstance(it, Came)],
+            came=[it for it in judgement.replies if isinstance(it, StepResult)],
             expected=breach.expected if breach else None,
             got=breach.got if breach else None,
             rules=[*map(str, breach.rules)] if breach else [],
@@ -284,5 +304,5 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
 
 
 def records(report: Report, command: Sequence[str], reproduce: str) -> list[AnyDivergence]:
-    """The smallest reply of each kind that is not good."""
+    """Return the record of the smallest failure in each class."""
     return [record(it, report, command, reproduce) for it in report.tally.first]

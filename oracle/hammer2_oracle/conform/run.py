@@ -1,4 +1,4 @@
-"""The examination of one implementation of resolve, from its introduction to its end."""
+"""Run a conformance test of resolve, the operations or a whole cluster."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -10,8 +10,8 @@ from hammer2_oracle.conform.cluster_report import ClusterReport
 from hammer2_oracle.conform.concurrent import ConcurrentResult, Workload, run_concurrent
 from hammer2_oracle.conform.examination import Examination, GivenUp
 from hammer2_oracle.conform.ghost import STRICT, Guarantees
-from hammer2_oracle.conform.implementation import Misbehaved
-from hammer2_oracle.conform.judging import DECISION_REPAIRS, Judgement, Standing, asserts, inferred, judge
+from hammer2_oracle.conform.implementation import ProtocolError
+from hammer2_oracle.conform.judging import DECISION_REPAIRS, CaseResult, Judgement, asserts, inferred, judge
 from hammer2_oracle.conform.messages import Answer, Introduction
 from hammer2_oracle.conform.operations import OperationJudgement, judge_performance
 from hammer2_oracle.conform.report import AnyJudgement, Report
@@ -21,30 +21,32 @@ from hammer2_oracle.terminal.words import counted
 from hammer2_spec.configuration import Configuration
 from hammer2_spec.semantics import Semantics, parse
 
+__all__ = ["Plan", "Report", "run_conformance"]
+
 AGAIN: Final = 3
-"""How often a bad reply is asked for again, to see whether it is stable."""
+"""How often a failing case is repeated to see whether it is deterministic."""
 
 
 ENDING: Final = "told to stop"
-"""What comes after the last campaign."""
+"""The name of the phase after the last campaign."""
 
 
 class Plan(NamedTuple):
-    """What is asked."""
+    """The options of a conformance test."""
 
     semantics: Semantics | None = None
-    """What the implementation is judged by, None: what it claims."""
+    """The expected semantics. None uses the implementation's claim."""
     infer: bool = False
-    """Judge it by what its own answers say."""
+    """Infer the semantics from the answers."""
     slots: int = 2
-    """All small clusters of so many slots are asked, 0 to 8; every slot more takes about 25 times as long."""
+    """Test all clusters of up to this many slots. Each further slot takes about 25 times as long."""
     lives: int = 200
-    """Random lives of a cluster, of up to 24 calls each."""
+    """The number of random examples for each part."""
     programs: int = 1_000
-    """Of operations: the runs of so many programs in worlds, if there are as many."""
+    """The maximum number of programs whose operations are tested."""
     seed: int = 20150330
     timeout: float = 10.0
-    """Seconds of silence."""
+    """Seconds to wait for each reply."""
     strict: bool = False
     """Require the guarantees of our protocol from a cluster, beyond linearizability."""
     recovery_window: float = 10.0
@@ -55,32 +57,30 @@ class Plan(NamedTuple):
     concurrent_only: bool = False
 
 
-def examine(
+def run_conformance(
     command: Sequence[str],
     plan: Plan,
     tell: Callable[[Report], None] = lambda _: None,
     started: Examination | None = None,
 ) -> Report:
-    """Ask an implementation everything that is planned.
+    """Test an implementation. After Ctrl-C or too many restarts, return the results so far.
 
     Args:
         command: the program and its arguments.
-        plan: what is asked.
-        tell: is called with what is known so far, now and then.
+        plan: the options.
+        tell: receives the report periodically.
         started: the implementation, if it is running already.
 
     Raises:
-        Misbehaved: the implementation cannot be started, or does not introduce itself.
-        ValueError: it claims semantics that do not exist, or nothing from which they can be inferred.
-
-    Ctrl-C, and an implementation that is given up, stop it; the report says so.
+        ProtocolError: the implementation cannot be started, or does not complete the handshake.
+        ValueError: its claimed semantics or its parts do not fit the plan.
     """
     examination = started or Examination(command, plan.timeout)
     try:
         if plan.infer and {"resolve", "operations"}.isdisjoint(examination.introduction.parts):
-            raise ValueError("scenarios alone, and only decisions and operations tell what is mended")
+            raise ValueError("--semantics auto needs the part resolve or operations; leave it out")
         if plan.concurrent_only and not _is_concurrent(examination.introduction):
-            raise ValueError("no capability concurrent; declare it, or leave out --concurrent-only")
+            raise ValueError("it lacks the capability concurrent; declare it, or leave out --concurrent-only")
         report = Report(examination.introduction, plan.semantics or parse(examination.introduction.semantics))
         with _stopping(report):
             _ask(examination, report, plan, tell)
@@ -100,9 +100,9 @@ def _stopping(report: Report) -> Iterator[None]:
         report.stopped = str(reason)
     except KeyboardInterrupt:
         report.stopped = "interrupted"
-    except Misbehaved as misbehaved:
+    except ProtocolError as misbehaved:
         report.stopped = str(misbehaved)
-        report.tally.count(Standing.MISBEHAVED)
+        report.tally.count(CaseResult.MISBEHAVED)
 
 
 def _ask(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
@@ -166,7 +166,7 @@ def _ask_operations(examination: Examination, report: Report, plan: Plan, tell: 
             report.tally.not_asked += 1
             continue
         judgement = judge_performance(performance, examination)
-        spare |= performance.asserts and isinstance(judgement.reply, Misbehaved)
+        spare |= performance.asserts and isinstance(judgement.reply, ProtocolError)
         report.tally.note(judgement)
         if n % 100 == 0:
             tell(report)
@@ -212,7 +212,7 @@ def _ask_scenarios(
         if judgement.unavailable and guarantees.window:
             # Each further outage would take the whole window, so go on to test safety alone.
             judgement, guarantees = judgement._replace(program=judgement.asked), guarantees._replace(window=None)
-        elif judgement.standing is Standing.DIFFERS:
+        elif judgement.standing is CaseResult.DIFFERS:
             judgement = smallest(judgement, partial(judge_program, examination=examination, guarantees=guarantees))
         note(judgement)
     if plan.lives and cluster.stored and report.tally.bad == before:
@@ -222,22 +222,22 @@ def _ask_scenarios(
 
 
 def _ask_smoke(examination: Examination, report: Report, infer: bool) -> bool:
-    """Ask what tells most. Returns whether the implementation ends where the original asserts."""
+    """Run the smoke test. Return whether the implementation exits where the original asserts."""
     report.tally.begin("smoke")
     asked = []
     try:
         for pair in examination.ask_all(campaigns.smoke()):
-            asked.append(pair)  # noqa: PERF402 - what was asked before it is given up counts
+            asked.append(pair)  # noqa: PERF402 - partial results count
     finally:
         if infer:
             report.semantics, report.unexplained = inferred(asked)
         for configuration, reply in asked:
             report.tally.note(judge(configuration, reply, report.semantics))
-    return any(isinstance(reply, Misbehaved) and asserts(it, report.semantics) for it, reply in asked)
+    return any(isinstance(reply, ProtocolError) and asserts(it, report.semantics) for it, reply in asked)
 
 
 def _bearable(questions: Iterable[Configuration], report: Report) -> Iterator[Configuration]:
-    """Without those on which the original asserts."""
+    """Leave out the cases on which the original asserts."""
     for configuration in questions:
         if asserts(configuration, report.semantics):
             report.tally.not_asked += 1
@@ -246,14 +246,14 @@ def _bearable(questions: Iterable[Configuration], report: Report) -> Iterator[Co
 
 
 def _ask_again(examination: Examination, report: Report) -> None:
-    """Ask in a new process for what went wrong: decisions for the smallest ones, then all once more and again."""
+    """Shrink the failing decisions, then repeat every failure in a fresh process."""
     if report.tally.first:
         examination.renew()
     for bad in report.tally.first:
-        if isinstance(bad, Judgement) and bad.standing is not Standing.MISBEHAVED:
+        if isinstance(bad, Judgement) and bad.standing is not CaseResult.MISBEHAVED:
             report.tally.keep(smallest_decision(bad, examination, report.semantics))
     if report.tally.first:
-        examination.renew()  # as a replay does: what is wrong only after many other questions is not stable
+        examination.renew()  # like replay: a failure that needs earlier requests counts as unstable
     for bad in report.tally.first:
         again = [_once_more(bad, examination, report) for _ in range(AGAIN)]
         if any(_differently(bad, it) for it in again):
@@ -278,3 +278,7 @@ def _differently(one: AnyJudgement, other: AnyJudgement) -> bool:
     if isinstance(one.reply, Answer) or isinstance(other.reply, Answer):
         return one.reply != other.reply
     return one.standing is not other.standing
+
+
+# Released name.
+examine = run_conformance

@@ -1,4 +1,4 @@
-"""Which scenarios a cluster is asked: a few that tell, then random ones, shrunk over the wire."""
+"""Scripted and random scenarios for a whole cluster."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -7,10 +7,9 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 import msgspec
 
 from hammer2_oracle.conform.examination import Examination, GivenUp
-from hammer2_oracle.conform.ghost import STRICT, Ghost, Guarantees, Presence
-from hammer2_oracle.conform.judging import Standing
+from hammer2_oracle.conform.ghost import STRICT, Guarantees, Presence, ScenarioChecker
+from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.messages import (
-    Came,
     Capability,
     Crash,
     Fail,
@@ -23,6 +22,7 @@ from hammer2_oracle.conform.messages import (
     ScenarioQuestion,
     Status,
     Step,
+    StepResult,
     When,
 )
 from hammer2_oracle.conform.scenarios import Program, ScenarioJudgement, judge_program, smallest
@@ -31,12 +31,12 @@ Nodes: TypeAlias = list[Literal["master", "slave"]]
 
 
 def put(name: str, number: int, client: int = 0) -> Put:
-    """Content that no other change of a program has."""
+    """Return a put whose content is unique within its program."""
     return Put(name, f"{name}{number}", client)
 
 
 def story(text: str, nodes: Nodes | None = None) -> Program:
-    """A program as it is told: ``put a 1, crash 2 at flush, get a``. Of three masters unless other nodes are given."""
+    """Parse a script such as ``put a 1, crash 2 at flush, get a``. The default cluster has three masters."""
     nodes = nodes or ["master"] * 3
     steps: list[Step] = []
     for told in text.split(","):
@@ -104,7 +104,7 @@ SMOKE: Final[dict[str, Program]] = {
         ["master", "master", "slave"],
     ),
 }
-"""Short stories, each of what a cluster is known to get wrong."""
+"""Scripted scenarios, each aimed at a common replication bug."""
 
 TWO_CLIENTS: Final = {
     "what one client was told the other one sees": story(
@@ -119,7 +119,7 @@ TWO_CLIENTS: Final = {
         "fail 2, get a, get b by 1"
     ),
 }
-"""The same of two clients."""
+"""Scenarios that need the capability clients."""
 NEW_MEDIA: Final = {
     "media that are lost are filled, and vote then": story(
         "put a 1, replace 0, get a, put b 2, resync, status, fail 1, get a, get b, put a 3, reconnect 1, resync, status"
@@ -136,11 +136,11 @@ NEW_MEDIA: Final = {
         "put a 1, replace 2, put a 2, resync, status, fail 2, get a", ["master", "master", "slave"]
     ),
 }
-"""The same of media that are replaced."""
+"""Scenarios that need the capability replace."""
 
 
 def smoke(capabilities: Sequence[Capability]) -> dict[str, Program]:
-    """What is asked of one that has these."""
+    """Return the scripted scenarios that a cluster supports."""
     clients, replace = ("clients" in capabilities), ("replace" in capabilities)
     return SMOKE | (TWO_CLIENTS if clients else {}) | (NEW_MEDIA if replace else {})
 
@@ -151,34 +151,34 @@ LATER: Final[tuple[When, ...]] = ("now", "flush", "resync")
 
 
 class Episode(NamedTuple):
-    """Some nodes leave, something is changed, some come back, somebody looks: numbers that are fitted to the state."""
+    """Random choices for one round of faults, a change, recoveries and a read."""
 
     leaving: int
-    """Bit i: the ith of those that are there leaves."""
+    """Bit i: the i-th node that is up fails."""
     crashing: bool
     at: int
     change: str
     """put, remove, or nothing."""
     name: int
     returning: int
-    """Bit i: the ith of those that are away, or about to leave, comes back."""
+    """Bit i: the i-th node that is down or about to fail returns."""
     resync: bool
     look: str
     """get, status, or nothing."""
     clients: int
-    """Bit 0: the other one changes something; bit 1: the other one looks."""
+    """Bit 0: client 1 makes the change. Bit 1: client 1 reads."""
     replaced: int
-    """Of the nodes whose media can be lost the first, the second and so on has new ones; 0: nobody."""
+    """The position, from 1, of the node to replace among those that can be lost. 0 replaces none."""
 
 
 def fitted(nodes: Nodes, episodes: Sequence[Episode]) -> Program:
-    """The program of some episodes."""
+    """Turn episodes into a program."""
     scenario = ScenarioQuestion(nodes, nodes.count("master"))
-    ghost, steps = Ghost(scenario), list[Step]()
+    ghost, steps = ScenarioChecker(scenario), list[Step]()
 
     def take(step: Step) -> None:
         if isinstance(step, Resync):
-            ghost.judge(step, Came("done"))
+            ghost.judge(step, StepResult("done"))
         ghost.prepare(step)
         steps.append(step)
 
@@ -213,16 +213,14 @@ def search(
     note: Callable[[ScenarioJudgement], None],
     guarantees: Guarantees = STRICT,
 ) -> ScenarioJudgement | None:
-    """Drive clusters by so many random programs, and shrink what goes wrong.
+    """Run random scenarios, and return the shrunk failure or None. Raise GivenUp.
 
     Args:
         examination: the implementation.
-        examples: how many programs, of up to LONGEST episodes.
-        seed_number: decides every random choice.
-        note: is told of every good one, until a bad one is found.
-        guarantees: what the cluster must provide.
-
-    Returns the smallest bad one, None if there is none. Raises GivenUp.
+        examples: the number of scenarios.
+        seed_number: the random seed.
+        note: receives each result before the first failure, and an outage, which is not shrunk.
+        guarantees: the requirements on the cluster.
     """
     from hypothesis import strategies as st
 
@@ -263,7 +261,7 @@ def search(
             notes.take(judgement)
 
     found: ScenarioJudgement | None = smallest_bad(programs, life, examples, seed_number)
-    if found is None or found.standing is not Standing.DIFFERS:
+    if found is None or found.standing is not CaseResult.DIFFERS:
         return found
     with suppress(GivenUp):
         return smallest(found, lambda program: judge_program(program, examination, guarantees))

@@ -1,4 +1,4 @@
-"""The sentences of the specification by which scenarios are judged, each with the original's lines that it rests on."""
+"""The invariants and claims that scenarios are checked against."""
 
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
@@ -8,15 +8,15 @@ from hammer2_spec.protocol import invariants
 
 
 class Rule(NamedTuple):
-    """A sentence."""
+    """An invariant or a claim."""
 
     name: str
-    """Of a predicate of the specification, or of a claim."""
+    """The name of the invariant, or the number of the claim."""
     sentence: str
     claims: tuple[str, ...]
 
     def __str__(self) -> str:
-        """With its claims, and the lines that make them."""
+        """Format the rule with its claims and line citations."""
         lines = [CLAIMS[claim].lines.replace(", ", ", L") for claim in self.claims if CLAIMS[claim].lines]
         places = ", ".join([*self.claims, *(f"L{place}" for place in lines)])
         if self.name in self.claims:
@@ -25,7 +25,7 @@ class Rule(NamedTuple):
 
 
 def _of(predicate: Callable[..., Any], *claims: str) -> Rule:
-    """The sentence of a predicate of the protocol, without the claims that it ends with."""
+    """Make a rule from the docstring of an invariant."""
     sentence = " ".join((predicate.__doc__ or "").split("\n\n", maxsplit=1)[0].split())
     return Rule(predicate.__name__, sentence.partition(" (C")[0].rstrip("."), claims)
 
@@ -37,7 +37,7 @@ def _promised(claim: str) -> Rule:
 QUORUM: Final = _promised("C34")
 CHANGES_GO_ON: Final = _promised("C05")
 READS_GO_ON: Final = _promised("C02")
-RETRIED: Final = Rule("C33", "What failed was not done, and can be retried", ("C33",))
+RETRIED: Final = Rule("C33", "A refused change has no effect, and can be retried", ("C33",))
 CURRENT: Final = _of(invariants.a_hard_read_returns_everything_acknowledged, "C32", "C34")
 SURVIVES: Final = _of(invariants.every_majority_of_intact_media_yields_what_was_acknowledged, "C97")
 NESTED: Final = _of(invariants.acknowledged_versions_are_nested, "C97")

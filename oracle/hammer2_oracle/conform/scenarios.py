@@ -1,4 +1,4 @@
-"""Scenarios over the wire: a cluster that is driven step by step, and what came of it."""
+"""Run, shrink and draw sequential scenarios."""
 
 import math
 import time
@@ -9,57 +9,57 @@ import msgspec
 from msgspec import UnsetType
 
 from hammer2_oracle.conform.examination import Examination, Failed, Skipped
-from hammer2_oracle.conform.ghost import STRICT, Breach, Ghost, Guarantees, Presence
-from hammer2_oracle.conform.implementation import Misbehaved
-from hammer2_oracle.conform.judging import Standing
-from hammer2_oracle.conform.messages import Came, Crash, Fail, Put, Remove, Replace, ScenarioQuestion, Step
+from hammer2_oracle.conform.ghost import STRICT, Guarantees, Presence, ScenarioChecker, Violation
+from hammer2_oracle.conform.implementation import ProtocolError
+from hammer2_oracle.conform.judging import CaseResult
+from hammer2_oracle.conform.messages import Crash, Fail, Put, Remove, Replace, ScenarioQuestion, Step, StepResult
 from hammer2_oracle.terminal.words import counted
 
-Reply: TypeAlias = Came | Skipped | Failed | Misbehaved
+Reply: TypeAlias = StepResult | Skipped | Failed | ProtocolError
 RETRY_SECONDS: Final = 0.05
 """The delay before the first retry of a step. It doubles up to one second."""
 
 
 class Program(NamedTuple):
-    """What is asked: a cluster to begin with, and steps."""
+    """An initial cluster and the steps to apply to it."""
 
     scenario: ScenarioQuestion
     steps: tuple[Step, ...]
 
 
 class ScenarioJudgement(NamedTuple):
-    """A program, and what came of it; after the first reply that is not good no more is asked."""
+    """A program and its result. The program stops at its first failure or skipped step."""
 
     program: Program
     replies: tuple[Reply, ...]
-    """To the steps that were asked."""
+    """The replies to the steps that were run."""
     reply: Reply
-    """The last one; to the scenario itself, if no step was asked."""
-    standing: Standing
-    breach: Breach | None = None
+    """The last reply, which is that to the scenario request if no step was run."""
+    standing: CaseResult
+    breach: Violation | None = None
 
     @property
     def like(self) -> None:
-        """What is judged has no other semantics."""
+        """None, because scenarios have no alternative semantics."""
 
     @property
     def size(self) -> tuple[object, ...]:
-        """All alike: small ones are asked first, and decisions before them."""
+        """A constant that sorts scenarios after decisions, in the order in which they ran."""
         return (math.inf,)
 
     @property
     def kind(self) -> tuple[object, ...]:
-        """All that was asked: it is small, and shows something of its own."""
+        """The failure class, which is the shrunk program itself."""
         return (msgspec.json.encode(self.asked),)
 
     @property
     def asked(self) -> Program:
-        """The program as far as it was asked."""
+        """The part of the program that was run."""
         return Program(self.program.scenario, self.program.steps[: len(self.replies)])
 
     @property
     def keeps_something(self) -> bool:
-        """Whether a put was acknowledged: before that there is little to judge."""
+        """Whether a put was acknowledged."""
         return bool(self._count((Put,), "acknowledged"))
 
     @property
@@ -79,30 +79,32 @@ class ScenarioJudgement(NamedTuple):
 
     def _count(self, kinds: tuple[type, ...], ended: str) -> int:
         replies = zip(self.program.steps, self.replies, strict=False)
-        return sum(isinstance(step, kinds) and isinstance(it, Came) and it.ended == ended for step, it in replies)
+        return sum(isinstance(step, kinds) and isinstance(it, StepResult) and it.ended == ended for step, it in replies)
 
 
 def judge_program(program: Program, examination: Examination, guarantees: Guarantees = STRICT) -> ScenarioJudgement:
-    """Let a cluster be driven, and judge it. Raises GivenUp."""
+    """Run a program and check each reply. Raise GivenUp."""
     count = len(program.scenario.nodes)
-    ghost, replies = Ghost(program.scenario, strict=guarantees.strict), list[Reply]()
+    ghost, replies = ScenarioChecker(program.scenario, strict=guarantees.strict), list[Reply]()
     reply: Reply = examination.take(program.scenario, count)
-    for step in program.steps if isinstance(reply, Came) else ():
+    for step in program.steps if isinstance(reply, StepResult) else ():
         reply, breach = _attempt(step, examination, ghost, guarantees.window)
         replies.append(reply)
-        if not isinstance(reply, Came):
+        if not isinstance(reply, StepResult):
             break
         if breach is not None:
-            return ScenarioJudgement(program, tuple(replies), reply, Standing.DIFFERS, breach)
+            return ScenarioJudgement(program, tuple(replies), reply, CaseResult.DIFFERS, breach)
     return ScenarioJudgement(program, tuple(replies), reply, _standing(reply))
 
 
-def _attempt(step: Step, examination: Examination, ghost: Ghost, window: float | None) -> tuple[Reply, Breach | None]:
+def _attempt(
+    step: Step, examination: Examination, ghost: ScenarioChecker, window: float | None
+) -> tuple[Reply, Violation | None]:
     """Send a step, and retry it during the recovery window if the cluster must serve and does not."""
     deadline, delay = time.monotonic() + (window or 0), RETRY_SECONDS
     while True:
         reply = examination.take(step, len(ghost.presence))
-        breach = ghost.judge(step, reply) if isinstance(reply, Came) else None
+        breach = ghost.judge(step, reply) if isinstance(reply, StepResult) else None
         if breach is None or not breach.unavailable:
             return reply, breach
         if window is None:
@@ -113,22 +115,22 @@ def _attempt(step: Step, examination: Examination, ghost: Ghost, window: float |
         delay = min(2 * delay, 1)
 
 
-def _standing(reply: Reply) -> Standing:
-    if isinstance(reply, Came):
-        return Standing.AGREES
+def _standing(reply: Reply) -> CaseResult:
+    if isinstance(reply, StepResult):
+        return CaseResult.AGREES
     if isinstance(reply, Skipped):
-        return Standing.SKIPPED
-    return Standing.FAILED if isinstance(reply, Failed) else Standing.MISBEHAVED
+        return CaseResult.SKIPPED
+    return CaseResult.FAILED if isinstance(reply, Failed) else CaseResult.MISBEHAVED
 
 
 def alike(one: ScenarioJudgement, other: ScenarioJudgement) -> bool:
-    """Whether two went wrong in the same way."""
+    """Return whether two scenarios failed in the same way."""
     rules = [it.breach.rules[0] if it.breach else None for it in (one, other)]
     return one.standing is other.standing and rules[0] == rules[1]
 
 
 def smallest(bad: ScenarioJudgement, judge: Callable[[Program], ScenarioJudgement]) -> ScenarioJudgement:
-    """Leave out steps and nodes as long as it goes wrong in the same way: no one can be spared in what is returned."""
+    """Remove steps and nodes until removing any more would change the failure."""
     best = bad._replace(program=bad.asked)
     while (smaller := next((it for it in map(judge, _smaller(best.program)) if alike(it, bad)), None)) is not None:
         best = smaller._replace(program=smaller.asked)
@@ -136,7 +138,7 @@ def smallest(bad: ScenarioJudgement, judge: Callable[[Program], ScenarioJudgemen
 
 
 def _smaller(program: Program) -> Iterator[Program]:
-    """All that have one step less, or one node of which no step speaks."""
+    """Yield the programs with one step fewer, or without an unused last node."""
     scenario, steps = program
     for n in reversed(range(len(steps))):
         yield Program(scenario, steps[:n] + steps[n + 1 :])
@@ -146,11 +148,11 @@ def _smaller(program: Program) -> Iterator[Program]:
         yield Program(ScenarioQuestion(scenario.nodes[:last], gone), steps)
 
 
-# ---- in words
+# ---- text output
 
 
 def drawn_scenario(judgement: ScenarioJudgement) -> Iterator[str]:
-    """The steps as rows and the nodes as columns, what was expected beside what came, and the rules that decide."""
+    """Yield a table with steps as rows and nodes as columns, then the violation."""
     breach = judgement.breach
     yield f"{in_words(judgement.program.scenario)}: {judgement.standing.value}"
     drawn = [*rows(judgement.asked, judgement.replies)]
@@ -164,11 +166,11 @@ def drawn_scenario(judgement: ScenarioJudgement) -> Iterator[str]:
         yield f"    {came_in_words(judgement.reply)}"
         return
     yield f"    expected {breach.expected}, got {breach.got}"
-    yield from (f"    broken: {rule}" for rule in breach.rules)
+    yield from (f"    violated: {rule}" for rule in breach.rules)
 
 
 def in_words(scenario: ScenarioQuestion) -> str:
-    """A cluster to begin with."""
+    """Describe an initial cluster."""
     slaves = len(scenario.nodes) - scenario.masters
     return ", ".join(
         [counted(scenario.masters, "master")]
@@ -178,7 +180,7 @@ def in_words(scenario: ScenarioQuestion) -> str:
 
 
 def step_in_words(step: Step) -> str:
-    """A step: ``put a 'x1'``."""
+    """Format a step, such as ``put a 'x1'``."""
     fields = msgspec.to_builtins(step)
     words = [fields.pop("do")]
     at, client = fields.pop("at", "now"), fields.pop("client", 0)
@@ -187,10 +189,10 @@ def step_in_words(step: Step) -> str:
 
 
 def came_in_words(reply: Reply) -> str:
-    """What came of a step."""
-    if isinstance(reply, Misbehaved):
+    """Format the result of a step."""
+    if isinstance(reply, ProtocolError):
         return str(reply)
-    if not isinstance(reply, Came):
+    if not isinstance(reply, StepResult):
         return reply.reason
     if reply.ended == "read":
         return "no file" if reply.content is None else f"{reply.content!r}"
@@ -198,23 +200,23 @@ def came_in_words(reply: Reply) -> str:
 
 
 class Row(NamedTuple):
-    """One step as it is drawn."""
+    """The table row of one step."""
 
     name: str
     cells: list[str]
-    """For each node what it is told, is, or is shown as."""
+    """The actual or reported state of each node."""
     result: str
     wrong: int | None = None
-    """Of which node something else is shown than should be."""
+    """The node whose reported status is wrong."""
 
 
 def rows(program: Program, replies: Sequence[Reply]) -> Iterator[Row]:
-    """The steps and what came of them: under each node what happens to it, or as what a status shows it."""
-    ghost = Ghost(program.scenario, strict=False)
+    """Yield a row for each step."""
+    ghost = ScenarioChecker(program.scenario, strict=False)
     for step, reply in zip(program.steps, replies, strict=True):
         before = list(ghost.presence)
         cells, breach = list[str](), None
-        if isinstance(reply, Came):
+        if isinstance(reply, StepResult):
             breach = ghost.judge(step, reply)
             cells += [] if isinstance(reply.nodes, UnsetType) else reply.nodes
         for was, now in zip(before, ghost.presence, strict=True) if not cells else ():

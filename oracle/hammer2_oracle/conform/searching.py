@@ -1,4 +1,4 @@
-"""Random search with shrinking over the wire, whatever is asked."""
+"""Random search and shrinking with Hypothesis, for any kind of test case."""
 
 from collections.abc import Callable
 from typing import Any, Final, Generic, TypeVar
@@ -16,14 +16,14 @@ T = TypeVar("T")
 
 
 class SeedAlone(HypothesisProvider):
-    """Draws what follows from the seed alone.
+    """A provider whose draws depend only on the seed.
 
-    Hypothesis itself mixes in constants of the modules that happen to be loaded, and asks what it takes for new, which
-    depends on where objects lie in memory; the latter it does not do with a backend that is not its own.
+    Hypothesis's default mixes in constants from the loaded modules, and its search for novel inputs depends on memory
+    addresses. A custom backend disables the latter.
     """
 
     def _maybe_draw_constant(self, *_: object, **__: object) -> None:
-        """None at all: strategies say themselves which numbers are special."""
+        """Draw no constants. The strategies list their own special values."""
 
 
 BACKEND: Final = "hammer2-cluster"
@@ -31,21 +31,21 @@ AVAILABLE_PROVIDERS[BACKEND] = f"{__name__}.{SeedAlone.__name__}"
 
 
 class Found(Exception):
-    """A reply that is not good."""
+    """A failing test case."""
 
-    def __init__(self, judgement: Any) -> None:  # noqa: ANN401 - of whatever was asked
+    def __init__(self, judgement: Any) -> None:  # noqa: ANN401 - any kind of case
         super().__init__(judgement.standing.value)
         self.judgement = judgement
 
 
 class Notes(Generic[J]):
-    """Passes good replies on, until a bad one is found: what is asked after that only makes it smaller."""
+    """Forwards results until the first failure. Later cases only shrink that failure."""
 
     def __init__(self, note: Callable[[J], None]) -> None:
         self.note, self.bad = note, False
 
     def take(self, judgement: J) -> J:
-        """Pass it on, or raise Found."""
+        """Forward a passing result, or raise Found."""
         if judgement.standing not in GOOD:
             self.bad = True
             raise Found(judgement)
@@ -54,10 +54,10 @@ class Notes(Generic[J]):
         return judgement
 
 
-def smallest_bad(strategy: st.SearchStrategy[T], ask: Callable[[T], None], examples: int, seed_number: int) -> Any:  # noqa: ANN401 - of whatever was asked
-    """Ask for so many random examples; ``ask`` raises Found.
+def smallest_bad(strategy: st.SearchStrategy[T], ask: Callable[[T], None], examples: int, seed_number: int) -> Any:  # noqa: ANN401
+    """Run random examples through ``ask``, which raises Found, and return the smallest failure or None.
 
-    Returns the smallest bad judgement, None if there is none. Raises GivenUp where nothing was found before.
+    Raise GivenUp if the implementation is abandoned before any failure.
     """
     last: list[Any] = []
 

@@ -1,4 +1,4 @@
-"""The smallest cluster that is decided wrongly in the same way, found by asking for smaller and smaller ones."""
+"""Shrink a failing call of resolve by testing smaller clusters on the implementation."""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -12,10 +12,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 
 def smallest(bad: Judgement, examination: Examination, semantics: Semantics) -> Judgement:
-    """Make the cluster smaller as long as it goes wrong in the same way.
-
-    What is returned can be made smaller neither by a slot less, nor by any one number alone. Raises GivenUp.
-    """
+    """Shrink a failure until removing a slot or lowering any one number changes its class. Raise GivenUp."""
     best: Judgement | None = bad
     while best is not None:
         bad = best
@@ -36,13 +33,13 @@ def _first_alike(
 
 
 def smaller(configuration: Configuration) -> list[Configuration]:
-    """Clusters that are a step smaller, the smallest first."""
+    """Return the clusters that are one step smaller, smallest first."""
     steps = {*_with_less_members(configuration), *_with_less_around(configuration), *_with_less_in(configuration)}
     return sorted((it for it in steps if size(it) < size(configuration)), key=size)
 
 
 def _with_less_members(configuration: Configuration) -> Iterator[Configuration]:
-    """Without one of the slots, and where that was a master, with a master less in the PFS too."""
+    """Remove each slot, with and without decrementing ``pfs_nmasters``."""
     slots, pfs_nmasters, prior, _ = configuration
     for gone in range(len(slots)):
         focus = prior if prior is None or prior < gone else FOREIGN if prior == gone else prior - 1
@@ -53,7 +50,7 @@ def _with_less_members(configuration: Configuration) -> Iterator[Configuration]:
 
 
 def _with_less_around(configuration: Configuration) -> Iterator[Configuration]:
-    """With fewer masters in the PFS, another focus before, or fewer flags."""
+    """Lower ``pfs_nmasters``, change the prior focus, or clear flags."""
     slots, pfs_nmasters, _, flags = configuration
     for fewer in range(MAXCLUSTER if pfs_nmasters is None else pfs_nmasters):
         yield configuration._replace(pfs_nmasters=fewer)
@@ -64,7 +61,7 @@ def _with_less_around(configuration: Configuration) -> Iterator[Configuration]:
 
 
 def _with_less_in(configuration: Configuration) -> Iterator[Configuration]:
-    """With a simpler member, or with a lower tid for all that have the same."""
+    """Simplify one member, or lower a tid in all members that share it."""
     slots, _, prior, _ = configuration
     for i, slot in enumerate(slots):
         simpler = [slot._replace(type=int(kind)) for kind in PfsType if kind < slot.type]
@@ -83,6 +80,6 @@ def _at(slot: Slot, tid: int) -> Slot:
 
 
 def _less(number: int) -> Iterator[int]:
-    """Numbers from which the smallest that will do can be reached in few steps: 0, then less by a power of 2."""
+    """Yield 0, then the number minus each power of two, so that shrinking takes few steps."""
     yield 0
     yield from (number - 2**bit for bit in range(number.bit_length()))

@@ -7,7 +7,7 @@ from itertools import product
 from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.examination import BATCH, Examination, Failed, Skipped
-from hammer2_oracle.conform.implementation import Misbehaved, Misbehaviour
+from hammer2_oracle.conform.implementation import ProtocolError, ProtocolErrorKind
 from hammer2_oracle.vote.explanation import command_line, draw, draw_differences, statement
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.vote.evaluation import Answers, Case, assumed, related, violated, violated_by
@@ -22,8 +22,8 @@ SHOWN: Final = 3
 class NoAnswer(Exception):
     """The port crashed, timed out, broke the protocol or declined a case."""
 
-    def __init__(self, case: Case, reply: Skipped | Failed | Misbehaved) -> None:
-        super().__init__(str(reply) if isinstance(reply, Misbehaved) else reply.reason)
+    def __init__(self, case: Case, reply: Skipped | Failed | ProtocolError) -> None:
+        super().__init__(str(reply) if isinstance(reply, ProtocolError) else reply.reason)
         self.case, self.reply = case, reply
 
 
@@ -71,7 +71,7 @@ class Port:
     def crashes(self, case: Case) -> bool:
         """Test whether a case ends the port's process."""
         reply = self.examination.vote([case])
-        return isinstance(reply, Misbehaved) and reply.kind is Misbehaviour.DIED
+        return isinstance(reply, ProtocolError) and reply.kind is ProtocolErrorKind.DIED
 
     def smallest(self, case: Case, fails: Callable[[Case], bool]) -> Case:
         """Shrink a case without leaving the profile, or the assumptions if it is within them."""

@@ -1,6 +1,6 @@
-"""Says why resolve decides as it does: who was counted, who was left out, how the focus was found.
+"""Explain a result of resolve: which members count, and how the focus was chosen.
 
-A rule of the original is cited with its lines, one that a repair brings with the repair's name.
+Rules of the original are cited by line, and rules of a repair by its name.
 """
 
 from typing import Final, NamedTuple
@@ -21,41 +21,40 @@ KKASSERTS: Final = {
     ),
     Outcome.KKASSERT_L510: (
         "the assertion at L510 fails",
-        "there should be only one soft master, and a second one was met",
+        "there should be only one soft master, and a second one was found",
     ),
     Outcome.KKASSERT_L520: (
         "the assertion at L520 fails",
-        "there should be only one soft slave, and a second one was met while the first was the focus",
+        "there should be only one soft slave, and a second one was found while the first was the focus",
     ),
 }
 """The location and meaning of each assertion of the original."""
 
 
 class Part(NamedTuple):
-    """What one slot contributes to the decision."""
+    """The role of one slot in the decision."""
 
     counted: bool
     why: str
 
 
 class Explanation(NamedTuple):
-    """A verdict and where it comes from."""
+    """A verdict with the reasons for each field."""
 
     verdict: Verdict
     agreed: Quorum
     needed: int
-    """Votes that make a quorum."""
+    """The number of votes in a quorum."""
     parts: list[Part]
-    """Of every slot."""
+    """One entry for each slot."""
     focus_why: str
     quorum_why: str
-    """The arithmetic."""
     error_why: str
     access_why: str
 
 
 def explain(configuration: Configuration, semantics: Semantics) -> Explanation:
-    """Decide a valid configuration, and say why."""
+    """Resolve a valid configuration and explain the result."""
     verdict = resolve(*configuration, semantics)
     if semantics.counted_masters:
         configuration = with_raised_count(configuration)
@@ -75,9 +74,9 @@ def explain(configuration: Configuration, semantics: Semantics) -> Explanation:
 
 def _part(slot: Slot, configuration: Configuration, agreed: Quorum, verdict: Verdict, semantics: Semantics) -> Part:
     if not slot.present:
-        return Part(False, "there is no chain")
+        return Part(False, "empty slot")
     if verdict.outcome == Outcome.KKASSERT_L408:
-        return Part(False, "not looked at: the assertion comes first (L408)")
+        return Part(False, "not examined: the assertion comes first (L408)")
     match pfs_type(slot, configuration.pfs_nmasters):
         case PfsType.MASTER:
             return _master(slot, configuration, agreed, semantics)
@@ -93,7 +92,7 @@ def _part(slot: Slot, configuration: Configuration, agreed: Quorum, verdict: Ver
             return Part(True, f"without a PFS a chain is a super-root{_with_error(slot)} (repair no_pfs_root)")
         case PfsType.SUPROOT:
             return Part(True, f"the super-root is a cluster of one device{_with_error(slot)} (L440-449)")
-    return Part(False, "a node of this type plays no part (L450)")
+    return Part(False, "this node type is ignored (L450)")
 
 
 def _with_error(slot: Slot) -> str:
@@ -115,7 +114,7 @@ def _master(slot: Slot, configuration: Configuration, agreed: Quorum, semantics:
         )
     if slot.tid != agreed.tid:
         side = "behind" if slot.tid < agreed.tid else "ahead of"
-        rule = "what a majority holds decides: repair majority_tid" if semantics.majority_tid else "L422-429"
+        rule = "the majority's tid decides: repair majority_tid" if semantics.majority_tid else "L422-429"
         return Part(False, f"votes for tid {slot.tid}, {side} tid {agreed.tid} ({rule})")
     if slot.error:
         return Part(True, f"votes for tid {slot.tid}, but has error {slot.error} and cannot be the focus (L470-474)")
@@ -126,7 +125,7 @@ def _master(slot: Slot, configuration: Configuration, agreed: Quorum, semantics:
 
 def _slave(slot: Slot, agreed: Quorum) -> Part:
     if not agreed.reached:
-        return Part(False, "no quorum of masters says which tid is right (L493)")
+        return Part(False, "no quorum of masters establishes a tid (L493)")
     if slot.error:
         return Part(False, f"has error {slot.error} (L491)")
     if slot.tid != agreed.tid:
@@ -138,20 +137,20 @@ def _slave(slot: Slot, agreed: Quorum) -> Part:
 def _focus_why(configuration: Configuration, verdict: Verdict, semantics: Semantics) -> str:
     slots, pfs_nmasters, prior, _ = configuration
     if verdict.outcome != Outcome.OK:
-        return "at that moment"
+        return "the value when the assertion failed"
     if verdict.focus is None:
-        return "no member may be believed"
+        return "no member can be trusted"
     without_prior = resolve(slots, pfs_nmasters, None, configuration.flags, semantics)
     if verdict.focus == prior and without_prior.focus != prior:
         otherwise = format_focus(without_prior.focus)
-        return f"left from before: only a missing focus is looked for (L477, L498); without it, {otherwise}"
+        return f"kept from before: a focus is chosen only if there is none (L477, L498); without it, {otherwise}"
     focus_type = pfs_type(slots[verdict.focus], pfs_nmasters)
     several = sum(slot.present and pfs_type(slot, pfs_nmasters) == focus_type for slot in slots) > 1
     match focus_type:
         case PfsType.MASTER:
             return "the first master without error at the quorum's tid (L477-482)"
         case PfsType.SLAVE:
-            return "no master may be believed; the first slave without error at the quorum's tid (L498-502)"
+            return "no master can be trusted; the first slave without error at the quorum's tid (L498-502)"
         case PfsType.SOFT_MASTER:
             return "the best of the soft masters (repair ranked_soft)" if several else "the soft master (L511)"
         case PfsType.SOFT_SLAVE:
@@ -167,7 +166,7 @@ def _focus_why(configuration: Configuration, verdict: Verdict, semantics: Semant
 
 
 def quorum_tid(agreed: Quorum, semantics: Semantics) -> int | None:
-    """The tid whose votes are counted; None where there is none, be it for lack of masters or of a majority."""
+    """Return the tid whose votes are counted, or None if there are no masters or no majority."""
     return None if agreed.nmasters == 0 and (semantics.majority_tid or agreed.ttlmasters == 0) else agreed.tid
 
 
@@ -180,7 +179,7 @@ def _quorum_why(configuration: Configuration, agreed: Quorum, semantics: Semanti
         return f"{'reached' if agreed.reached else 'not reached'}: {agreed.nmasters} for tid {agreed.tid}, {rule}"
     tid = quorum_tid(agreed, semantics)
     if tid is None:
-        return f"not reached: {'no tid has enough votes' if agreed.ttlmasters else 'nobody votes'}, {rule}"
+        return f"not reached: {'no tid has enough votes' if agreed.ttlmasters else 'no master votes'}, {rule}"
     shown = [
         i
         for i, slot in enumerate(slots)
@@ -195,14 +194,14 @@ def _error_why(verdict: Verdict) -> str:
     if not verdict.error:
         return ""
     if verdict.outcome != Outcome.OK:
-        return "at that moment"
+        return "the value when the assertion failed"
     if verdict.focus is None:
         return "there is no focus (repair no_focus_error)"
     return f"that of slot {verdict.focus}, the focus"
 
 
 def _access_why(configuration: Configuration, verdict: Verdict, semantics: Semantics) -> str:
-    """Why less is granted than the members would allow: nothing but honest_access takes access away."""
+    """Explain any access that the repair honest_access withholds."""
     if verdict.outcome != Outcome.OK or not semantics.honest_access:
         return ""
     members_allow = resolve(*configuration, semantics._replace(honest_access=False)).flags
@@ -213,12 +212,12 @@ def _access_why(configuration: Configuration, verdict: Verdict, semantics: Seman
     elif verdict.error:
         reason = f"the focus has error {verdict.error}"
     else:
-        reason = "softly, for the focus is no part of a quorum"
+        reason = "soft access only, because the focus is not part of a quorum"
     return f"{reason} (repair honest_access)"
 
 
 def access_in_words(explanation: Explanation) -> str:
-    """What the cluster can do, and why no more."""
+    """Describe the access that the cluster allows."""
     flags, why = explanation.verdict.flags, explanation.access_why
     allowed = {"readable": flags & CLUSTER_RDOK, "writable": flags & CLUSTER_WROK}
     text = " and ".join(word for word, bits in allowed.items() if bits) or "none"
@@ -226,7 +225,7 @@ def access_in_words(explanation: Explanation) -> str:
 
 
 def error_in_words(explanation: Explanation) -> str:
-    """The cluster's error by number and name, and whose it is."""
+    """Describe the cluster's error and its source."""
     error, why = explanation.verdict.error, explanation.error_why
     name = f" {Error(error).name}" if error and error in set(Error) else ""
     return f"{error}{name}: {why}" if why else f"{error}{name}"

@@ -1,4 +1,4 @@
-"""Judges resolve vectors: many at once in machine code, and every one that differs once more by CPython."""
+"""Check resolve vectors in compiled batches, and confirm each difference with CPython."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
@@ -15,21 +15,21 @@ from hammer2_spec.notation import format_flags, format_focus, format_nmasters
 from hammer2_spec.semantics import Semantics
 
 FEW: Final = 500
-"""So many vectors CPython decides sooner than numba is imported."""
+"""Up to this many vectors, CPython finishes before numba would have loaded."""
 
 NO_OUTCOME: Final = -1
-"""An outcome that the decision never has."""
+"""The code for an outcome that resolve never produces."""
 
 
 def answer_of(verdict: Verdict) -> tuple[str, int | None, int, int]:
-    """A verdict as a vector records it."""
+    """Convert a verdict to the fields of a vector."""
     return verdict.outcome.text, *verdict[1:]
 
 
 def judge(
     vectors: Sequence[Vector], decision: Decision, semantics: Semantics
 ) -> Iterator[tuple[int, list[Difference]]]:
-    """Compare the answers of vectors with those of a decision."""
+    """Yield the differences between vectors and the reference."""
     suspects: Mapping[int, Verdict | None]
     if len(vectors) > FEW and not missing("numba", "llvmlite"):
         suspects = compiled_suspects(vectors, decision, semantics)
@@ -48,7 +48,7 @@ def judge(
 
 
 def compiled_suspects(vectors: Sequence[Vector], decision: Decision, semantics: Semantics) -> dict[int, Verdict]:
-    """The vectors that do not say what machine code says, and what that is."""
+    """Return the compiled verdict for each vector that differs from it."""
     import numpy as np
 
     from hammer2_proofs.decision import kernel
@@ -62,7 +62,7 @@ def compiled_suspects(vectors: Sequence[Vector], decision: Decision, semantics: 
 
 
 def draw(vector: Vector, differences: Sequence[Difference]) -> list[str]:
-    """The slots in a row, expected beside got."""
+    """Draw the slots and the differing fields."""
     marks: dict[str, int | None] = {"focus before": vector.configuration.prior}
     focus = {difference.field: difference for difference in differences}.get("focus")
     if focus:
@@ -75,7 +75,7 @@ def draw(vector: Vector, differences: Sequence[Difference]) -> list[str]:
 
 
 def in_words(field: str, value: int | str | None) -> str:
-    """One field of an answer for people."""
+    """Format one field of an answer."""
     if field == "flags" and isinstance(value, int):
         return format_flags(value)
     return format_focus(value) if field == "focus" and not isinstance(value, str) else str(value)

@@ -1,7 +1,7 @@
-"""The resolve vector: one recorded call of resolve (data/golden/FORMAT.md, section 1), one line of JSON.
+"""The resolve vector: one recorded call as a line of JSON (data/golden/FORMAT.md, section 1).
 
-The question (m, f, p, s) is strict: a cluster that cannot exist is no record. The answer (o, F, e, g) is what an
-implementation said, so anything that its types can hold is a record, to be judged.
+The input (m, f, p, s) must describe a possible cluster. The output (o, F, e, g) may hold any value of its types, since
+it comes from the implementation under test.
 """
 
 from typing import Annotated, Final, Literal, TypeAlias
@@ -15,31 +15,31 @@ from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX, TID_MAX
 U8: TypeAlias = Annotated[int, Meta(ge=0, le=255)]
 U32: TypeAlias = Annotated[int, Meta(ge=0, le=2**32 - 1)]
 I32: TypeAlias = Annotated[int, Meta(ge=-(2**31), le=2**31 - 1)]
-# msgspec's bounds are 63 bits wide; Vector looks at the upper one itself.
+# msgspec supports bounds of up to 63 bits, so Vector checks the upper bound.
 Tid: TypeAlias = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": TID_MAX})]
 SlotIndex: TypeAlias = Annotated[int, Meta(ge=0, le=MAXCLUSTER - 1)]
 Member: TypeAlias = Annotated[tuple[U8, Tid, I32], Meta(description="[pfs type, mirror_tid, error] of a chain")]
 Foreign: TypeAlias = Literal["foreign"]
-"""A focus that is a chain, but no member of the cluster any more."""
+"""A focus that is no longer a member of the cluster."""
 MEMBER_FIELDS: Final = ("type", "tid", "error")
 
 OUTCOMES: Final = {outcome.text: outcome for outcome in Outcome}
 
 
 def focus_read(said: int | Foreign | None) -> int | None:
-    """A focus as the decision has it."""
+    """Convert a focus from record format."""
     return FOREIGN if said == "foreign" else said
 
 
 def focus_written(focus: int | None) -> int | Foreign | None:
-    """A focus as records have it."""
+    """Convert a focus to record format."""
     return "foreign" if focus == FOREIGN else focus
 
 
 class Vector(Struct, frozen=True, forbid_unknown_fields=True, gc=False):
-    """One cluster, one call of resolve, and what it answered."""
+    """The input and output of one call of resolve."""
 
-    k: Annotated[Literal["a", "b"], Meta(description="a: of the exhaustive part, b: of the random part")]
+    k: Annotated[Literal["a", "b"], Meta(description="a: from the exhaustive set, b: from the random set")]
     m: Annotated[
         Annotated[int, Meta(ge=0, le=NMASTERS_MAX)] | None,
         Meta(description="pfs_nmasters; null: the cluster has no PFS"),
@@ -47,16 +47,16 @@ class Vector(Struct, frozen=True, forbid_unknown_fields=True, gc=False):
     f: Annotated[U32, Meta(description="cluster flags before")]
     p: Annotated[
         SlotIndex | Foreign | None,
-        Meta(description="focus before: null, the index of a slot that is not null, or a chain that is no member"),
+        Meta(description="focus before: null, the index of a slot that is not null, or foreign (not a member)"),
     ]
     s: Annotated[list[Member | None], Meta(max_length=MAXCLUSTER, description="slots, null: no chain")]
     o: Annotated[str, Meta(pattern="^(ok|fault|kkassert:L[0-9]{1,4}|panic:[a-z_]{1,64})$(?!\n)", description="outcome")]
-    F: Annotated[U8 | Foreign | None, Meta(description="focus after: null, a slot index, or a chain that is no member")]
+    F: Annotated[U8 | Foreign | None, Meta(description="focus after: null, a slot index, or foreign (not a member)")]
     e: Annotated[I32, Meta(description="cluster error after")]
     g: Annotated[U32, Meta(description="cluster flags after")]
 
     def __post_init__(self) -> None:
-        """Look at what bounds of single numbers cannot say. Raises ValueError."""
+        """Validate the tids and the prior focus. Raise ValueError."""
         for i, member in enumerate(self.s):
             if member is not None and member[1] > TID_MAX:
                 raise ValueError(f"Expected `int` <= {TID_MAX} - at `$.s[{i}][1]`")
@@ -65,7 +65,7 @@ class Vector(Struct, frozen=True, forbid_unknown_fields=True, gc=False):
 
     @property
     def configuration(self) -> Configuration:
-        """The question."""
+        """The input."""
         slots = tuple([ABSENT if member is None else Slot(True, *member) for member in self.s])
         return Configuration(slots, self.m, focus_read(self.p), self.f)
 
@@ -76,7 +76,7 @@ class Vector(Struct, frozen=True, forbid_unknown_fields=True, gc=False):
 
 
 def vector(configuration: Configuration, verdict: Verdict, part: Literal["a", "b"] = "b") -> Vector:
-    """The record of a call of resolve."""
+    """Build the record of a call."""
     slots, pfs_nmasters, prior, flags = configuration
     return Vector(
         part,
@@ -92,7 +92,7 @@ def vector(configuration: Configuration, verdict: Verdict, part: Literal["a", "b
 
 
 def path_name(path: str) -> str:
-    """A field's path as msgspec gives it, ``$.s[0][1]``, as people read it: ``s[0].tid``."""
+    """Convert a msgspec path such as ``$.s[0][1]`` to ``s[0].tid``."""
     path = from_the_root(path)
     for number, name in enumerate(MEMBER_FIELDS):
         path = path.replace(f"][{number}]", f"].{name}")

@@ -1,4 +1,4 @@
-"""Which rules decide where an answer differs: why the expected one is right, and which sentences the other breaks."""
+"""Explain a wrong answer of resolve: why the expected one is right, and which properties it violates."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -10,22 +10,21 @@ from hammer2_spec.properties import PROPERTIES, Property
 from hammer2_spec.semantics import Semantics
 
 SENTENCES: Final = [prop for prop in PROPERTIES if isinstance(prop, Property)]
-"""Those of one configuration and its verdict."""
+"""The properties of a single call."""
 
 
 def rules(
     configuration: Configuration, semantics: Semantics, fields: Sequence[str], got: Verdict | None
 ) -> Iterator[str]:
-    """Why the fields that differ should be otherwise, then every sentence of the specification that the answer breaks.
+    """Yield the reason for each expected field, then each property that only ``got`` violates.
 
-    A sentence that the expected answer breaks too (the original breaks many) is no reason. None as got: nothing that
-    the decision ever says.
+    ``got`` is None if the answer has an unknown outcome.
     """
     explanation = explain(configuration, semantics)
     for field in fields:
         yield f"why {field}: {_why(field, explanation)}"
     for prop in broken(configuration, explanation.verdict, got):
-        yield f"broken: {prop.sentence} ({', '.join(prop.claims)}, L{prop.lines.replace(', ', ', L')})"
+        yield f"violated: {prop.sentence} ({', '.join(prop.claims)}, L{prop.lines.replace(', ', ', L')})"
 
 
 def _why(field: str, explanation: Explanation) -> str:
@@ -43,12 +42,12 @@ def _why(field: str, explanation: Explanation) -> str:
 
 
 def broken(configuration: Configuration, expected: Verdict, got: Verdict | None) -> list[Property]:
-    """The sentences that a verdict breaks, and the expected one does not; none where it is no verdict at all."""
+    """Return the properties that ``got`` violates and ``expected`` does not."""
     if got is None:
         return []
     slots = configuration.slots
     if got.focus is not None and not (0 <= got.focus < len(slots) and slots[got.focus].present):
-        got = got._replace(focus=FOREIGN)  # whatever slot it names, it is no member
+        got = got._replace(focus=FOREIGN)  # it names a slot without a member
     return [
         prop
         for prop in SENTENCES

@@ -1,6 +1,6 @@
 package Hammer2Conform;
 
-# Lets `hammer2-cluster conform` examine a port of hammer2_cluster_resolve() that can be called from Perl.
+# Connects a Perl port of hammer2_cluster_resolve(), or a whole cluster, to `hammer2-cluster conform`.
 #
 #     use lib '.';
 #     use Hammer2Conform;
@@ -15,20 +15,21 @@ package Hammer2Conform;
 #
 #     $ hammer2-cluster conform -- perl port.pl
 #
-# A question is a hash:
-#     slots         a list; undef where there is no chain, else { pfs_type => 6, mirror_tid => 7, error => 0 }
+# The argument is a hash:
+#     slots         a list; undef for an empty slot, else { pfs_type => 6, mirror_tid => 7, error => 0 }
 #     pfs_nmasters  0..255, or undef: the cluster has no PFS, its pmp is NULL
-#     focus         the focus before: a slot, 'foreign' (a chain, but no member of the cluster), or undef
-#     flags         the cluster's flags before
-# An answer is one too: outcome ('ok', or the name of an assertion like 'kkassert:L510'), focus, error, flags.
+#     focus         the initial focus: a slot, 'foreign' (a chain that is not a member), or undef
+#     flags         the initial cluster flags
+# The result is a hash of outcome ('ok', or a failed assertion such as 'kkassert:L510'), focus, error, flags.
 #
-# A whole cluster is examined too, if a fifth argument begins one: it is called for each scenario with a list of 'master'
-# and 'slave', and pfs_nmasters, and returns an object with the methods put(name, content), remove(name), get(name),
-# fail(node, at), crash(node, at), reconnect(node), resync() and status(), which returns a list of 'synchronized',
-# 'behind' and 'away'. A sixth argument, a list, declares what else it does: 'clients' (put, remove and get have one more
-# argument, the client: 0 or 1), 'replace' (a method of a node whose media are lost, and new). What is not done dies with $Hammer2Conform::REFUSED, what may be done later with $UNKNOWN.
+# To test a cluster, pass a constructor as the fifth argument. For each scenario it gets a list of 'master' and 'slave',
+# and pfs_nmasters. It returns an object with the methods put(name, content), remove(name), get(name), fail(node, at),
+# crash(node, at), reconnect(node), resync() and status(), which lists 'synchronized', 'behind' or 'away' for each node.
+# A method dies with $Hammer2Conform::REFUSED if it had no effect, and with $UNKNOWN if it may take effect later.
+# The sixth argument lists capabilities: 'clients' adds the client (0 or 1) to the arguments of put, remove and get;
+# 'replace' needs a method replace(node), which restarts a node with empty media.
 #
-# Needs a perl with integers of 64 bits, and nothing beyond what comes with it.
+# Needs a Perl with 64-bit integers, and only core modules.
 
 use strict;
 use warnings;
@@ -41,9 +42,8 @@ my %ENDING = (get => 'read', status => 'shown', put => 'acknowledged', remove =>
 my %FIELDS = (put => ['name', 'content', 'client'], remove => ['name', 'client'], get => ['name', 'client'],
     reconnect => ['node'], replace => ['node'], fail => ['node', 'at'], crash => ['node', 'at'], resync => [], status => []);
 
-# Answer the oracle until it says stop. The name and the version are for people; the semantics say what of the original
-# is mended: 'seed', 'repaired', '+name,..' or '-name,..'. $resolve, or $begin, may be undef. Returns the status to leave
-# with.
+# Answer requests until the oracle sends stop, and return the exit status. $semantics names the port's repairs:
+# 'seed' (none), 'repaired' (all), '+name,..' or '-name,..'. Either $resolve or $begin may be undef.
 sub serve {
     my ($name, $version, $semantics, $resolve, $begin, $capabilities) = @_;
     my $json = JSON::PP->new->utf8;
@@ -68,11 +68,11 @@ sub serve {
         } elsif ($resolve && exists $message->{resolve}) {
             $said = { run => $message->{run}, result => [map { _answered($_, $resolve) } @{ $message->{resolve} }] };
         } else {
-            $said = { run => $message->{run}, skipped => "this harness knows @{[join ' and ', @{ $introduction->{parts} }]} alone" };
+            $said = { run => $message->{run}, skipped => "this port supports only @{[join ' and ', @{ $introduction->{parts} }]}" };
         }
         print $json->encode($said), "\n";
     }
-    print STDERR "Hammer2Conform: the oracle has gone without saying stop\n";
+    print STDERR "Hammer2Conform: the oracle exited without sending stop\n";
     return 2;
 }
 
@@ -97,7 +97,7 @@ sub _answered {
         slots => \@slots, pfs_nmasters => $asked->{m}, focus => $asked->{p}, flags => $asked->{f},
     });
     my $focus = $answer->{focus};
-    $focus += 0 if defined $focus && $focus ne 'foreign';    # a number, whatever it was last used as
+    $focus += 0 if defined $focus && $focus ne 'foreign';    # force a JSON number
     return { o => $answer->{outcome} // 'ok', F => $focus, e => $answer->{error} + 0, g => $answer->{flags} + 0 };
 }
 

@@ -1,5 +1,5 @@
 /*
- * hammer2_conform.h: lets `hammer2-cluster conform` examine a port of hammer2_cluster_resolve() that is written in C.
+ * hammer2_conform.h: connects a C port of hammer2_cluster_resolve() to `hammer2-cluster conform`.
  *
  *	#include "hammer2_conform.h"
  *
@@ -18,9 +18,9 @@
  *	$ cc -O2 -o port port.c $(pkg-config --cflags --libs json-c)
  *	$ hammer2-cluster conform -- ./port
  *
- * A whole cluster is examined through hammer2_conform_cluster.h, which lies beside this one.
+ * To test a whole cluster, use hammer2_conform_cluster.h.
  *
- * json-c 0.14 or newer reads the JSON: unlike most libraries in C it keeps unsigned integers of 64 bits exact.
+ * Needs json-c 0.14 or newer, which unlike most C libraries reads unsigned 64-bit integers exactly.
  */
 #ifndef HAMMER2_CONFORM_H
 #define HAMMER2_CONFORM_H
@@ -34,12 +34,12 @@
 
 #define CONFORM_PROTOCOL	1
 #define CONFORM_MAXCLUSTER	8
-#define CONFORM_NO_PFS		(-1)	/* instead of pfs_nmasters: the cluster has no PFS, its pmp is NULL */
-#define CONFORM_NO_FOCUS	(-1)	/* instead of a slot: there is no focus */
-#define CONFORM_FOREIGN		(-2)	/* instead of a slot: the focus is a chain, but no member of the cluster */
+#define CONFORM_NO_PFS		(-1)	/* as pfs_nmasters: the cluster has no PFS, its pmp is NULL */
+#define CONFORM_NO_FOCUS	(-1)	/* as a focus: there is none */
+#define CONFORM_FOREIGN		(-2)	/* as a focus: a chain that is not a member of the cluster */
 
 struct conform_slot {
-	int		present;	/* 0: there is no chain */
+	int		present;	/* 0: an empty slot */
 	uint8_t		pfs_type;	/* pmp->pfs_types[i] */
 	uint64_t	mirror_tid;	/* chain->bref.mirror_tid */
 	int32_t		error;		/* chain->error */
@@ -54,21 +54,21 @@ struct conform_question {
 };
 
 struct conform_answer {
-	const char	*outcome;	/* "ok" unless you say otherwise, for example "kkassert:L510" */
-	int		focus;		/* cluster->focus after, written as before */
+	const char	*outcome;	/* preset to "ok"; or a failed assertion such as "kkassert:L510" */
+	int		focus;		/* cluster->focus after, in the same encoding */
 	int32_t		error;		/* cluster->error after */
 	uint32_t	flags;		/* cluster->flags after */
 };
 
 typedef void conform_resolve_t(const struct conform_question *question, struct conform_answer *answer);
 
-/* Who is asked, and by what it answers: see conform_serve(). */
+/* The port's identity and callbacks: see conform_serve(). */
 struct conform_port {
 	const char	*name, *version, *semantics;
 	const char	*parts[4], *capabilities[3];			/* each ends with NULL */
-	conform_resolve_t *resolve;					/* NULL: it is skipped */
+	conform_resolve_t *resolve;					/* NULL: not supported */
 	int		(*other)(const struct conform_port *port, struct json_object *message);	/* returns 0: skipped */
-	const void	*cluster;					/* its own */
+	const void	*cluster;					/* for other() */
 };
 
 static inline struct json_object *
@@ -131,10 +131,10 @@ conform_run(const struct conform_port *port, struct json_object *message)
 		return;
 	printf("{\"run\":%s,", json_object_get_string(conform_get(message, "run")));
 	if (port->resolve == NULL || !json_object_object_get_ex(message, "resolve", &questions)) {
-		printf("\"skipped\":\"this harness knows");
+		printf("\"skipped\":\"this port supports only");
 		for (int i = 0; port->parts[i]; ++i)
 			printf("%s %s", i ? " and" : "", port->parts[i]);
-		printf(" alone\"}\n");
+		printf("\"}\n");
 		return;
 	}
 	printf("\"result\":[");
@@ -176,7 +176,7 @@ conform_introduce(const struct conform_port *port)
 	json_object_put(who);
 }
 
-/* Answer the oracle until it says stop. Returns the status to leave main() with. */
+/* Answer requests until the oracle sends stop. Returns the exit status for main(). */
 static inline int
 conform_listen(const struct conform_port *port)
 {
@@ -198,14 +198,14 @@ conform_listen(const struct conform_port *port)
 		fflush(stdout);
 		json_object_put(message);
 	}
-	fprintf(stderr, "hammer2_conform.h: the oracle has gone without saying stop\n");
+	fprintf(stderr, "hammer2_conform.h: the oracle exited without sending stop\n");
 	free(line);
 	return 2;
 }
 
 /*
- * Answer by a callback. The name and the version are for people; semantics says what of the original is mended: "seed",
- * "repaired", "+name,.." or "-name,..".
+ * Serve a resolve callback. The name and version appear in reports. semantics names the port's repairs: "seed" (none),
+ * "repaired" (all), "+name,.." or "-name,..".
  */
 static inline int
 conform_serve(const char *name, const char *version, const char *semantics, conform_resolve_t *resolve)

@@ -1,29 +1,31 @@
-"""Lets ``hammer2-cluster conform`` examine a port of hammer2_cluster_resolve() that can be called from Python.
+"""Connects a Python port, or anything that Python can call, to ``hammer2-cluster conform``.
+
+To test hammer2_cluster_resolve():
 
     import hammer2_conform
 
     def decide(question):
-        ...  # call your resolve: through ctypes, cffi, a subprocess
+        ...  # call your resolve through ctypes, cffi or a subprocess
         return hammer2_conform.Answer(focus=0, error=0, flags=0x3304)
 
     hammer2_conform.serve("my port", "0.1", "seed", decide)
 
     $ hammer2-cluster conform -- python port.py
 
-A whole cluster is examined too, if there is a class with the methods of ``Cluster``, that is called for each scenario:
+To test a whole cluster, pass a class with the methods of ``Cluster``. It is instantiated for each scenario:
 
-    hammer2_conform.serve("my port", "0.1", "seed", decide, MyCluster)
+    hammer2_conform.serve("my port", "0.1", "seed", begin=MyCluster)
 
-and so are single operations, by a callback that performs one on a given world, and calls what lies below over the wire:
+To test single operations, pass a callback that sends its chain-layer calls to the oracle:
 
     def perform(operation, below):
-        ...  # make your objects of operation.world, and call yours: hammer2_cluster_ref(..)
-        effects = below({"f": "chain_ref", "chain": 3})  # whenever it calls another layer
+        ...  # build your objects from operation.world, and call your operation
+        effects = below({"f": "chain_ref", "chain": 3})  # for each call on another layer
         return hammer2_conform.Performed(state={"clusters": {"0": ...}})
 
     hammer2_conform.serve("my port", "0.1", "seed", perform=perform)
 
-Needs nothing but the standard library.
+This file needs only the standard library.
 """
 
 import json
@@ -36,7 +38,7 @@ from typing import Any, NamedTuple, Protocol
 PROTOCOL = 1
 _OUTPUT = threading.Lock()
 FOREIGN = "foreign"
-"""Instead of a slot: the focus is a chain, but no member of the cluster."""
+"""The focus is a chain that is not a member of the cluster."""
 
 
 class Slot(NamedTuple):
@@ -50,93 +52,97 @@ class Slot(NamedTuple):
 
 
 class Question(NamedTuple):
-    """A cluster, on which resolve is to be called."""
+    """The input of resolve."""
 
     slots: list[Slot | None]
-    """None: there is no chain."""
+    """None is an empty slot."""
     pfs_nmasters: int | None
-    """None: the cluster has no PFS, its pmp is NULL."""
+    """None means that the cluster has no PFS (pmp is NULL)."""
     focus: int | str | None
-    """The focus before: a slot, FOREIGN, or None."""
+    """The initial focus: a slot, FOREIGN or None."""
     flags: int
-    """The cluster's flags before."""
+    """The initial cluster flags."""
 
 
 class Answer(NamedTuple):
-    """What resolve left behind."""
+    """The result of resolve."""
 
     focus: int | str | None
     error: int
     flags: int
     outcome: str = "ok"
-    """Or the name of an assertion, like ``kkassert:L510``."""
+    """``ok``, or a failed assertion such as ``kkassert:L510``."""
 
 
 class Operation(NamedTuple):
-    """An operation that is to be performed, written as in an operation trace."""
+    """An operation to perform, as in an operation trace."""
 
     op: str
     args: dict[str, Any]
     world: dict[str, Any]
-    """All that there is: pmps, inodes, chains and clusters by number, and next_cluster, the number of the next one."""
+    """The initial state: pmps, inodes, chains and clusters by number, and next_cluster, the next free number."""
 
 
 class Performed(NamedTuple):
-    """How it ended, written as in an operation trace."""
+    """The result of an operation, as in an operation trace."""
 
     state: dict[str, Any]
-    """What has changed."""
+    """The changed objects."""
     outcome: str = "ok"
-    """Or the name of an assertion, or ``fault``."""
+    """``ok``, a failed assertion, or ``fault``."""
     result: Any = ...
-    """Of an operation that returns something."""
+    """The return value, if the operation has one."""
 
 
 Below = Callable[[dict[str, Any]], dict[str, Any]]
-"""The layer below: takes a call with its arguments, as in an operation trace, and returns its effects."""
+"""Takes a chain-layer call, written as in an operation trace, and returns its effects."""
 
 
 class Refused(Exception):
-    """A step was not done, and never will be; a file cannot be read now."""
+    """The step had no effect and never will."""
 
 
 class Unknown(Exception):
-    """A change may be seen later, or not."""
+    """The change may or may not take effect, for example after a timeout."""
 
 
 class Cluster(Protocol):
-    """What a scenario drives: it begins with all nodes there and in step, and no file.
+    """A cluster under test. It starts with all nodes up and in sync, and no files.
 
-    A method may raise Refused, or NotImplementedError(why): then the rest of the scenario is skipped. There is a second
-    client only where the capability ``clients`` is declared; without it ``client`` is never given.
+    Raise NotImplementedError(reason) to skip the rest of a scenario. ``client`` is passed only with the capability
+    ``clients`` or ``concurrent``.
+
+    With ``concurrent``, each step runs in its own thread. Client c should use node c modulo the number of nodes. The
+    capability ``partition`` needs two more methods: ``partition(cut)``, where cut lists the [sender, receiver] links to
+    block, and ``heal()``. The capability ``pause`` needs ``pause(node)`` and ``resume(node)``.
     """
 
     def put(self, name: str, content: str, client: int = 0) -> None:
-        """Returns when this is what the file has, durably; raises Refused or Unknown if it is not."""
+        """Store a file durably. Raise Refused or Unknown."""
 
     def remove(self, name: str, client: int = 0) -> None:
-        """The same, of there being no such file; if there is none, it is done."""
+        """Remove a file durably, if it exists. Raise Refused or Unknown."""
 
     def get(self, name: str, client: int = 0) -> str | None:
-        """What a file has by a quorum, None if there is none. Raises Refused without a quorum."""
+        """Return a file's current content, or None if it does not exist. Raise Refused."""
 
     def fail(self, node: int, at: str = "now") -> None:
-        """A node goes away: now, when it next has something to ``flush``, or in the middle of its next ``resync``."""
+        """Disconnect a node ``now``, before its next ``flush``, or during its next ``resync``."""
 
     def crash(self, node: int, at: str = "now") -> None:
-        """The same, and it loses what is in its memory."""
+        """Fail a node as ``fail`` does, and discard its memory."""
 
     def reconnect(self, node: int) -> None:
-        """It is there again; what was to happen to it does not."""
+        """Bring a node back, and cancel its pending fault."""
 
     def replace(self, node: int) -> None:
-        """Its media are lost; it is there, with empty ones. Asked only where the capability ``replace`` is declared."""
+        """Restart a node with empty media. Needs the capability ``replace``."""
 
     def resync(self) -> None:
-        """Returns when all nodes that are there are in step."""
+        """Wait until all reachable nodes are in sync. Raise Refused."""
 
     def status(self) -> list[str]:
-        """For each node ``synchronized``, ``behind`` or ``away``."""
+        """Return ``synchronized``, ``behind`` or ``away`` for each node."""
 
 
 def serve(
@@ -148,18 +154,16 @@ def serve(
     capabilities: Sequence[str] = (),
     perform: Callable[[Operation, Below], Performed] | None = None,
 ) -> None:
-    """Answer the oracle until it says stop.
+    """Answer requests until the oracle sends stop. Raise EOFError if it exits first.
 
     Args:
-        name: of the port, for people.
-        version: the same.
-        semantics: what of the original is mended: seed, repaired, ``+name,..`` or ``-name,..``.
-        resolve: answers one question.
-        begin: makes a cluster of nodes, each ``master`` or ``slave``, and pfs_nmasters.
-        capabilities: what else that cluster does: ``clients``, ``replace``.
-        perform: performs one operation on a world of its own; NotImplementedError(why): it is skipped.
-
-    Raises EOFError where the oracle goes without saying stop.
+        name: the port's name, for reports.
+        version: the port's version, for reports.
+        semantics: its repairs: ``seed`` (none), ``repaired`` (all), ``+name,..`` or ``-name,..``.
+        resolve: performs one call of resolve.
+        begin: creates a cluster from a list of ``master`` and ``slave``, and pfs_nmasters.
+        capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition`` and ``pause``.
+        perform: performs one operation, or raises NotImplementedError(reason) to skip it.
     """
     callbacks = {"resolve": resolve, "operations": perform, "scenarios": begin}
     parts = [part for part, it in callbacks.items() if it is not None]
@@ -189,9 +193,9 @@ def serve(
         elif "step" in message and cluster is not None:
             said = {"run": message["run"], **_stepped(cluster, message["step"])}
         else:
-            said = {"run": message["run"], "skipped": f"this harness knows {' and '.join(parts)} alone"}
+            said = {"run": message["run"], "skipped": f"this port supports only {' and '.join(parts)}"}
         _say(said)
-    raise EOFError("the oracle has gone without saying stop")
+    raise EOFError("the oracle exited without sending stop")
 
 
 def _say(said: dict[str, Any]) -> None:

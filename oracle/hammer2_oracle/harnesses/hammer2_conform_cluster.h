@@ -1,5 +1,5 @@
 /*
- * hammer2_conform_cluster.h: lets `hammer2-cluster conform` drive a whole cluster that is written in C.
+ * hammer2_conform_cluster.h: connects a whole cluster written in C to `hammer2-cluster conform`.
  *
  *	#include "hammer2_conform_cluster.h"
  *
@@ -11,7 +11,7 @@
  *		return conform_serve_cluster("my port", "0.1", "repaired", NULL, &cluster);
  *	}
  *
- * It is built as hammer2_conform.h tells, which it needs beside it. In the place of NULL may be a resolve callback.
+ * It includes hammer2_conform.h, which shows how to build it. Pass a resolve callback instead of NULL to test that too.
  */
 #ifndef HAMMER2_CONFORM_CLUSTER_H
 #define HAMMER2_CONFORM_CLUSTER_H
@@ -19,16 +19,16 @@
 #include "hammer2_conform.h"
 
 enum conform_ended {
-	CONFORM_DONE,			/* of a change: it is durable, and seen from now on; of get: it was read */
-	CONFORM_REFUSED,		/* it was not done, and never will be */
-	CONFORM_UNKNOWN,		/* of a change: it may be seen later, or not */
-	CONFORM_SKIPPED			/* this port does not do that: the rest of the scenario is not asked */
+	CONFORM_DONE,			/* success; a change is durable and visible from now on */
+	CONFORM_REFUSED,		/* no effect, now or later */
+	CONFORM_UNKNOWN,		/* the change may take effect later */
+	CONFORM_SKIPPED			/* not supported: the rest of the scenario is skipped */
 };
 
 /*
- * A scenario begins with all nodes there and in step, masters first, and no file. Nodes and clients are numbered from 0.
- * A node that fails keeps its media, one that crashes loses what is in its memory: "now", when it next has something to
- * "flush", or in the middle of its next "resync". One that is reconnected is there, and what was to happen to it does not.
+ * A scenario starts with all nodes up and in sync, and no files. Nodes (masters first) and clients are numbered from 0.
+ * fail disconnects a node; crash also discards its memory. Both happen "now", before the node's next "flush", or during
+ * its next "resync". reconnect brings a node back and cancels its pending fault.
  */
 struct conform_cluster {
 	enum conform_ended (*begin)(int nmasters, int nslaves, int pfs_nmasters);
@@ -38,10 +38,10 @@ struct conform_cluster {
 	enum conform_ended (*fail)(int node, const char *at);
 	enum conform_ended (*crash)(int node, const char *at);
 	enum conform_ended (*reconnect)(int node);
-	enum conform_ended (*replace)(int node);	/* its media are new, and empty; NULL: that is not declared */
+	enum conform_ended (*replace)(int node);	/* restart with empty media; NULL: not supported */
 	enum conform_ended (*resync)(void);
 	enum conform_ended (*status)(const char **states);	/* "synchronized", "behind" or "away", for each node */
-	int	two_clients;				/* 0: client is 0 in any case */
+	int	two_clients;				/* 0: client is always 0 */
 };
 
 static inline const char *
@@ -133,14 +133,14 @@ conform_drive(const struct conform_port *port, struct json_object *message)
 	json_object_object_add(result, "ended", json_object_new_string(conform_ending(what, ended)));
 	printf("{\"run\":%s,", json_object_get_string(conform_get(message, "run")));
 	if (ended == CONFORM_SKIPPED)
-		printf("\"skipped\":\"this port does not do that: %s\"}\n", *what ? what : "such a cluster");
+		printf("\"skipped\":\"not supported: %s\"}\n", *what ? what : "this cluster layout");
 	else
 		printf("\"result\":%s}\n", json_object_to_json_string(result));
 	json_object_put(result);
 	return 1;
 }
 
-/* As conform_serve(), of one that has a cluster; resolve may be NULL. */
+/* Like conform_serve(), for a port with a cluster; resolve may be NULL. */
 static inline int
 conform_serve_cluster(const char *name, const char *version, const char *semantics, conform_resolve_t *resolve,
     const struct conform_cluster *cluster)

@@ -1,4 +1,4 @@
-"""What an operation changes, as whoever looks at the world before it and after it sees it."""
+"""Compute an operation's changes by comparing the state before and after it."""
 
 import operator
 from collections.abc import Mapping, Sequence
@@ -15,7 +15,7 @@ from hammer2_oracle.operations.recorded import number, pack
 from hammer2_spec.vocabulary import INODE_BYTES
 
 Fields: TypeAlias = tuple[Any, ...]
-"""The fields of a chain or a cluster in the order in which records have them, with objects for numbers."""
+"""The fields of a chain or cluster in record order, with objects in place of numbers."""
 
 _POINTERS: Final = frozenset({"parent", "pmp"})
 _BYTES: Final = CHAIN_FIELDS.index("bytes")
@@ -29,34 +29,34 @@ _cluster_fields = attrgetter("pmp", "refs", "flags", "nchains", "focus", "error"
 
 
 class Seen(Protocol):
-    """A world that can be looked at."""
+    """A state that can be observed."""
 
     @property
     def chains(self) -> Sequence[Chain]:
-        """By number."""
+        """The chains by number."""
 
     @property
     def clusters(self) -> Mapping[int, Cluster]:
-        """Those that live."""
+        """The live clusters by number."""
 
     @property
     def inodes(self) -> Sequence[Inode]:
-        """By number."""
+        """The inodes by number."""
 
     @property
     def freed(self) -> Sequence[int]:
-        """The clusters that have been freed since it was looked at, or longer ago."""
+        """The freed clusters, including at least those since the last observation."""
 
 
 class Chains(NamedTuple):
-    """Chains as they stand."""
+    """A snapshot of all chains."""
 
     fields: list[Fields]
-    """Of each; all but the data."""
+    """Each chain's fields except its data."""
     data: list[bytes | None]
 
     def differing(self, was: "Chains") -> list[int]:
-        """Those that are new, or not as they were."""
+        """List the chains that are new or changed."""
         if self == was:
             return []
         same = map(operator.eq, self.fields, was.fields), map(operator.is_, self.data, was.data)
@@ -64,23 +64,23 @@ class Chains(NamedTuple):
         return [*old, *range(len(was.fields), len(self.fields))]
 
     def record(self, n: int) -> ChainRecord:
-        """A chain as a record."""
+        """Return the record of a chain."""
         return ChainRecord(*self._whole(n))
 
     def records(self) -> list[ChainRecord]:
-        """All chains as records."""
+        """Return the records of all chains."""
         return [*map(self.record, range(len(self.fields)))]
 
     def _whole(self, n: int) -> list[Any]:
         return [*map(written, CHAIN_FIELDS, self.fields[n]), self.data_record(n)]
 
     def data_record(self, n: int) -> Runs | None:
-        """A chain's data as records have it."""
+        """Return a chain's data in record format."""
         data = self.data[n]
         return None if data is None else _packed(data[: max(INODE_BYTES, self.fields[n][_BYTES])])
 
     def change(self, n: int, was: "Chains") -> ChainChange:
-        """What has changed of a chain; all of a new one."""
+        """Return a chain's changed fields, or all fields of a new chain."""
         if n >= len(was.fields):
             return ChainChange(*self._whole(n))
         pairs = zip(CHAIN_FIELDS, self.fields[n], was.fields[n], strict=False)
@@ -91,19 +91,19 @@ class Chains(NamedTuple):
 
 
 def look(chains: Sequence[Chain], was: Chains | None = None) -> Chains:
-    """Chains as they stand. Data that is as it was when they were looked at before is the same object."""
+    """Take a snapshot of chains. Unchanged data shares its object with the previous snapshot."""
     kept = zip_longest((chain.data for chain in chains), was.data if was else ())
     data = [None if now is None else before if now == before else bytes(now) for now, before in kept]
     return Chains([*map(_chain_fields, chains)], data)
 
 
 class Watch:
-    """Looks at a world again and again, and says what has changed."""
+    """Reports the changes to a state between observations."""
 
     def __init__(self, world: Seen) -> None:
         self.world: Final = world
         self.chains = look(world.chains)
-        """As they were seen last."""
+        """The latest snapshot."""
         self._clusters = self._see_clusters()
         self._inodes = self._see_inodes()
 
@@ -114,7 +114,7 @@ class Watch:
         return [inode.flags for inode in self.world.inodes]
 
     def changes(self) -> State:
-        """What has changed since this was asked before."""
+        """Return the changes since the previous call."""
         was = self.chains
         clusters, chains, inodes = self._see_clusters(), look(self.world.chains, was), self._see_inodes()
         state = State(
@@ -128,7 +128,7 @@ class Watch:
 
 
 def written(name: str, value: Any) -> Any:  # noqa: ANN401 - any field
-    """A field as records have it."""
+    """Convert a field to record format."""
     return number(value) if name in _POINTERS else value
 
 
@@ -138,7 +138,7 @@ def _packed(data: bytes) -> Runs:
 
 
 def cluster_record(cluster: Cluster) -> ClusterRecord:
-    """A cluster as it stands, as a record."""
+    """Return the record of a cluster."""
     return _record_of_cluster(_see_cluster(cluster))
 
 

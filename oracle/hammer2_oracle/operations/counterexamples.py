@@ -1,4 +1,4 @@
-"""For each repair of the operations: the smallest run in which its absence breaks a claim, written down as a trace."""
+"""Find, for each repair of the operations, the smallest run that violates a claim without it."""
 
 from typing import Final, NamedTuple
 
@@ -13,11 +13,11 @@ from hammer2_spec.semantics import all_but
 STORED: Final = DATA / "findings" / "operations.jsonl"
 """One trace for each repair, recorded with all other repairs in force."""
 MOST_BAD: Final = 2
-"""Answers that are not the good day's, at the most; every repair is needed with fewer."""
+"""The maximum number of injected faults. Every repair has a counterexample with fewer."""
 
 
 class Evidence(NamedTuple):
-    """That a repair is needed."""
+    """A counterexample that shows a repair to be necessary."""
 
     repair: str
     counterexample: Counterexample
@@ -25,7 +25,7 @@ class Evidence(NamedTuple):
 
 
 def evidence(repair: str) -> Evidence | None:
-    """The smallest counterexample with all repairs but one; None if there is none within bounds."""
+    """Return the smallest counterexample with all repairs but one, or None if the bounds contain none."""
     without = all_but(repair)
     every = cases(PROGRAMS, WORLDS)
     found = next(search(every, without, MOST_BAD, Coverage()), None)

@@ -1,4 +1,4 @@
-"""Operation traces as a kind of record: replayed by CPython, step by step."""
+"""Operation traces as a record kind of ``check``."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
@@ -18,17 +18,14 @@ from hammer2_spec.semantics import Semantics
 
 
 def decode(line: bytes) -> Trace:
-    """Read one line, and see that what it refers to is there.
-
-    Raises msgspec.DecodeError: ValidationError, with the field's path, where the line is JSON.
-    """
+    """Decode a trace and validate its references. Raise msgspec.DecodeError."""
     trace = record.decode(line)
     require_whole(trace)
     return trace
 
 
 def judge(traces: Sequence[Trace], _: Decision, semantics: Semantics) -> Iterator[tuple[int, list[Difference]]]:
-    """Replay traces; each ends at its first difference."""
+    """Replay each trace up to its first difference."""
     for i, trace in enumerate(traces):
         divergence = check_trace(trace, semantics)
         if divergence is None:
@@ -39,12 +36,12 @@ def judge(traces: Sequence[Trace], _: Decision, semantics: Semantics) -> Iterato
 
 
 def plain(value: object) -> Any:  # noqa: ANN401 - any JSON
-    """A value of a trace as JSON; what is not there is null."""
+    """Convert a trace value to JSON, with null for a missing one."""
     return None if value is msgspec.UNSET else msgspec.to_builtins(value)
 
 
 def draw_before(trace: Trace, n: int) -> list[str]:
-    """What step n is about, as the record has it before that step: its clusters, its chain, or else all clusters."""
+    """Draw the chain or clusters that step n operates on, or else all clusters, as they are before it."""
     world = RecordedWorld(trace.world)
     for step in trace.steps[:n]:
         world.become(step.state)
@@ -58,7 +55,7 @@ def draw_before(trace: Trace, n: int) -> list[str]:
 
 
 def draw(trace: Trace, differences: Sequence[Difference]) -> list[str]:
-    """The clusters before the step, expected beside got."""
+    """Draw the clusters before the failing step, and the differing field."""
     lines: list[str] = []
     for field, expected, got, step in differences:
         if step is None:
@@ -70,7 +67,7 @@ def draw(trace: Trace, differences: Sequence[Difference]) -> list[str]:
 
 
 def in_words(value: Any) -> str:  # noqa: ANN401 - any JSON
-    """A value of a trace for people."""
+    """Format a trace value."""
     return "nothing" if value is None else msgspec.json.encode(value).decode()
 
 

@@ -1,4 +1,4 @@
-"""Clusters drawn for a person: one line for each, its members in a row, the focus with a star."""
+"""Draw clusters and chains as text, one per line. A star marks the focus."""
 
 from collections.abc import Iterable
 
@@ -8,12 +8,12 @@ from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, PfsType, n
 
 
 def name_of(number: int, vocabulary: type[BrefType] | type[PfsType]) -> str:
-    """The constant's name in lower case, or the number."""
+    """Return a constant's name in lower case, or the number if it has none."""
     return vocabulary(number).name.lower() if number in set(vocabulary) else str(number)
 
 
 def draw_member(cluster: Cluster, i: int) -> str:
-    """One slot: ``*1 master chain 4 tid 7 error 2``, ``-`` if it is empty."""
+    """Draw a slot, such as ``*1 master chain 4 tid 7 error 2``."""
     chain = cluster.array[i].chain
     if chain is None:
         return f"{i} -"
@@ -24,20 +24,20 @@ def draw_member(cluster: Cluster, i: int) -> str:
 
 
 def draw_cluster(cluster: Cluster) -> str:
-    """One cluster in one line."""
+    """Draw a cluster."""
     focus = cluster.focus
     strange = focus is not None and all(focus is not item.chain for item in cluster.array)
     head = (
         f"cluster {cluster.id}: refs {cluster.refs}, {' '.join(names_of(cluster.flags, ClusterFlag)) or 'no flags'}"
         f", {counted(cluster.pmp.pfs_nmasters, 'master') if cluster.pmp else 'no pfs'}"
         f"{f', error {cluster.error}' if cluster.error else ''}"
-        f"{f', focus on chain {focus.id} (no member)' if focus is not None and strange else ''}"
+        f"{f', focus on chain {focus.id} (not a member)' if focus is not None and strange else ''}"
     )
     return head + "".join(f" | {draw_member(cluster, i)}" for i in range(cluster.nchains))
 
 
 def draw_chain(chain: Chain) -> str:
-    """One chain in one line."""
+    """Draw a chain."""
     bref = chain.bref
     return (
         f"chain {chain.id}: {name_of(bref.type, BrefType)} key {bref.key:#x}/{bref.keybits}, {chain.bytes} bytes, "
@@ -48,7 +48,7 @@ def draw_chain(chain: Chain) -> str:
 
 
 def draw(clusters: Iterable[Cluster]) -> list[str]:
-    """The clusters, then the chains that they hold."""
+    """Draw clusters, then their chains."""
     clusters = list(clusters)
     chains = {item.chain.id: item.chain for cluster in clusters for item in cluster.array if item.chain is not None}
     return [draw_cluster(cluster) for cluster in clusters] + [draw_chain(chains[n]) for n in sorted(chains)]

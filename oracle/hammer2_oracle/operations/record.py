@@ -1,6 +1,6 @@
-"""Operation traces as they are stored (data/golden/FORMAT.md section 2): strict records, and their JSON Schema.
+"""The record types of operation traces (data/golden/FORMAT.md, section 2), and their JSON Schema.
 
-Unknown fields, wrong types and numbers out of range are refused with the path of the field. ``decode`` reads a line.
+Unknown fields, wrong types and out-of-range numbers are rejected with the path of the field.
 """
 
 import functools
@@ -15,7 +15,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 U8 = Annotated[int, Meta(ge=0, le=255)]
 U32 = Annotated[int, Meta(ge=0, le=2**32 - 1)]
 I32 = Annotated[int, Meta(ge=-(2**31), le=2**31 - 1)]
-# msgspec cannot bound above 63 bits; decode looks for longer numbers itself.
+# msgspec supports bounds of up to 63 bits, so decode checks the upper bound.
 U64 = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": 2**64 - 1})]
 Id = Annotated[int, Meta(ge=0, le=2**31 - 1)]
 Pointer: TypeAlias = Id | None
@@ -29,10 +29,10 @@ Name = Annotated[str, Meta(max_length=1024)]
 
 
 class Record(Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """Strict, and absent fields stay absent."""
+    """A record that rejects unknown fields and omits defaults."""
 
 
-# ---- the world
+# ---- state
 
 
 class PfsRecord(Record):
@@ -89,7 +89,7 @@ class ChainRecord(Record):
 
 
 class ChainChange(Record):
-    """A chain's fields as far as they changed; of a new chain, all."""
+    """The changed fields of a chain, or all fields of a new one."""
 
     type: U8 | UnsetType = UNSET
     methods: U8 | UnsetType = UNSET
@@ -135,7 +135,7 @@ class ClusterRecord(Record):
 
 
 class World(Record):
-    """What there is before the first step; an object's number is its place in its list."""
+    """The initial state. An object's number is its index in its list."""
 
     pmps: list[PfsRecord]
     inodes: Annotated[list[InodeRecord], Meta(min_length=3, max_length=3)]
@@ -144,7 +144,7 @@ class World(Record):
 
 
 class State(Record):
-    """What a step changed."""
+    """The changes of one step."""
 
     clusters: dict[Id, ClusterRecord] | UnsetType = UNSET
     freed: list[Id] | UnsetType = UNSET
@@ -156,7 +156,7 @@ class State(Record):
 
 
 class Changes(Record):
-    """What any call may change: new chains, then fields, then data."""
+    """The effects that any call may have, applied in this order: new chains, fields, data."""
 
     new: list[ChainRecord] | UnsetType = UNSET
     set: list[tuple[Id, FieldName, FieldValue]] | UnsetType = UNSET
@@ -164,7 +164,7 @@ class Changes(Record):
 
 
 class Found(Changes, kw_only=True):
-    """A lookup's answer; what is absent is unchanged."""
+    """The result of a lookup. Omitted fields are unchanged."""
 
     ret: Pointer
     key_next: U64 | UnsetType = UNSET
@@ -201,26 +201,26 @@ class Filled(Changes, kw_only=True):
 
 
 class Call(Struct, forbid_unknown_fields=True, omit_defaults=True, tag_field="f"):
-    """A call on a layer below. ``fx`` are its effects, and no part of the call.
+    """A call on a lower layer. ``fx`` holds its effects and is not compared.
 
     Any pointer may be null: a faulty implementation can pass NULL, and that is a divergence, not a malformed record.
     """
 
 
 class Kmalloc(Call, tag="kmalloc"):
-    """A new cluster."""
+    """Allocate a cluster."""
 
     cluster: Pointer
 
 
 class Kfree(Call, tag="kfree"):
-    """A cluster's end."""
+    """Free a cluster."""
 
     cluster: Pointer
 
 
 class Kprintf(Call, tag="kprintf"):
-    """A message, and whom it is about."""
+    """A kernel message and the objects that it mentions."""
 
     msg: Literal["already_locked", "not_locked", "cparent_null", "parent_mismatch", "snapshot"]
     cluster: Pointer | UnsetType = UNSET
@@ -305,7 +305,7 @@ class ChainNext(Call, tag="chain_next"):
 
 
 class ChainCreate(Call, tag="chain_create"):
-    """See ChainLayer.create; chain: what the slot held before."""
+    """See ChainLayer.create; chain: the slot's previous chain."""
 
     parent: Pointer
     chain: Pointer
@@ -421,7 +421,7 @@ class IoGetblk(Call, tag="io_getblk"):
 
 
 class Callback(Call, tag="callback"):
-    """The caller's callback is called at once."""
+    """A synchronous call of the caller's callback."""
 
     cluster: Pointer
     chain: Pointer
@@ -439,14 +439,14 @@ AnyCall: TypeAlias = (
 
 
 class FoundResult(Record):
-    """Of lookup and next; key_next is the caller's variable afterwards."""
+    """The result of lookup and next. key_next is the caller's variable afterwards."""
 
     cluster: Pointer
     key_next: U64
 
 
 class CreateResult(Record):
-    """Of create; "uninit" where the original returns a variable that it never set."""
+    """The result of create. "uninit" means that the original returns an uninitialized variable."""
 
     error: I32 | Literal["uninit"]
     cluster: Pointer
@@ -466,7 +466,7 @@ class LoadResult(Record):
 
 
 class NewKey(Record):
-    """The two fields of rename's bref that count."""
+    """The two fields of rename's bref that it uses."""
 
     key: U64
     keybits: U8
@@ -483,7 +483,7 @@ class PfsChange(Struct, array_like=True, forbid_unknown_fields=True):
 _SCAN = {"key_next": U64, "key_beg": U64, "key_end": U64, "flags": I32}
 
 Type: TypeAlias = Any
-"""A type, to msgspec; made at import, so unknown to a type checker."""
+"""A msgspec type built at import time, which type checkers cannot see."""
 
 OPERATIONS: Final[dict[str, tuple[dict[str, Type], Type]]] = {
     "need_resize": ({"cluster": Pointer, "bytes": I32}, Bit),
@@ -545,7 +545,7 @@ OutcomeText = Annotated[str, Meta(pattern=OUTCOMES)]
 
 
 class Step(Struct):
-    """What every step has; the classes for each operation are in STEPS."""
+    """The fields of every step. STEPS has the class for each operation."""
 
     op: str
     args: Any
@@ -580,7 +580,7 @@ else:
 
 
 class Trace(Record):
-    """A world and what was done in it. It ends at the first outcome other than ok."""
+    """An initial state and a sequence of steps. Only the last step may have an outcome other than ok."""
 
     id: Annotated[str, Meta(min_length=1, max_length=200)]
     kind: Literal["single", "multi"]
@@ -593,7 +593,7 @@ _long_number: Final = re.compile(rb"\d{20,}")
 
 
 def _too_long(value: object, path: str = "$") -> str | None:
-    """The path of the first integer that no unsigned 64-bit field holds."""
+    """Return the path of the first integer that exceeds 64 bits, or None."""
     if isinstance(value, dict):
         items = [(f"{path}.{key}", v) for key, v in value.items()]
     elif isinstance(value, list):
@@ -604,10 +604,7 @@ def _too_long(value: object, path: str = "$") -> str | None:
 
 
 def decode(line: bytes) -> Trace:
-    """Read one line, field by field; hammer2_oracle.operations.kind.decode also looks at what its numbers refer to.
-
-    Raises msgspec.DecodeError: ValidationError, with the field's path, where the line is JSON.
-    """
+    """Decode one trace without validating its references. Raise msgspec.DecodeError."""
     trace = _decoder.decode(line)
     if any(int(m.group()) >= 2**64 for m in _long_number.finditer(line)) and (path := _too_long(json.loads(line))):
         raise msgspec.ValidationError(f"Expected `int` <= 2^64-1 - at `{path}`")
@@ -615,5 +612,5 @@ def decode(line: bytes) -> Trace:
 
 
 def schema() -> dict[str, Any]:
-    """The JSON Schema of a trace."""
+    """Return the JSON Schema of a trace."""
     return msgspec.json.schema(Trace)

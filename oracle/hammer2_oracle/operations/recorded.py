@@ -1,4 +1,4 @@
-"""The chain layer that answers what a recorded trace says, and checks each call that it receives."""
+"""A chain layer that replays a trace's answers and checks each call against it."""
 # ruff: noqa: D102 - the methods of a chain layer are described in ChainLayer
 
 from collections.abc import Sequence
@@ -57,12 +57,12 @@ T = TypeVar("T")
 
 _IN_BREF = {name: "flags" if name == "bflags" else name for name in BlockrefRecord.__struct_fields__}
 fields_of_bref = attrgetter(*_IN_BREF.values())
-"""The ten fields of a blockref, in the order in which records have them."""
+"""Returns the ten fields of a blockref in record order."""
 _bref_in = attrgetter(*_IN_BREF)
 
 
 class Diverged(Exception):
-    """The first difference: in which field, what the reference does, what the record says."""
+    """The first difference between the reference (``expected``) and a record (``got``)."""
 
     def __init__(self, field: str, expected: object, got: object) -> None:
         super().__init__(field, expected, got)
@@ -72,12 +72,12 @@ class Diverged(Exception):
 
 
 def unpack(runs: Runs | None) -> bytearray | None:
-    """The bytes that a run-length list stands for."""
+    """Decode run-length coded bytes."""
     return None if runs is None else bytearray(b"".join([bytes((byte,)) * count for count, byte in runs]))
 
 
 def pack(data: bytes | bytearray) -> Runs:
-    """Maximal runs."""
+    """Encode bytes as maximal runs."""
     runs: Runs = []
     start = 0
     while start < len(data):
@@ -90,17 +90,17 @@ def pack(data: bytes | bytearray) -> Runs:
 
 
 def number(thing: Chain | Cluster | Pfs | Inode | None) -> int | None:
-    """An object as records write it."""
+    """Return an object's number, or None."""
     return None if thing is None else thing.id
 
 
 def blockref_record(bref: Blockref) -> BlockrefRecord:
-    """A blockref as records write it."""
+    """Return the record of a blockref."""
     return BlockrefRecord(*fields_of_bref(bref))
 
 
 class RecordedWorld:
-    """Objects by number, as a whole trace describes them."""
+    """The objects of a trace, by number."""
 
     def __init__(self, world: World) -> None:
         self.pmps = [Pfs(n, tuple(pfs.types), pfs.nmasters) for n, pfs in enumerate(world.pmps)]
@@ -114,15 +114,15 @@ class RecordedWorld:
             self.add_cluster(record)
 
     def chain(self, number: int | None) -> Chain | None:
-        """Chain of that number."""
+        """Look up a chain."""
         return None if number is None else self.chains[number]
 
     def pfs(self, number: int | None) -> Pfs | None:
-        """PFS of that number."""
+        """Look up a PFS."""
         return None if number is None else self.pmps[number]
 
     def inode(self, number: int | None) -> Inode | None:
-        """Inode of that number."""
+        """Look up an inode."""
         return None if number is None else self.inodes[number]
 
     def set_field(self, number: int, name: str, value: int | None) -> None:
@@ -138,7 +138,7 @@ class RecordedWorld:
             setattr(chain, name, value)
 
     def add_chains(self, records: Sequence[ChainRecord]) -> None:
-        """New chains, numbered on; their parents may be among them."""
+        """Append chains, which may be each other's parents."""
         first = len(self.chains)
         for n, record in enumerate(records):
             bref = Blockref(*_bref_in(record))
@@ -151,20 +151,20 @@ class RecordedWorld:
             self.chains[first + n].parent = self.chain(record.parent)
 
     def new_cluster(self) -> Cluster:
-        """A zeroed cluster with the next number."""
+        """Allocate a zeroed cluster."""
         cluster = Cluster(self.next_cluster)
         self.next_cluster += 1
         self.clusters[cluster.id] = cluster
         return cluster
 
     def add_cluster(self, record: ClusterRecord) -> Cluster:
-        """A cluster as recorded, with the next number."""
+        """Allocate a cluster from its record."""
         cluster = self.new_cluster()
         self.set_cluster(cluster, record)
         return cluster
 
     def set_cluster(self, cluster: Cluster, record: ClusterRecord) -> None:
-        """Make a cluster what the record says."""
+        """Overwrite a cluster with a record."""
         cluster.pmp = self.pfs(record.pmp)
         cluster.refs, cluster.flags, cluster.nchains = record.refs, record.flags, record.nchains
         cluster.focus = self.chain(record.focus)
@@ -174,14 +174,14 @@ class RecordedWorld:
             item.cache_index = record.cache[i]
 
     def replace_pfss(self, args: Any) -> None:  # noqa: ANN401 - a record whose class depends on the operation
-        """What the environment's arguments say of PFSs; no other operation's do."""
+        """Apply the PFS changes of an ``env`` step. Other steps have none."""
         changes = getattr(args, "pmp", None)
         for change in changes if isinstance(changes, list) else ():
             pfs = self.pmps[change.pmp]
             pfs.pfs_types, pfs.pfs_nmasters = tuple(change.types), change.nmasters
 
     def become(self, state: State) -> None:
-        """Take over what a step changed, as it is recorded."""
+        """Apply the recorded changes of a step."""
         for number, change in sorted((state.chains or {}).items()):
             fields = {name: value for name, value in msgspec.structs.asdict(change).items() if value is not UNSET}
             if number == len(self.chains):
@@ -197,7 +197,7 @@ class RecordedWorld:
             self.clusters.pop(number, None)
 
     def apply(self, fx: Changes) -> None:
-        """What a call changes besides its own bookkeeping."""
+        """Apply a call's effects, other than its reference and lock counting."""
         if fx.new is not UNSET:
             self.add_chains(fx.new)
         if fx.set is not UNSET:
@@ -209,7 +209,7 @@ class RecordedWorld:
 
 
 class Recorded:
-    """ChainLayer for one trace: ``expect`` gives it the calls of a step, in order."""
+    """The ChainLayer for one trace."""
 
     def __init__(self, world: RecordedWorld) -> None:
         self.world = world
@@ -217,16 +217,16 @@ class Recorded:
         self._at = 0
 
     def expect(self, calls: Sequence[AnyCall]) -> None:
-        """The calls of the next step."""
+        """Set the calls that the next step must make."""
         self._script, self._at = calls, 0
 
     def finish(self) -> None:
-        """Raises Diverged if a call was not made."""
+        """Raise Diverged if an expected call is missing."""
         if self._at < len(self._script):
             raise Diverged(f"calls[{self._at}]", None, self._script[self._at])
 
     def _next(self, call: AnyCall) -> AnyCall:
-        """The recorded call, which must be this one but for its effects."""
+        """Return the next recorded call. Raise Diverged unless it equals ``call``, apart from its effects."""
         at = self._at
         if at >= len(self._script):
             raise Diverged(f"calls[{at}]", call, None)
@@ -241,7 +241,7 @@ class Recorded:
         raise Diverged(f"calls[{at}]", call, recorded)
 
     def _plain(self, call: AnyCall) -> None:
-        """A call whose effects, if any, are changes."""
+        """Check a call that returns nothing, and apply its effects."""
         fx: Changes | UnsetType = getattr(self._next(call), "fx", UNSET)
         if fx is not UNSET:
             self.world.apply(fx)
@@ -319,7 +319,7 @@ class Recorded:
         self, parent: ClusterItem, key_next: int, key_beg: int, key_end: int, flags: int
     ) -> tuple[Chain | None, int]:
         above = parent.chain
-        assert above is not None  # noqa: S101 - the operations ask no empty slot
+        assert above is not None  # noqa: S101 - empty slots are never searched
         fx = Found(ret=None)
         call = self._next(ChainLookup(above.id, key_next, key_beg, key_end, parent.cache_index, flags, fx))
         assert isinstance(call, ChainLookup)  # noqa: S101 - for the type checker
@@ -330,7 +330,7 @@ class Recorded:
         self, parent: ClusterItem, chain: Chain, key_next: int, key_beg: int, key_end: int, flags: int
     ) -> tuple[Chain | None, int]:
         above = parent.chain
-        assert above is not None  # noqa: S101 - the operations ask no empty slot
+        assert above is not None  # noqa: S101 - empty slots are never searched
         fx = Found(ret=None)
         call = self._next(ChainNext(above.id, chain.id, key_next, key_beg, key_end, parent.cache_index, flags, fx))
         assert isinstance(call, ChainNext)  # noqa: S101 - for the type checker
@@ -394,7 +394,7 @@ class Recorded:
     async def flush(self, chain: Chain) -> None:
         self._plain(Flush(chain.id))
 
-    # ---- neighbours
+    # ---- other layers
 
     def inode_repoint(self, ip: Inode, cluster: Cluster) -> None:
         self._next(InodeRepoint(ip.id, None, cluster.id))

@@ -1,4 +1,4 @@
-"""Writes down a client's run on the model as an operation trace, which can be replayed and judged as any other."""
+"""Record a client's run on the model as an operation trace."""
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
@@ -22,7 +22,7 @@ from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import Lookup, Resolve
 
 Any_: TypeAlias = Any
-"""Whatever a call is given or returns."""
+"""An argument or result of any call."""
 
 _NO_FX: Final = records.Changes()
 _FOUND: Final = records.Found(ret=None)
@@ -83,11 +83,11 @@ CALLS: Final[dict[str, Callable[..., records.AnyCall]]] = {
     ),
     "callback": lambda iocb: records.Callback(iocb.cluster.id, number(iocb.chain), iocb.lbase),
 }
-"""What is written for each call on the model."""
+"""The record constructor for each method of the model."""
 
 
 def bookkeeping(name: str, args: tuple[Any, ...], result: Any_) -> dict[int, tuple[int, int]]:
-    """What a replay does by itself to the refs and locks of chains when it makes a call (FORMAT.md 2.4)."""
+    """Return the changes to refs and locks that a replay applies by itself for a call (FORMAT.md 2.4)."""
     counts: dict[int, tuple[int, int]] = {}
 
     def count(chain: Chain, refs: int, locks: int) -> None:
@@ -110,14 +110,14 @@ def bookkeeping(name: str, args: tuple[Any, ...], result: Any_) -> dict[int, tup
 
 
 BEFORE_EFFECTS: Final = frozenset({"ref", "drop", "lock", "unlock"})
-"""Calls whose bookkeeping a replay does before their effects; with the others, after."""
+"""The calls whose counting a replay applies before their effects, instead of after."""
 
 
 class Recording:
-    """The layer between a client and its model that writes down what passes; ``trace`` tells it all.
+    """A proxy between a client and its model that records every call.
 
-    A trace ends before an operation that none can tell: one whose read fails at once (io_getblk has no effects), and
-    one on a cluster that is gone.
+    The trace ends before an operation that the format cannot express: one whose read fails at once (io_getblk has no
+    effects), or one on a freed cluster.
     """
 
     def __init__(self, client: Client) -> None:
@@ -131,9 +131,9 @@ class Recording:
         self._doing: tuple[str, dict[str, Any]] = "", {}
         self._calls: list[Any] = []
         self.whole = True
-        """The trace tells all operations."""
+        """Whether the trace contains all operations."""
         self.inodes = [Inode(inode.id, inode.vp, inode.flags) for inode in self._model.inodes]
-        """As the trace has them: what a caller does to their flags no step tells."""
+        """The inodes as the trace has them, without the caller's own flag changes."""
         self._flags: list[int] = []
         self._watch = Watch(self)
         self._seen = self._watch.chains
@@ -141,30 +141,30 @@ class Recording:
     def _pfss(self) -> list[Pfs]:
         return [pfs for pfs in (self._model.pfs, self._model.spmp) if pfs is not None]
 
-    # ---- the world, to be looked at
+    # ---- observed state
 
     @property
     def chains(self) -> Sequence[Chain]:
-        """By number."""
+        """The chains by number."""
         chains: Sequence[Chain] = self._model.chains
         return chains
 
     @property
     def clusters(self) -> Mapping[int, Cluster]:
-        """Those that live."""
+        """The live clusters by number."""
         clusters: Mapping[int, Cluster] = self._model.clusters
         return clusters
 
     @property
     def freed(self) -> Sequence[int]:
-        """All clusters that are gone."""
+        """All freed clusters."""
         freed: Sequence[int] = self._model.freed
         return freed
 
-    # ---- the layer
+    # ---- chain layer
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
-        """A call, as the model has it, that is written down."""
+        """Return a recording wrapper for a method of the model."""
         if name not in CALLS:
             raise AttributeError(name)
         inner = getattr(self._model, name)
@@ -173,7 +173,7 @@ class Recording:
             at, slots = self._begin(name, args)
             try:
                 result = await inner(*args)
-            except Misuse as misuse:  # nothing happens, and the operation goes on
+            except Misuse as misuse:  # the call has no effect, and the operation continues
                 self._model.misuses.append(str(misuse))
                 result = 0 if name == "create" else None
             self._end(name, at, slots, args, result)
@@ -187,11 +187,11 @@ class Recording:
             return result
 
         call = waiting if inspect.iscoroutinefunction(inner) else plain
-        self.__dict__[name] = call  # the next time it is found at once
+        self.__dict__[name] = call  # later lookups bypass __getattr__
         return call
 
     def _has_failed(self, iocb: Iocb) -> bool:
-        """Whether a read has failed already."""
+        """Return whether a read has already failed."""
         return bool(iocb.error) and all(it is not iocb for it in self._model.pending)
 
     def _begin(self, name: str, args: tuple[Any, ...]) -> tuple[int, list[Chain | None]]:
@@ -223,7 +223,7 @@ class Recording:
         self._calls[at] = structs.replace(call, fx=UNSET if fx == records.Changes() else fx)
 
     def _changes(self, counts: dict[int, tuple[int, int]], *, before: bool) -> dict[str, Any]:
-        """What happened to chains since last seen, beyond the bookkeeping that a replay does by itself."""
+        """Return the changes to chains since the last snapshot, minus the counting that a replay applies."""
         was, now = self._seen, look(self.chains, self._seen)
         new, assignments, data = [], [], []
         for n in sorted({*now.differing(was), *counts}):
@@ -246,13 +246,13 @@ class Recording:
         return {name: value for name, value in changes.items() if value}
 
     def look(self) -> None:
-        """What has happened to chains until now is no call's doing."""
+        """Take a snapshot, so that earlier changes are not attributed to the next call."""
         self._seen = look(self.chains, self._seen)
 
-    # ---- the client
+    # ---- client events
 
     def begins(self, operation: str, args: dict[str, object]) -> None:
-        """Write down what the client did by itself, and keep the operation."""
+        """Start an operation, first recording the client's own edits."""
         if self._world is None:
             self._world = self._as_it_stands()
             self._watch = Watch(self)
@@ -266,19 +266,19 @@ class Recording:
         self.whole &= not gone
 
     def ends(self, result: object) -> None:
-        """Write down an operation that has returned."""
+        """Record an operation that returned."""
         operation, args = self._doing
         written = self._loaded(**args) if operation == "load_async" else result_record(operation, result)
         self._write("ok", written)
 
     def _loaded(self, cluster: Cluster, callback: Callable[[Iocb], None], ptr: object, **_: object) -> object:
-        """The result of load_async; that data was read at once is no doing of its."""
+        """Return the result of load_async, excluding the effects of a read that completed at once."""
         result = loaded(cluster, callback, ptr)
         reads = any(isinstance(call, records.IoGetblk) for call in self._calls)
         return structs.replace(result, error=0, dio_null=True) if reads else result
 
     def fails(self, end: Exception) -> None:
-        """Write down an operation that has come to no good end."""
+        """Record an operation that raised."""
         self._write(outcome_of(end), UNSET)
 
     def _write(self, outcome: str, result: object) -> None:
@@ -288,7 +288,7 @@ class Recording:
         fields = {} if result is UNSET else {"result": result}
         self._step(operation, _arguments(operation, args), outcome, self._calls, **fields)
         self._seen = self._watch.chains
-        self._calls = []  # what is called from now on, such as by a read that ends later, is no call of the operation
+        self._calls = []  # later calls, such as read completions, do not belong to the operation
 
     def _step(self, op: str, args: dict[str, Any], outcome: str, calls: list[Any], **result: object) -> None:
         cls, state = records.STEPS[op], self._watch.changes()
@@ -304,7 +304,7 @@ class Recording:
         return records.World(pmps, inodes, chains, [cluster_record(cluster) for cluster in self.clusters.values()])
 
     def _note_edits(self) -> None:
-        """What the caller wrote into data, and the references that it took: an env step."""
+        """Record the caller's own data writes and references as an ``env`` step."""
         was = self._seen
         changes = self._changes({}, before=True)
         poke = [
@@ -319,8 +319,8 @@ class Recording:
             self._step("env", env, "ok", [])
 
     def trace(self, name: str) -> records.Trace:
-        """What was written down."""
-        assert self._world is not None  # noqa: S101 - a program performs something
+        """Return the recorded trace."""
+        assert self._world is not None  # noqa: S101 - every program has an operation
         return records.Trace(name, "multi", self._world, self._steps)
 
 
@@ -330,7 +330,7 @@ def _type_of_args(step: type[Any]) -> Any_:
 
 
 def _runs(poke: list[tuple[int, int, int, int]]) -> list[tuple[int, int, int, int]]:
-    """Neighbouring bytes that are alike, together."""
+    """Merge adjacent equal bytes into runs."""
     runs: list[tuple[int, int, int, int]] = []
     for chain, at, length, byte in poke:
         if runs and runs[-1][0] == chain and runs[-1][1] + runs[-1][2] == at and runs[-1][3] == byte:
@@ -341,7 +341,7 @@ def _runs(poke: list[tuple[int, int, int, int]]) -> list[tuple[int, int, int, in
 
 
 def _arguments(operation: str, args: dict[str, object]) -> dict[str, Any]:
-    """An operation's arguments as a trace has them."""
+    """Convert an operation's arguments to record format."""
     names = {"ocluster": "cluster", "supplied": "cluster"}
     left_out = {"on", "callback", "ptr"}
     plain = {
@@ -357,7 +357,7 @@ def _arguments(operation: str, args: dict[str, object]) -> dict[str, Any]:
 
 
 def record_case(case: Case, picks: Sequence[int], semantics: Semantics, name: str) -> tuple[records.Trace, bool]:
-    """Run a case by a script, until something is wrong, and write it down; with it, whether all that can be told."""
+    """Record a run with scripted faults up to its first violation. Also return whether the trace is complete."""
     client = Client(case.world.specs, case.world.nmasters, semantics, Script(picks))
     client.model.lenient = True
     recording = Recording(client)

@@ -1,4 +1,4 @@
-"""Replay of a recorded trace: the same calls below, outcome, result and state after every step."""
+"""Replay a trace on the reference, comparing the calls, outcome, result and state of each step."""
 
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final, TypeAlias
@@ -29,20 +29,20 @@ Args: TypeAlias = Any
 
 
 class Divergence(Struct):
-    """Where a trace and the implementation part."""
+    """The first difference between a trace and the reference."""
 
     id: str
     step: int
     op: str
     field: str
     expected: object
-    """What the reference does."""
+    """The reference's value."""
     got: object
-    """What the record says."""
+    """The record's value."""
 
 
 def compare_result(recorded: object, ours: object) -> None:
-    """Compare what an operation returned. Raises Diverged."""
+    """Compare the results of an operation. Raise Diverged."""
     if isinstance(ours, Struct) and type(ours) is type(recorded):
         for name in ours.__struct_fields__:
             if getattr(ours, name) != getattr(recorded, name):
@@ -52,7 +52,7 @@ def compare_result(recorded: object, ours: object) -> None:
 
 
 def compare_state(recorded: State, ours: State) -> None:
-    """Compare what an operation has changed. Raises Diverged."""
+    """Compare the changes of an operation. Raise Diverged."""
     for kind in ("clusters", "chains", "inodes"):
         _compare(kind, getattr(recorded, kind), getattr(ours, kind))
     freed = sorted(recorded.freed or ()) or UNSET
@@ -76,7 +76,7 @@ def _compare(kind: str, recorded: Args, ours: Args) -> None:
 
 
 class Replay:
-    """Operations on a world, performed one after the other over a layer that knows what each call changes."""
+    """Performs operations on a recorded state, over a chain layer that replays the recorded effects."""
 
     def __init__(self, world: RecordedWorld, semantics: Semantics = SEED, chains: Recorded | None = None) -> None:
         self.world: Final = world
@@ -87,7 +87,7 @@ class Replay:
     # ---- arguments
 
     def cluster(self, number: int | None) -> Cluster | None:
-        """The live cluster of that number."""
+        """Look up a live cluster."""
         return None if number is None else self.world.clusters[number]
 
     def _uses_freed(self, args: Args) -> bool:
@@ -97,7 +97,7 @@ class Replay:
     # ---- one step
 
     def step(self, step: Step) -> None:
-        """Perform a step and compare. Raises Diverged at the first difference."""
+        """Perform a step. Raise Diverged at the first difference from its record."""
         outcome, result = self.perform(_OP[type(step)], step.args, step.calls)
         if outcome != step.outcome:
             raise Diverged("outcome", outcome, step.outcome)
@@ -106,7 +106,7 @@ class Replay:
         compare_state(step.state, self.changes())
 
     def perform(self, op: str, args: Args, calls: Sequence[AnyCall]) -> tuple[str, object]:
-        """The outcome and the result (UNSET if there is none) of an operation whose calls are answered as recorded."""
+        """Perform an operation with recorded calls. Return its outcome, and its result or UNSET."""
         self.chains.expect(calls)
         self.world.freed = []
         if self._uses_freed(args):
@@ -118,13 +118,13 @@ class Replay:
         return "ok", result_record(op, result)
 
     def changes(self) -> State:
-        """What has changed since this was asked before."""
+        """Return the changes since the previous call."""
         return self._watch.changes()
 
     # ---- the environment
 
     def environment(self, args: Args) -> None:
-        """What changes by itself (FORMAT.md 2.3)."""
+        """Apply an ``env`` step (FORMAT.md 2.3)."""
         for owner, name, value in args.set or ():
             self.world.set_field(owner, name, value)
         for owner, offset, length, byte in args.poke or ():
@@ -137,15 +137,15 @@ class Replay:
     # ---- operations that need more than their arguments
 
     def run(self, operation: Coroutine[Any, Any, Any]) -> Args:
-        """The operation's result."""
+        """Run an operation to completion."""
         return self.on.run(operation)
 
     def scan(self, operation: Callable[..., Any], args: Args, *clusters: Cluster | None) -> Args:
-        """The result of lookup and next."""
+        """Perform lookup or next."""
         return self.run(operation(self.on, *clusters, args.key_next, args.key_beg, args.key_end, args.flags))
 
     def create(self, args: Args) -> Args:
-        """The result of create."""
+        """Perform create."""
         return self.run(
             topology.create(
                 self.on,
@@ -161,7 +161,7 @@ class Replay:
         )
 
     def load_async(self, args: Args) -> LoadResult:
-        """The control block after load_async as a record."""
+        """Perform load_async, and return the record of its control block."""
         cluster = self.cluster(args.cluster)
         token = object()
 
@@ -172,7 +172,7 @@ class Replay:
         return loaded(cluster, callback, token)
 
     def inode(self, number: int | None) -> Inode | None:
-        """The inode of that number."""
+        """Look up an inode."""
         return self.world.inode(number)
 
 
@@ -222,7 +222,7 @@ OPERATE: Final[dict[str, Callable[[Replay, Args], object]]] = {
     "wdata": lambda r, a: data.wdata(r.cluster(a.cluster)),
     "load_async": Replay.load_async,
 }
-"""How each operation of a trace is called."""
+"""The function that performs each operation of a trace."""
 
 _OP: Final = {cls: op for op, cls in STEPS.items()}
 

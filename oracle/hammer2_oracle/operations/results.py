@@ -1,4 +1,4 @@
-"""How operations end, and what they return, as records have it."""
+"""Convert the outcomes and results of operations to record format."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -11,11 +11,11 @@ from hammer2_oracle.operations.record import OPERATIONS, CreateResult, FoundResu
 from hammer2_oracle.operations.recorded import blockref_record, number
 
 CONTRACT: Final = "contract: "
-"""What the outcome begins with of a call that the repaired operations do not allow."""
+"""The prefix of the outcome of a call that violates a contract."""
 
 
 def outcome_of(end: Exception) -> str:
-    """The outcome of an operation that has come to no good end: an assertion, or a call that must not be made."""
+    """Return the outcome of an operation that failed an assertion or a contract."""
     return f"{CONTRACT}{str(end).splitlines()[0]}" if isinstance(end, ViolationError) else str(end)
 
 
@@ -34,7 +34,7 @@ def _pointer_to_data(chain: Chain | None) -> int | None:
 
 
 def loaded(cluster: Cluster | None, callback: Callable[[Iocb], None], ptr: object) -> LoadResult:
-    """The control block that load_async has left in a cluster, of a caller with this callback and pointer."""
+    """Return the record of the control block that load_async left in a cluster."""
     iocb = getattr(cluster, "iocb", None)
     assert isinstance(iocb, Iocb)  # noqa: S101 - load_async sets it
     return LoadResult(
@@ -65,8 +65,8 @@ _RECORDS: Final[dict[str, Callable[[Any], object]]] = {
 }
 
 
-def result_record(op: str, returned: Any) -> object:  # noqa: ANN401 - whatever an operation returns
-    """The result as a record, UNSET if the operation has none."""
+def result_record(op: str, returned: Any) -> object:  # noqa: ANN401 - any result
+    """Return an operation's result in record format, or UNSET if it has none."""
     if op not in _RETURNING:
         return UNSET
     return _RECORDS[op](returned) if op in _RECORDS else returned

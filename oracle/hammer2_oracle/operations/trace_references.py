@@ -1,4 +1,4 @@
-"""That a trace is whole: every number in it refers to an object that is there by then, and all data has its size."""
+"""Validate that a trace refers only to existing objects, and that all data has a valid size."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, NoReturn
@@ -9,15 +9,15 @@ from hammer2_oracle.operations import record as records
 from hammer2_spec.vocabulary import INODE_BYTES
 
 MOST_DATA: Final = 2**20
-"""Bytes of one chain; HAMMER2's largest block has 2^16."""
+"""The maximum size of a chain's data. HAMMER2's largest block has 2^16 bytes."""
 
 
 def _refuse(path: str, found: object, expected: str) -> NoReturn:
-    raise ValidationError(f"{found} is not there, expected {expected} - at `$.{path}`")
+    raise ValidationError(f"{found} does not exist, expected {expected} - at `$.{path}`")
 
 
 class Objects:
-    """How many objects there are, so far in the trace."""
+    """The objects that exist at some point of a trace."""
 
     def __init__(self, world: records.World) -> None:
         self._pmps = len(world.pmps)
@@ -33,7 +33,7 @@ class Objects:
             _refuse(path, number, f"0..{count - 1}" if count else "null")
 
     def chain(self, number: int | None, path: str) -> None:
-        """Refuse a chain that is not there."""
+        """Reject a reference to a chain that does not exist."""
         self._expect(number, len(self._bytes), path)
 
     def _data(self, runs: records.Runs | None, size: int, path: str) -> None:
@@ -44,7 +44,7 @@ class Objects:
                 raise ValidationError(f"Expected counts that sum to {least}..{MOST_DATA}, got {total} - at `$.{path}`")
 
     def add_chains(self, chains: Sequence[records.ChainRecord], path: str) -> None:
-        """New chains; their parents may be among them."""
+        """Add chains, which may be each other's parents."""
         self._bytes.extend(chain.bytes for chain in chains)
         for i, chain in enumerate(chains):
             self.chain(chain.parent, f"{path}[{i}].parent")
@@ -52,7 +52,7 @@ class Objects:
             self._data(chain.data, chain.bytes, f"{path}[{i}].data")
 
     def add_cluster(self, cluster: records.ClusterRecord, path: str) -> None:
-        """A new cluster."""
+        """Add a cluster."""
         self._clusters += 1
         self._expect(cluster.pmp, self._pmps, f"{path}.pmp")
         self.chain(cluster.focus, f"{path}.focus")
@@ -60,7 +60,7 @@ class Objects:
             self.chain(chain, f"{path}.slots[{i}]")
 
     def assign(self, assignments: Iterable[tuple[int, str, int | None]], path: str) -> None:
-        """Fields of chains are assigned."""
+        """Validate assignments to chain fields."""
         for i, (number, name, value) in enumerate(assignments):
             self.chain(number, f"{path}[{i}][0]")
             if name == "parent":
@@ -73,7 +73,7 @@ class Objects:
                 self._bytes[number] = value
 
     def arguments(self, args: Any, path: str) -> None:  # noqa: ANN401 - a record whose class depends on the operation
-        """The objects that an operation is about."""
+        """Validate an operation's arguments."""
         for name in ("cluster", "cparent"):
             self._expect(getattr(args, name, None), self._clusters, f"{path}.{name}")
         self.chain(getattr(args, "chain", None), f"{path}.chain")
@@ -89,7 +89,7 @@ class Objects:
             self.chain(number, f"{path}.poke[{i}][0]")
 
     def effects(self, fx: Any, path: str) -> None:  # noqa: ANN401 - a record whose class depends on the call
-        """What a call changes, in the order in which it does."""
+        """Validate and apply a call's effects in order."""
         self.add_chains(fx.new or (), f"{path}.new")
         self.assign(fx.set or (), f"{path}.set")
         for i, (number, runs) in enumerate(fx.data or ()):
@@ -105,7 +105,7 @@ class Objects:
                 self.add_cluster(fx.cluster, f"{path}.cluster")
 
     def call(self, call: records.AnyCall, path: str) -> None:
-        """A call, and what it makes or changes."""
+        """Validate a call and its effects."""
         if isinstance(call, records.Kmalloc):
             self._clusters += 1
         fx = getattr(call, "fx", UNSET)
@@ -114,7 +114,7 @@ class Objects:
 
 
 def require_whole(trace: records.Trace) -> None:
-    """Raises msgspec.ValidationError, with the path of the field, if the trace refers to what is not there."""
+    """Validate a trace's references. Raise msgspec.ValidationError with the path of the field."""
     objects = Objects(trace.world)
     for n, step in enumerate(trace.steps):
         if n and trace.steps[n - 1].outcome != "ok":

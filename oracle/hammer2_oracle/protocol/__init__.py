@@ -1,1 +1,1 @@
-"""Traces of the protocol from elsewhere: what may have happened, given what was seen."""
+"""Check partially observed traces against the protocol specification."""

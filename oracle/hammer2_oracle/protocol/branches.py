@@ -1,4 +1,4 @@
-"""The branches of the protocol's actions, with all ingredients in."""
+"""Branch coverage of the protocol's actions, with every mechanism enabled."""
 
 import inspect
 from collections.abc import Iterable, Mapping
@@ -15,7 +15,7 @@ from hammer2_spec.protocol.state import State
 
 
 class Branches:
-    """The actions of some clusters, noting which branches they take."""
+    """The actions of some clusters, instrumented to record their branches."""
 
     def __init__(self, clusters: Iterable[Cluster]) -> None:
         self.conditions: Final = Conditions()
@@ -26,7 +26,7 @@ class Branches:
         }
 
     def _functions(self) -> list[FunctionType]:
-        """What the actions run, themselves and through others, in the order of the text."""
+        """Return the functions that the actions call, directly or not, in source order."""
         modules = [module.__name__ for module in MODULES]
         waiting, seen = list(self._steps), set[FunctionType]()
         while waiting:
@@ -46,11 +46,11 @@ class Branches:
         return steps(self._watched, {HOOK: self.conditions.note, **WIDE_NUMBERS})
 
     def rules(self, cluster: Cluster) -> Rules:
-        """The protocol of a cluster, noting its branches."""
+        """Return the instrumented rules for a cluster."""
         return Rules(cluster, self._narrow if cluster.rank_tids else self._wide)
 
     def of(self, rules: Rules, before: State, action: str, index: Index) -> frozenset[Branch]:
-        """The branches that one action takes."""
+        """Return the branches that one action takes."""
         self.conditions.taken.clear()
         rules.steps[action](rules.setup, before, *index)
         return frozenset(self.conditions.taken)

@@ -1,6 +1,6 @@
-"""Following a trace: the set of states of the specification that are consistent with what was seen so far.
+"""Follow a trace, tracking the set of specification states that fit the observations so far.
 
-The specification's own action functions are the judge. Memory is that of one such set, whatever the trace's length.
+The specification's own action functions compute the successors. Memory does not grow with the trace's length.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -17,7 +17,7 @@ from hammer2_spec.protocol.state import State
 
 MODULES: Final = (state, sessions, writing, failures, resynchronization, reading, soft)
 MOST_STATES: Final = 10_000
-"""That are tracked at once; with more the trace is undecided."""
+"""The maximum size of the set. Beyond it the trace is undecided."""
 
 Step = Callable[..., State | None]
 Index = tuple[int, ...]
@@ -27,24 +27,19 @@ WIDE_NUMBERS: Final[Mapping[str, int]] = {"SEQUENCES": WIDE, "EPOCHS": WIDE}
 
 
 def steps(functions: Mapping[Name, FunctionType], constants: Mapping[str, Any]) -> Mapping[Step, Step]:
-    """For each function of the protocol the one that runs instead, where some have other texts, or constants differ."""
+    """Map each protocol function to a copy that uses the given replacement functions and constants."""
     names = {module.__name__: vars(module) for module in MODULES}
     return {names[module][name]: it for (module, name), it in rebound(MODULES, functions, constants).items()}
 
 
 @cache
 def wide_steps() -> Mapping[Step, Step]:
-    """The same functions, for epochs and sequence numbers that do not end after a few bits."""
+    """Return the protocol functions with 32-bit epochs and sequence numbers."""
     return steps({}, WIDE_NUMBERS)
 
 
 class Rules:
-    """The protocol of one cluster.
-
-    Args:
-        cluster: its nodes, clients and bounds.
-        steps: other functions in place of the specification's: mutants, or the same with counters in them.
-    """
+    """The protocol for one cluster. ``steps`` replaces its functions with mutated or instrumented ones."""
 
     def __init__(self, cluster: Cluster, steps: Mapping[Step, Step] | None = None) -> None:
         self.cluster = cluster
@@ -57,7 +52,7 @@ class Rules:
 
     @property
     def initial(self) -> State:
-        """The state at first."""
+        """The initial state."""
         return self.normal(self.model.initial[0]) or self.model.initial[0]
 
     @cached_property
@@ -71,22 +66,22 @@ class Rules:
         return all_fields(self.initial)
 
     def normal(self, after: State) -> State | None:
-        """The state with its numbers as ranks, if that is how they are; None if it is beyond the bounds."""
+        """Renumber a state's tids if they are ranks. Return None if the state is out of bounds."""
         return after if self.model.normalize is None else self.model.normalize(self.setup, after)
 
     def take(self, before: State, action: str, index: Index) -> State | None:
-        """The state after an action, None if it cannot happen."""
+        """Return the state after an action, or None if the action is disabled."""
         after = self.steps[action](self.setup, before, *index)
         return None if after is None else self.normal(after)
 
     def field(self, path: str) -> Field:
-        """The field with this path."""
+        """Return the field with a path."""
         if path not in self._fields:
             self._fields[path] = field_of(self.model.initial[0], path)
         return self._fields[path]
 
     def ways(self, event: Event) -> Iterator[tuple[str, Index]]:
-        """The actions, with their indices, that an event may be."""
+        """Yield the actions and indices that match an event."""
         for name, over in self.over.items():
             if event.action in (None, name):
                 given = event.index or (None,) * len(over)
@@ -97,27 +92,27 @@ class Rules:
                     yield name, index
 
     def agrees(self, after: State, seen: Sequence[tuple[Field, int]]) -> bool:
-        """Whether a state has what was seen."""
+        """Return whether a state has the observed values."""
         return all(field.of(after) == value for field, value in seen)
 
     def seen(self, values: Mapping[str, Any]) -> list[tuple[Field, int]]:
-        """What was seen, as the protocol has it."""
+        """Convert observed values to the protocol's representation."""
         return [(self.field(path), self.field(path).read(self.setup, value)) for path, value in values.items()]
 
 
 class Stop(NamedTuple):
-    """Where a trace could not be followed any further."""
+    """The point at which a trace cannot be followed."""
 
     event: int
-    """-1: the start."""
+    """The index of the event, or -1 for the initial state."""
     before: tuple[State, ...]
     """The states that were possible before it."""
     too_many: bool = False
-    """More states were possible than are tracked: undecided."""
+    """Whether the set of states grew too large, leaving the trace undecided."""
 
 
 def follow(rules: Rules, trace: ProtocolTrace, most: int = MOST_STATES) -> Stop | None:
-    """Where a trace first cannot be one of the specification's; None if it can."""
+    """Return where a trace stops being a behaviour of the specification, or None if it is one."""
     start = rules.initial
     if not rules.agrees(start, rules.seen(trace.start)):
         return Stop(-1, (start,))
@@ -139,6 +134,6 @@ def follow(rules: Rules, trace: ProtocolTrace, most: int = MOST_STATES) -> Stop 
 
 
 def title(action: str, index: Sequence[int | None]) -> str:
-    """An action as it is printed: Deliver(0, 2)."""
+    """Format an action, such as ``Deliver(0, 2)``."""
     inside = ", ".join("any" if i is None else str(i) for i in index)
     return f"{action}({inside})" if index else action

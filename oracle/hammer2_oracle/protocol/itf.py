@@ -1,7 +1,7 @@
-"""Traces in the ITF format of Apalache and Quint, read as protocol traces and written from them.
+"""Convert between protocol traces and ITF, the trace format of Apalache and Quint.
 
-The format: https://apalache-mc.org/docs/adr/015adr-trace.html. A state has the variables of the specification and, as
-``action``, what led to it; ``#meta`` of the whole has the setup. What a state does not mention was not seen.
+See https://apalache-mc.org/docs/adr/015adr-trace.html. Each state holds the specification's variables, and in
+``action`` the step that led to it. The top-level ``#meta`` holds the setup. Missing variables count as unobserved.
 """
 
 import json
@@ -60,7 +60,7 @@ def _sequence(pairs: list[Any]) -> list[Any]:
 
 
 def decode(line: bytes) -> ProtocolTrace:
-    """Read a whole ITF trace. Raises msgspec.DecodeError."""
+    """Decode an ITF trace. Raise msgspec.DecodeError."""
     itf = TRACE.decode(line)
     meta, states = _parts(itf)
     try:
@@ -87,7 +87,7 @@ def _closing(itf: Mapping[str, Any], seen: Sequence[dict[str, Any]]) -> list[Eve
 
 
 def _parts(itf: dict[str, Any]) -> tuple[dict[str, Any], list[dict[str, Any]]]:
-    """What is said about a trace, and its states."""
+    """Return the metadata and the states of a trace."""
     meta, states = itf.get("#meta"), unmarked(itf.get("states"))
     if not isinstance(meta, dict) or not isinstance(meta.get("setup"), dict):
         raise ValidationError("Expected the setup of the protocol - at `$.#meta.setup`")
@@ -109,7 +109,9 @@ def _cluster(setup: Mapping[str, Any], first: Mapping[str, Any]) -> Cluster:
         raise ValidationError("Expected at least one client - at `$.states[0].clients`")
     nodes, clients = first.get("nodes", [{}] * setup["masters"]), first.get("clients", [{}] * len(setup["views"]))
     if other := [name for name in ALTERNATIVES if setup.get(name)]:
-        raise ValidationError(f"Expected the protocol as it is, not with {other[0]} - at `$.#meta.setup`")
+        raise ValidationError(
+            f"Expected the standard protocol, without the alternative {other[0]} - at `$.#meta.setup`"
+        )
     made = {
         "masters": setup["masters"],
         "slaves": len(nodes) - setup["masters"],
@@ -125,7 +127,7 @@ def _cluster(setup: Mapping[str, Any], first: Mapping[str, Any]) -> Cluster:
 
 
 def _named(state: Mapping[str, Any], number: int) -> tuple[str | None, list[int | None] | None]:
-    """The action that led to a state, and its indices."""
+    """Return the action that led to a state, and its indices."""
     if ACTION not in state:
         return None, None
     match = TITLE.fullmatch(str(state[ACTION]))
@@ -135,7 +137,7 @@ def _named(state: Mapping[str, Any], number: int) -> tuple[str | None, list[int 
 
 
 def _seen(cluster: Cluster, state: Mapping[str, Any], place: str) -> dict[str, Any]:
-    """The variables of a state as fields of a record."""
+    """Convert a state's variables to observed fields."""
     model, seen = cluster.model, {}
     narrow = model.setup._replace(rank_tids=True)
     for name, value in model.initial[0]._asdict().items():
@@ -169,11 +171,7 @@ def _paths(state: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
 
 
 def export(trace: ProtocolTrace) -> dict[str, Any]:
-    """A trace whose every action is named, as an ITF object with all variables.
-
-    Raises:
-        ValueError: an action is left open, or cannot happen.
-    """
+    """Convert a trace to an ITF object with all variables. Raise ValueError for an unspecified or disabled action."""
     from hammer2_proofs.explorer import itf
     from hammer2_proofs.explorer.trace import Step, Trace
 
@@ -184,14 +182,14 @@ def export(trace: ProtocolTrace) -> dict[str, Any]:
         over = rules.over.get(event.action or "", ())
         after = rules.take(state, event.action, index) if event.action and len(index) == len(over) else None
         if after is None:
-            raise ValueError(f"event {number} of {trace.id} is open, or cannot happen")
+            raise ValueError(f"event {number} of {trace.id} is unspecified or disabled")
         state = after
         steps.append(Step(event.action or "", tuple(zip(over, index, strict=True)), _narrow(rules.setup, state)))
     return itf.export(rules.model, trace.id, Trace(_narrow(rules.setup, rules.initial), tuple(steps)))
 
 
 def _narrow(m: Setup, state: State) -> State:
-    """The state with its tids as the explorer counts them."""
+    """Convert a state's tids to the explorer's encoding."""
     if m.rank_tids:
         return state
     for field in all_fields(state):
@@ -201,8 +199,8 @@ def _narrow(m: Setup, state: State) -> State:
     return state
 
 
-def _with(value: Any, keys: Sequence[int], number: int) -> Any:  # noqa: ANN401 - a state, and what is in it
-    """A state with one field changed."""
+def _with(value: Any, keys: Sequence[int], number: int) -> Any:  # noqa: ANN401 - any part of a state
+    """Return a state with one field changed."""
     if not keys:
         return number
     parts = list(value)
@@ -214,5 +212,5 @@ KIND: Final = kind.KIND._replace(name="ITF trace", decode=decode)
 
 
 def text_of(trace: ProtocolTrace) -> str:
-    """A trace as a file in the format."""
+    """Return a trace as the text of an ITF file."""
     return json.dumps(export(trace), indent=1) + "\n"

@@ -1,4 +1,4 @@
-"""Protocol traces as a kind of record: followed by CPython, event by event."""
+"""Protocol traces as a record kind of ``check``."""
 
 from collections.abc import Iterator, Sequence
 from textwrap import wrap
@@ -28,7 +28,7 @@ INDENT: Final = "    "
 def judge(
     traces: Sequence[ProtocolTrace], _: Decision, __: Semantics
 ) -> Iterator[tuple[int, list[Difference] | Undecided]]:
-    """Follow traces; each ends at the first event that leaves no state. Which protocol is meant, a trace says."""
+    """Check each trace up to its first impossible event. The trace itself selects the protocol's mechanisms."""
     for i, trace in enumerate(traces):
         rules = Rules(trace.cluster)
         stop = follow(rules, trace)
@@ -42,7 +42,7 @@ def judge(
 
 
 def draw(trace: ProtocolTrace, _: Sequence[Difference]) -> list[str]:
-    """Every candidate with what speaks against it, what was possible, and the state before."""
+    """Describe each candidate action, the enabled actions and the previous state."""
     rules = Rules(trace.cluster)
     stop = follow(rules, trace)
     assert stop is not None  # noqa: S101 - it has differences
@@ -67,7 +67,7 @@ def _drawn(rules: Rules, stop: Stop, event: Event) -> Iterator[str]:
 
 
 def _against(candidate: Candidate, event: Event) -> str:
-    """What speaks against a candidate."""
+    """Explain why a candidate does not fit."""
     actions = ", ".join(candidate.actions)
     if candidate.refused:
         return f"not {actions}: {candidate.refused}"

@@ -1,4 +1,4 @@
-"""The values of a state as records have them: tids as "epoch.sequence", sets as lists, states by their names."""
+"""The notation of state fields in traces: tids as "epoch.sequence", sets as lists and enumerations by name."""
 
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -9,14 +9,14 @@ from typing import Any, Final, NamedTuple
 from hammer2_spec.protocol.state import SEQUENCES, Phase, Setup, State, Sync, mixture, replacement
 
 WIDE: Final = 2**32
-"""Epochs, and the sequence numbers of one, in traces without ranks."""
+"""The number of epochs, and of sequence numbers in each, in traces without ranks."""
 TID: Final = re.compile(r"([0-9]{1,9})\.([0-9]{1,9})")
 REPLACED: Final = "replacement "
 MIXTURE: Final = "mixture"
 
 
 def sequences(m: Setup) -> int:
-    """How many sequence numbers an epoch has."""
+    """Return the number of sequence numbers in an epoch."""
     return SEQUENCES if m.rank_tids else WIDE
 
 
@@ -87,7 +87,7 @@ def _number(_: Setup, value: Any) -> int:  # noqa: ANN401 - any JSON
 
 
 class Form(NamedTuple):
-    """How one kind of value is read and written. Reading raises ValueError, which says what was expected."""
+    """The parser and formatter of one value type. The parser raises ValueError with the expected form."""
 
     read: Callable[[Setup, Any], int]
     write: Callable[[Setup, Any], Any]
@@ -106,7 +106,7 @@ FORMS: Final[Mapping[str, Form]] = {
     "phase": Form(partial(_enumerated, Phase), partial(_name, Phase)),
     "sync": Form(partial(_enumerated, Sync), partial(_name, Sync)),
 }
-"""By the last name of the path; the others are truth values and numbers."""
+"""The forms by field name. Other fields are booleans or integers."""
 
 
 class Field(NamedTuple):
@@ -114,19 +114,19 @@ class Field(NamedTuple):
 
     path: str
     keys: tuple[int, ...]
-    """Where it is: the indices that lead to it."""
+    """The indices that lead to the field."""
     form: Form
 
     def read(self, m: Setup, value: Any) -> int:  # noqa: ANN401 - any JSON
-        """A value as the protocol has it. Raises ValueError, which says what was expected."""
+        """Parse a value. Raise ValueError with the expected form."""
         return self.form.read(m, value)
 
     def write(self, m: Setup, state: State) -> Any:  # noqa: ANN401 - any JSON
-        """Its value in a state as a record has it."""
+        """Return the field's value in trace notation."""
         return self.form.write(m, self.of(state))
 
     def of(self, state: State) -> int:
-        """Its value in a state."""
+        """Return the field's value."""
         value: Any = state
         for key in self.keys:
             value = value[key]
@@ -137,7 +137,7 @@ PATH: Final = re.compile(r"([a-z_]+)(?:\[([0-9]{1,2})\]\.([a-z_]+))?")
 
 
 def field_of(state: State, path: str) -> Field:
-    """The field of a state with this path. Raises ValueError if it has none."""
+    """Look up a field by its path. Raise ValueError."""
     match = PATH.fullmatch(path)
     name, index, inner = match.groups() if match else ("", None, None)
     if name not in State._fields:
@@ -163,7 +163,7 @@ def _form(name: str, value: object) -> Form:
 
 
 def all_fields(state: State) -> list[Field]:
-    """Every field of a state."""
+    """Return every field of a state."""
     paths = []
     for name, value in zip(State._fields, state, strict=True):
         if isinstance(value, tuple):
@@ -174,7 +174,7 @@ def all_fields(state: State) -> list[Field]:
 
 
 def plain(value: Any) -> str:  # noqa: ANN401 - any JSON
-    """A value of a record in few characters."""
+    """Format a value compactly."""
     if isinstance(value, bool):
         return "yes" if value else "no"
     return "{" + ", ".join(map(str, value)) + "}" if isinstance(value, list) else str(value)

@@ -1,4 +1,4 @@
-"""Why an action cannot happen: the guard of the specification that was false, found by watching its own text run."""
+"""Explain why an action is disabled, by tracing its function to the guard that failed."""
 
 import ast
 import inspect
@@ -28,14 +28,14 @@ SIGNS: Final[Mapping[type[ast.cmpop], str]] = {
 
 
 class Reason(NamedTuple):
-    """A condition that was true, and that ended an action before it had changed anything."""
+    """A condition that disabled an action."""
 
     text: str
-    """In the specification's words."""
+    """The source text."""
     values: str
-    """The same with values in place of names; "" where that says no more."""
+    """The text with values substituted, or "" if that adds nothing."""
     place: str
-    """Its file and line."""
+    """The file and line."""
 
     def __str__(self) -> str:
         values = f" ({self.values})" if self.values else ""
@@ -43,7 +43,7 @@ class Reason(NamedTuple):
 
 
 class _Text(NamedTuple):
-    """The tree of a function, its lines numbered as in its file."""
+    """The syntax tree of a function, with the line numbers of its file."""
 
     tree: ast.FunctionDef
     file: str
@@ -58,8 +58,8 @@ def _text_of(code: CodeType) -> _Text:
     return _Text(tree, Path(code.co_filename).name)
 
 
-def why(m: Setup, function: Function, *arguments: Any) -> Iterator[Reason]:  # noqa: ANN401 - whatever it takes
-    """The conditions that made a function of the specification return what it did: None, False or True."""
+def why(m: Setup, function: Function, *arguments: Any) -> Iterator[Reason]:  # noqa: ANN401 - any arguments
+    """Yield the conditions that made a specification function return None, False or True."""
     line, names = _last_line(function, arguments)
     text = _text_of(function.__code__)
     statement, test = _return_at(text.tree, line)
@@ -72,16 +72,14 @@ def why(m: Setup, function: Function, *arguments: Any) -> Iterator[Reason]:  # n
     elif value is not None and not isinstance(value, ast.Constant):
         yield from scope.because(value, wanted=bool(scope.value(value)))
     else:
-        yield Reason(
-            f"nothing that {function.__name__.replace('_', ' ')} looks for is there", "", scope.place(statement)
-        )
+        yield Reason(f"{function.__name__} finds no match", "", scope.place(statement))
 
 
 def _last_line(function: Function, arguments: tuple[Any, ...]) -> tuple[int, dict[str, Any]]:
-    """The line at which a call returned, and its local names then."""
+    """Call a function, and return the line at which it returned and its local variables."""
     last, names = 0, dict[str, Any]()
 
-    def watch(frame: FrameType, event: str, _: object) -> Any:  # noqa: ANN401 - what settrace wants
+    def watch(frame: FrameType, event: str, _: object) -> Any:  # noqa: ANN401 - required by settrace
         nonlocal last, names
         if frame.f_code is not function.__code__:
             return None
@@ -99,7 +97,7 @@ def _last_line(function: Function, arguments: tuple[Any, ...]) -> tuple[int, dic
 
 
 def _return_at(tree: ast.FunctionDef, line: int) -> tuple[ast.Return, ast.expr | None]:
-    """The return statement at a line, and the condition right above it."""
+    """Return the return statement at a line, and the test that encloses it."""
 
     def below(statements: list[ast.stmt], test: ast.expr | None) -> Iterator[tuple[ast.Return, ast.expr | None]]:
         for statement in statements:
@@ -115,7 +113,7 @@ def _return_at(tree: ast.FunctionDef, line: int) -> tuple[ast.Return, ast.expr |
 
 
 class _Scope(NamedTuple):
-    """A call that has ended."""
+    """The variables of a finished call."""
 
     m: Setup
     function: Function
@@ -123,17 +121,17 @@ class _Scope(NamedTuple):
     file: str
 
     def value(self, expression: ast.expr) -> Any:  # noqa: ANN401 - any value
-        """What an expression stands for."""
+        """Evaluate an expression."""
         code = compile(ast.Expression(expression), self.file, "eval")
-        # One scope for both: a generator expression sees the names of its function as if they were global.
-        return eval(code, {**self.function.__globals__, **self.names})  # noqa: S307 - the specification's own text
+        # Merge the scopes, because generator expressions cannot see eval's locals.
+        return eval(code, {**self.function.__globals__, **self.names})  # noqa: S307 - our own source
 
     def place(self, node: ast.stmt | ast.expr) -> str:
-        """Where it stands."""
+        """Return the file and line of a node."""
         return f"{self.file}:{node.lineno}"
 
     def because(self, test: ast.expr, *, wanted: bool) -> Iterator[Reason]:
-        """The conditions that made an expression true, or false."""
+        """Yield the conditions that gave an expression the wanted value."""
         match test:
             case ast.UnaryOp(op=ast.Not(), operand=operand):
                 yield from self.because(operand, wanted=not wanted)
@@ -150,12 +148,12 @@ class _Scope(NamedTuple):
                 yield Reason(*self._said(test, wanted=wanted), self.place(test))
 
     def _is_setting(self, test: ast.expr) -> bool:
-        """Whether only the setup decides: an ingredient that is there explains nothing."""
+        """Return whether a test depends only on the setup, and so explains nothing."""
         names = {node.id for node in ast.walk(test) if isinstance(node, ast.Name)}
         return names == {"m"}
 
     def called(self, call: ast.Call) -> Function | None:
-        """The function of the specification that is called, if it decides something: a guard, or an action's part."""
+        """Return the called function if it is a guard or an action of the specification."""
         function = self.function.__globals__.get(call.func.id) if isinstance(call.func, ast.Name) else None
         if not isfunction(function) or not function.__module__.startswith(SPECIFICATION):
             return None
@@ -188,5 +186,5 @@ def _written(m: Setup, name: str, value: Any) -> str:  # noqa: ANN401 - any valu
 
 
 def _plain(expression: ast.expr) -> str:
-    """The text without the arguments that every function of the specification has."""
+    """Return an expression's text without the ubiquitous setup and state arguments."""
     return re.sub(r"\((?:m, )?s(?:, |(?=\)))|\(m(?:, |(?=\)))", "(", ast.unparse(expression))

@@ -1,6 +1,6 @@
-"""The protocol trace: what happened to a cluster, one event after the other, as far as it was seen; one line of JSON.
+"""The protocol trace: a cluster's events as one line of JSON.
 
-An event may say which action of the protocol it was, and any part of the state after it.
+Each event may name its action and give any part of the resulting state.
 """
 
 import re
@@ -15,7 +15,7 @@ from hammer2_spec.protocol.state import INGREDIENTS, UNLIMITED, Setup, State
 from hammer2_spec.transition_system import Model
 
 MOST: Final = 64
-"""Masters, slaves, clients."""
+"""The maximum number of masters, of slaves and of clients."""
 MOST_WRITES: Final = 4096
 """Writes that a trace can refer to, unless it has more events than this."""
 Few: TypeAlias = Annotated[int, Meta(ge=0, le=MOST)]
@@ -31,24 +31,24 @@ Seen: TypeAlias = Annotated[
 
 
 class Cluster(Struct, forbid_unknown_fields=True, frozen=True, omit_defaults=True):
-    """The nodes and clients, and which parts of the protocol play."""
+    """The nodes, the clients and the enabled parts of the protocol."""
 
     masters: Some
     slaves: Few = 0
     clients: Some = 1
     soft_masters: Few = 0
-    writes: Annotated[Number, Meta(description="at most so many writes are told apart (Begin)")] = 0
+    writes: Annotated[Number, Meta(description="the maximum number of distinct writes (Begin)")] = 0
     losses: Annotated[Few, Meta(description="how many times a master's media may be lost")] = 0
     elections: Annotated[Bounded | None, Meta(description="null: any number")] = None
     faults: Annotated[Bounded | None, Meta(description="null: any number")] = None
-    fault_epochs: Annotated[Bounded | None, Meta(description="how many epochs faults may bring about; null: any")] = (
-        None
-    )
+    fault_epochs: Annotated[
+        Bounded | None, Meta(description="the number of epochs that faults may cause; null: any")
+    ] = None
     views: Annotated[
         list[list[Few]] | None, Meta(description="for each client the nodes that it ever reaches; null: all")
     ] = None
-    warm: Annotated[bool, Meta(description="at first client 0 has a session; else nobody has one")] = True
-    rank_tids: Annotated[bool, Meta(description="numbers are ranks, given anew after every event")] = False
+    warm: Annotated[bool, Meta(description="client 0 starts with a session")] = True
+    rank_tids: Annotated[bool, Meta(description="tids are ranks, renumbered after every event")] = False
     endless: bool = False
     reader: bool = False
     partitions: bool = False
@@ -57,23 +57,23 @@ class Cluster(Struct, forbid_unknown_fields=True, frozen=True, omit_defaults=Tru
     space: bool = False
     stay_away: bool = False
     history: bool = False
-    without: Annotated[list[str], Meta(description="ingredients of the protocol that are taken away")] = []
+    without: Annotated[list[str], Meta(description="disabled protocol mechanisms")] = []
 
     def __post_init__(self) -> None:
-        """Look at what bounds of single numbers cannot say. Raises ValueError."""
+        """Validate the views and the mechanisms. Raise ValueError."""
         nodes = self.masters + self.slaves
         if self.views is not None and (
             len(self.views) != self.clients or any(i >= nodes for v in self.views for i in v)
         ):
-            raise ValueError(f"Expected in views a list of nodes below {nodes} for each client")
+            raise ValueError(f"Expected `views` to list nodes below {nodes} for each client")
         if strange := sorted({*self.without} - {*INGREDIENTS}):
-            raise ValueError(f"Expected in without names of ingredients, not {strange[0]!r}")
+            raise ValueError(f"Expected names of protocol mechanisms in `without`, not {strange[0]!r}")
         if self.free_epochs and not self.rank_tids:
             raise ValueError("Expected rank_tids with free_epochs")
 
     @property
     def setup(self) -> Setup:
-        """As the protocol has it."""
+        """The protocol's setup for this cluster."""
         everything = (1 << self.masters + self.slaves) - 1
         views = None if self.views is None else tuple(sum(1 << i for i in {*view}) for view in self.views)
         values: dict[str, Any] = {
@@ -95,7 +95,7 @@ LIMITS: Final = ("elections", "faults", "fault_epochs")
 SAME: Final = tuple(
     name for name in Setup._fields if name in Cluster.__struct_fields__ and name not in ("masters", "views", *LIMITS)
 )
-"""Those that a cluster and a setup have in common."""
+"""The fields that Cluster and Setup share."""
 
 
 class Event(Struct, forbid_unknown_fields=True, frozen=True, omit_defaults=True):
@@ -107,7 +107,7 @@ class Event(Struct, forbid_unknown_fields=True, frozen=True, omit_defaults=True)
 
 
 class ProtocolTrace(Struct, forbid_unknown_fields=True, frozen=True, omit_defaults=True):
-    """What happened to a cluster."""
+    """The observed events of one run of a cluster."""
 
     id: str
     cluster: Cluster
@@ -119,7 +119,7 @@ DECODER: Final = msgspec.json.Decoder(ProtocolTrace)
 
 
 def decode(line: bytes) -> ProtocolTrace:
-    """Read one line, and see that what it speaks of is there. Raises msgspec.DecodeError."""
+    """Decode and validate one trace. Raise msgspec.DecodeError."""
     trace = DECODER.decode(line)
     # Each write takes a bit in every state. An event begins at most one, so a larger bound changes nothing.
     if trace.cluster.writes > (enough := max(len(trace.events) + 1, MOST_WRITES)):
@@ -129,7 +129,7 @@ def decode(line: bytes) -> ProtocolTrace:
 
 
 def require_whole(trace: ProtocolTrace) -> None:
-    """See that actions, indices and fields are the protocol's. Raises msgspec.ValidationError."""
+    """Validate the actions, indices and fields. Raise msgspec.ValidationError."""
     model = trace.cluster.model
     sizes = {action.name: [model.sizes[domain] for domain in action.over] for action in model.actions}
     checked: dict[tuple[str, type], Field] = {}
@@ -168,5 +168,5 @@ def _require_fields(
 
 
 def schema() -> dict[str, Any]:
-    """The JSON Schema of a protocol trace."""
+    """Return the JSON Schema of a protocol trace."""
     return msgspec.json.schema(ProtocolTrace)

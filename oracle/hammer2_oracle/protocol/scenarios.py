@@ -1,4 +1,4 @@
-"""Traces of the protocol that take every branch of every action, and wrong ones: from a seed, always the same."""
+"""Generate legal protocol traces that cover every branch of every action, and illegal ones, from a seed."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -44,7 +44,7 @@ CLUSTERS: Final[dict[str, Cluster]] = {
 }
 Size = Literal["quick", "full"]
 WALKS: Final[dict[Size, tuple[int, int]]] = {"quick": (4, 30), "full": (24, 40)}
-"""For each cluster: how many, and how long."""
+"""The number and the length of the random walks for each cluster."""
 NEVER_INCOMPLETE: Final = "nothing is incomplete where the old version is kept, and freeing space spares it"
 UNREACHABLE: Final[dict[str, str]] = {
     **dict.fromkeys(
@@ -68,7 +68,7 @@ UNREACHABLE: Final[dict[str, str]] = {
     ),
     **dict.fromkeys(
         ("begin_again: m.endless: false", "read_start: m.reader: false", "sync_finish: m.late_finish: false"),
-        "only a cluster that has it comes to it",
+        "the action exists only where this option is set",
     ),
     **dict.fromkeys(
         (
@@ -87,10 +87,10 @@ UNREACHABLE: Final[dict[str, str]] = {
     "stuck: client.phase in (Phase.RECOVER, Phase.WRITE): false": "a session that serves holds no replies",
     "quorum_answers: outdone(m, s, i): true": "only where the highest tid decides",
 }
-"""Branches to which no state of the protocol, all ingredients in, comes, and why not.
+"""The branches that are unreachable with every mechanism enabled, and the reasons.
 
-Explorations of up to 16 million states found nothing incomplete, nothing eligible that is not usable, no target of a
-pass that got ahead of it, and nobody who serves and holds a majority of replies; the others follow from the text.
+Explorations of up to 16 million states found no incomplete node, no eligible node that is unusable, no resync target
+ahead of its snapshot, and no ready client holding a majority of replies. The other reasons follow from the source.
 """
 
 
@@ -103,25 +103,25 @@ class Feature(NamedTuple):
 
 @dataclass
 class Scenarios:
-    """What was walked through."""
+    """The generated traces and their coverage."""
 
     branches: Branches
     legal: list[ProtocolTrace] = field(default_factory=list)
     refused: list[ProtocolTrace] = field(default_factory=list)
-    """Each ends with an action that its guard refuses."""
+    """Traces that end with a disabled action."""
     taken: set[Feature] = field(default_factory=set)
     refusing: set[Feature] = field(default_factory=set)
     known: set[tuple[str, frozenset[Branch]]] = field(default_factory=set)
-    """All that refused actions did, so that it need not be looked at again."""
+    """The branch sets of the disabled actions already considered."""
 
     def coverage(self, features: Iterable[Feature]) -> dict[str, Any]:
-        """The branches that these features are."""
+        """Summarize the branch coverage of some features."""
         return self.branches.conditions.coverage({it.branch for it in features}, UNREACHABLE)
 
 
 @cache
 def scenarios(size: Size, seed: int) -> Scenarios:
-    """Tell every story, walk through every cluster, and keep what shows something new."""
+    """Run the scripted scenarios and random walks, keeping the traces that add coverage."""
     found = Scenarios(Branches([*CLUSTERS.values(), *(story.cluster for story in STORIES)]))
     for story in STORIES:
         rules = Rules(story.cluster)
@@ -129,7 +129,7 @@ def scenarios(size: Size, seed: int) -> Scenarios:
     walks, length = WALKS[size]
     for number in range(walks):
         for name, cluster in CLUSTERS.items():
-            random = Random(f"{seed} {name} {number}")  # noqa: S311 - a seed decides
+            random = Random(f"{seed} {name} {number}")  # noqa: S311 - reproducible, not secret
             rules = Rules(cluster)
             _keep(found, f"{name}, walk {number}", rules, islice(walk(rules, random), length))
     return found
@@ -167,12 +167,12 @@ def _keep_refusals(
             found.refused.append(ProtocolTrace(text, rules.cluster, [*bare, Event(action, list(index))]))
 
 
-# ---- one illegal edit of a legal trace
+# ---- illegal variants of legal traces
 
 
 def wrong(right: ProtocolTrace, number: int, seed: int) -> ProtocolTrace | None:
-    """The trace with one edit that makes it illegal, cut after the event where that shows; None if there is none."""
-    random = Random(f"{seed} {number}")  # noqa: S311 - a seed decides
+    """Return the trace with one illegal edit, cut after the failing event, or None if no edit makes it illegal."""
+    random = Random(f"{seed} {number}")  # noqa: S311 - reproducible, not secret
     rules, names = Rules(right.cluster), list(EDITS)
     for name in names[number % len(names) :] + names[: number % len(names)]:
         places = list(range(len(right.events)))
@@ -223,20 +223,20 @@ EDITS: Final[dict[str, Callable[[Sequence[Event], int], list[Event] | None]]] = 
     "two events exchanged": _exchanged,
     "an event twice": _twice,
 }
-"""Ways in which a trace may be wrong, besides an action that cannot happen."""
+"""The edits that can make a trace illegal."""
 
 
 def edited_scenarios(found: Scenarios, seed: int) -> list[ProtocolTrace]:
-    """Of each legal trace a wrong one."""
+    """Return an illegal variant of each legal trace that has one."""
     edited = (wrong(trace, number, seed) for number, trace in enumerate(found.legal))
     return [trace for trace in edited if trace is not None]
 
 
-# ---- what they cover
+# ---- coverage
 
 
 def right_coverage(found: Scenarios) -> dict[str, Any]:
-    """What legal traces show; the last entries speak of them together with actions that are refused."""
+    """Summarize the coverage of the legal traces. The branch totals include the disabled actions."""
     every = {action.name for cluster in CLUSTERS.values() for action in cluster.model.actions}
     actions = Counter(it.action for trace in found.legal for it in trace.events)
     alone = found.coverage(found.taken)["branches taken"]
@@ -251,7 +251,7 @@ def right_coverage(found: Scenarios) -> dict[str, Any]:
 
 
 def wrong_coverage(found: Scenarios, traces: Sequence[ProtocolTrace]) -> dict[str, Any]:
-    """What wrong traces show."""
+    """Summarize the coverage of the illegal traces."""
     refused = Counter(trace.events[-1].action for trace in found.refused)
     edits = Counter(name for trace in traces for name in EDITS if f": {name} at " in trace.id)
     return {

@@ -1,4 +1,4 @@
-"""Ways to what random walks seldom come to: most are the shortest that the explorer has found."""
+"""Scripted scenarios for states that random walks rarely reach. Most are shortest traces from the explorer."""
 
 import re
 from collections.abc import Iterator
@@ -15,14 +15,14 @@ RECORDED: Final = "BeginReplacement(0) Deliver(0,1) Deliver(0,2) Deliver(0,3) Fl
 
 
 class Story(NamedTuple):
-    """What happens to a cluster, one action after the other."""
+    """A cluster and a sequence of actions."""
 
     name: str
     cluster: Cluster
     actions: str
 
     def told(self, rules: Rules) -> Iterator[tuple[str, Index, State]]:
-        """Each action with its indices, and the state after it."""
+        """Yield each action with its indices and the resulting state."""
         state = rules.initial
         for name, numbers in re.findall(r"(\w+)(?:\(([0-9,]+)\))?", self.actions):
             index = tuple(map(int, numbers.split(","))) if numbers else ()

@@ -1,4 +1,4 @@
-"""What a trace that cannot be followed shows: every action that might have been, and why it was not."""
+"""Explain an illegal trace: the actions that its failing event could be, and why each does not fit."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
@@ -11,28 +11,25 @@ from hammer2_oracle.records.kinds import Difference
 from hammer2_spec.protocol.state import State
 
 LISTED: Final = 40
-"""Actions that are listed as possible, at the most."""
+"""The maximum number of enabled actions to list."""
 
 
 class Candidate(NamedTuple):
-    """Actions that an event may have been but for one thing."""
+    """Actions that fail to match an event for the same reason."""
 
     actions: list[str]
     refused: str = ""
-    """The guard that forbids them; "" if they could have happened."""
+    """The guard that disables them, or "" if they are enabled."""
     expected: Mapping[str, Any] = {}
-    """Then what the fields would be in which the trace says otherwise."""
+    """For enabled actions, the resulting values of the fields in which the trace differs."""
 
     def as_json(self) -> dict[str, Any]:
-        """The object for machines."""
+        """Return the candidate as JSON."""
         return {"actions": self.actions, **({"refused": self.refused} if self.refused else {"fields": self.expected})}
 
 
 def differences(rules: Rules, trace: ProtocolTrace, stop: Stop) -> list[Difference]:
-    """What is wrong at the event where a trace stops.
-
-    The fields that differ, if there is no question what happened; else all that might have, and why it did not.
-    """
+    """Return the differing fields if the failing event has one candidate action, else all candidates."""
     if stop.event < 0:
         return [Difference(path, expected, got, -1) for path, expected, got in wrong_start(rules, trace)]
     event = trace.events[stop.event]
@@ -45,24 +42,24 @@ def differences(rules: Rules, trace: ProtocolTrace, stop: Stop) -> list[Differen
 
 
 def named(event: Event) -> str:
-    """The action of an event, as far as it is given."""
+    """Format an event's action, as far as it is specified."""
     return "any action" if event.action is None else title(event.action, event.index or ())
 
 
 def wrong_start(rules: Rules, trace: ProtocolTrace) -> Iterator[tuple[str, Any, Any]]:
-    """The fields in which a trace does not begin as it must, with what they should be and are."""
+    """Yield the path, expected value and observed value of each wrong initial field."""
     for path, value in _wrong(rules, rules.initial, trace.start).items():
         yield path, value, trace.start[path]
 
 
 def possible(rules: Rules, before: tuple[State, ...]) -> list[str]:
-    """The actions that could have happened."""
+    """List the enabled actions."""
     found = [title(*way) for way in rules.every_way if any(rules.take(one, *way) is not None for one in before)]
     return found if len(found) <= LISTED else [*found[:LISTED], f"and {len(found) - LISTED} more"]
 
 
 def candidates(rules: Rules, stop: Stop, event: Event) -> list[Candidate]:
-    """The actions that an event may have been: first those that come nearest, then those that are forbidden."""
+    """Return an event's candidates: the closest enabled ones first, then the disabled ones."""
     allowed: dict[str, Candidate] = {}
     refused: dict[str, dict[str, list[Index]]] = {}
     for one in stop.before:
@@ -84,30 +81,30 @@ def candidates(rules: Rules, stop: Stop, event: Event) -> list[Candidate]:
 
 
 def refusal(rules: Rules, before: State, action: str, index: Index) -> str:
-    """Why an action cannot happen."""
+    """Explain why an action is disabled."""
     if rules.steps[action](rules.setup, before, *index) is not None:
         return "the state after it is beyond the bounds"
     return " and ".join(map(str, why(rules.setup, rules.steps[action], rules.setup, before, *index)))
 
 
 def _titles(action: str, indices: list[Index]) -> str:
-    """One action with several indices: Deliver(0, 0) (0, 1)."""
+    """Format one action with several indices, such as ``Deliver(0, 0) (0, 1)``."""
     first, *others = indices
     return " ".join([title(action, first), *(title("", it) for it in others)])
 
 
 def _wrong(rules: Rules, state: State, seen: Mapping[str, Any]) -> dict[str, Any]:
-    """The fields in which a state has not what was seen, and what it has."""
+    """Return a state's values of the fields that differ from the observation."""
     return {
         field.path: field.write(rules.setup, state) for field, value in rules.seen(seen) if field.of(state) != value
     }
 
 
 def picture(rules: Rules, state: State) -> list[str]:
-    """A state for people: what differs from the first one, a line for each node and client."""
+    """Describe how a state differs from the initial one, with a line for each node and client."""
     lines: dict[str, list[str]] = {}
     for field in rules.all_fields:
         owner, _, name = field.path.rpartition(".")
         if field.of(state) != field.of(rules.initial):
             lines.setdefault(owner or "cluster", []).append(f"{name} {plain(field.write(rules.setup, state))}")
-    return [f"{owner:<10}  {', '.join(parts)}" for owner, parts in lines.items()] or ["as at first"]
+    return [f"{owner:<10}  {', '.join(parts)}" for owner, parts in lines.items()] or ["the initial state"]

@@ -10,11 +10,11 @@ from hammer2_oracle.protocol.record import Event
 from hammer2_spec.protocol.state import State
 
 FAULTS: Final = 6
-"""Of so many steps one is a fault, where there is a choice."""
+"""About one step in this many is a fault."""
 
 
 def enabled(rules: Rules, state: State) -> dict[str, list[tuple[Index, State]]]:
-    """What can happen in a state: for each action its indices, and the state after it."""
+    """Return the indices and successor states of each enabled action."""
     found: dict[str, list[tuple[Index, State]]] = {}
     for action, index in rules.every_way:
         after = rules.take(state, action, index)
@@ -24,7 +24,7 @@ def enabled(rules: Rules, state: State) -> dict[str, list[tuple[Index, State]]]:
 
 
 def walk(rules: Rules, random: Random) -> Iterator[tuple[str, Index, State]]:
-    """One action after the other: of those that can happen the rarest so far; faults now and then."""
+    """Yield random steps, favouring rarely taken actions."""
     faults = {action.name for action in rules.model.actions if action.fault}
     taken: Counter[str] = Counter()
     state = rules.initial
@@ -38,14 +38,14 @@ def walk(rules: Rules, random: Random) -> Iterator[tuple[str, Index, State]]:
 
 
 def event(rules: Rules, before: State, action: str, index: Index, after: State) -> Event:
-    """An action of which everything was seen that it changed."""
+    """Return an event that observes every changed field."""
     fields = rules.all_fields
     changed = [field for field in fields if field.of(before) != field.of(after)]
     return Event(action, list(index), {field.path: field.write(rules.setup, after) for field in changed})
 
 
 def with_gaps(event: Event, random: Random, *, action: float, index: float, field: float) -> Event:
-    """The event with some of it forgotten, each thing with its probability."""
+    """Drop an event's action, indices and fields with the given probabilities."""
     seen: dict[str, Any] = {path: value for path, value in event.seen.items() if random.random() >= field}
     if random.random() < action:
         return Event(seen=seen)

@@ -1,7 +1,7 @@
-"""Which branches of a specification were taken: every condition in its text, true and false.
+"""Measure condition coverage of specification functions.
 
-A condition is what an `if`, an `and`, an `or`, a `not` or a comprehension asks, and what a function returns that only
-compares. The text is changed so that each condition notes how it came out, and is otherwise the same.
+A condition is an operand of ``if``, ``and``, ``or``, ``not`` or a comprehension filter, or a returned comparison.
+Functions are recompiled so that each condition records its value.
 """
 
 import ast
@@ -15,33 +15,28 @@ HOOK: Final = "__condition__"
 
 
 class Branch(NamedTuple):
-    """One condition, and how it came out."""
+    """One outcome of one condition."""
 
     condition: int
     outcome: bool
 
 
 class Conditions:
-    """The conditions of some functions, and the branches that were taken since ``taken`` was last cleared."""
+    """The conditions of some functions, and the branches taken since ``taken`` was cleared."""
 
     def __init__(self) -> None:
         self.names: Final[list[str]] = []
         self.taken: Final[set[Branch]] = set()
         self._branches: Final[list[tuple[Branch, Branch]]] = []
-        """Of each condition: true, false."""
+        """The true and the false branch of each condition."""
 
     def note(self, condition: int, value: Any) -> Any:  # noqa: ANN401 - any value
-        """Note how a condition came out; gives the value back."""
+        """Record the value of a condition, and return it."""
         self.taken.add(self._branches[condition][not value])
         return value
 
     def watched(self, function: FunctionType, tree: ast.FunctionDef | None = None) -> FunctionType:
-        """The function, noting its branches.
-
-        Args:
-            function: one of the specification, or of a module like it.
-            tree: its text, if it is to be another.
-        """
+        """Return an instrumented copy of a function, compiled from ``tree`` if that is given."""
         if tree is None:
             node = ast.parse(inspect.getsource(function)).body[0]
             assert isinstance(node, ast.FunctionDef)  # noqa: S101 - for the type checker
@@ -49,7 +44,7 @@ class Conditions:
         changed = _Watching(self.names, function.__name__).visit(tree)
         space = {**function.__globals__, HOOK: self.note}
         module = ast.fix_missing_locations(ast.Module([changed], []))
-        exec(compile(module, function.__code__.co_filename, "exec", dont_inherit=True), space)  # noqa: S102 - our own text
+        exec(compile(module, function.__code__.co_filename, "exec", dont_inherit=True), space)  # noqa: S102 - our code
         new = range(len(self._branches), len(self.names))
         self._branches.extend((Branch(n, True), Branch(n, False)) for n in new)
         result = space[function.__name__]
@@ -62,11 +57,11 @@ class Conditions:
         return [branch for both in self._branches for branch in both]
 
     def text(self, branch: Branch) -> str:
-        """A branch for people."""
+        """Describe a branch."""
         return f"{self.names[branch.condition]}: {'true' if branch.outcome else 'false'}"
 
     def coverage(self, taken: Iterable[Branch], unreachable: Mapping[str, str]) -> dict[str, Any]:
-        """How many of them were taken, which cannot be and why, and which could be and were not."""
+        """Summarize the taken, unreachable and missed branches."""
         seen = {*taken}
         missing = [self.text(branch) for branch in self.every if branch not in seen]
         return {
@@ -78,14 +73,14 @@ class Conditions:
 
 
 class _Watching(ast.NodeTransformer):
-    """Wraps conditions."""
+    """Wraps each condition in a call of the hook."""
 
     def __init__(self, names: list[str], function: str) -> None:
         self.names, self.function = names, function
         self.times: Counter[str] = Counter()
 
     def condition(self, test: ast.expr) -> ast.expr:
-        """Wrap what decides."""
+        """Wrap the operands of a test."""
         match test:
             case ast.BoolOp():
                 test.values = [self.condition(value) for value in test.values]
@@ -106,41 +101,41 @@ class _Watching(ast.NodeTransformer):
         return ast.copy_location(asked, test)
 
     def visit_If(self, node: ast.If) -> ast.AST:
-        """What an if asks."""
+        """Wrap the test of a statement."""
         node.test = self.condition(node.test)
         node.body = [self.visit(it) for it in node.body]
         node.orelse = [self.visit(it) for it in node.orelse]
         return node
 
     def visit_IfExp(self, node: ast.IfExp) -> ast.AST:
-        """The same within an expression."""
+        """Wrap the test of a conditional expression."""
         node.test = self.condition(node.test)
         node.body, node.orelse = self.visit(node.body), self.visit(node.orelse)
         return node
 
     def visit_comprehension(self, node: ast.comprehension) -> ast.AST:
-        """What is left out."""
+        """Wrap the filters."""
         node.iter = self.visit(node.iter)
         node.ifs = [self.condition(it) for it in node.ifs]
         return node
 
     def visit_BoolOp(self, node: ast.BoolOp) -> ast.AST:
-        """And, or."""
+        """Wrap the operands of ``and`` and ``or``."""
         return self.condition(node)
 
     def visit_UnaryOp(self, node: ast.UnaryOp) -> ast.AST:
-        """Not."""
+        """Wrap the operand of ``not``."""
         return self.condition(node) if isinstance(node.op, ast.Not) else self.generic_visit(node)
 
     def visit_Return(self, node: ast.Return) -> ast.AST:
-        """A function that only compares."""
+        """Wrap a returned comparison."""
         if isinstance(node.value, ast.Compare):
             node.value = self.condition(node.value)
             return node
         return self.generic_visit(node)
 
     def visit_GeneratorExp(self, node: ast.GeneratorExp) -> ast.AST:
-        """What any and all ask of each."""
+        """Wrap the comparison in ``any(...)`` or ``all(...)``."""
         if isinstance(node.elt, ast.Compare):
             node.elt = self.condition(node.elt)
         else:

@@ -1,4 +1,4 @@
-"""Judges files of records against the reference: who agrees, who differs and where, what could not be read."""
+"""Check files of records against the reference, and count the results."""
 
 import gc
 from collections import Counter
@@ -15,13 +15,13 @@ from hammer2_spec.semantics import SEED, Semantics, is_repaired
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 BATCH_BYTES: Final = 2**20
-"""Text of the records that are judged together."""
+"""The size of the records in one batch."""
 UNREADABLE_KEPT: Final = 20
-"""Unreadable places of one file that are described; all are counted."""
+"""The number of unreadable places to describe for each file. All are counted."""
 
 
 class Row(NamedTuple):
-    """One record, and where it stands."""
+    """A record and its location."""
 
     file: str
     line: int
@@ -37,7 +37,7 @@ class Divergence(NamedTuple):
     differences: list[Difference]
 
     def entries(self) -> Iterator[dict[str, Any]]:
-        """One JSON object for each field that differs."""
+        """Yield a JSON object for each differing field."""
         for difference in self.differences:
             yield {
                 "file": self.row.file,
@@ -52,30 +52,30 @@ class Divergence(NamedTuple):
 
 @dataclass
 class Tally:
-    """What came of a check, so far."""
+    """The results so far."""
 
     records: int = 0
     agreed: int = 0
     diverged: int = 0
     divergences: list[Divergence] = field(default_factory=list)
-    """The first ones."""
+    """The first divergences."""
     undecided: list[tuple[Row, Undecided]] = field(default_factory=list)
     unreadable: list[Unreadable] = field(default_factory=list)
-    """The first ones of each file."""
+    """The first unreadable places of each file."""
     unreadable_places: Counter[str] = field(default_factory=Counter)
-    """How many there are in each file."""
+    """The number of unreadable places in each file."""
     interrupted: bool = False
     decisions: set[str] = field(default_factory=set)
     """The functions that the records belong to."""
 
     @property
     def skipped(self) -> int:
-        """Records that were read and not judged to the end: undecided, or the check was stopped."""
+        """The number of records that are undecided or were interrupted."""
         return self.records - self.agreed - self.diverged
 
     @property
     def status(self) -> Status:
-        """How the command ends."""
+        """The exit status."""
         return worst(
             Status.BAD_INPUT if self.unreadable else Status.AGREE,
             Status.DIFFER if self.diverged else Status.AGREE,
@@ -90,10 +90,10 @@ class Tally:
 
 
 class Watcher(Protocol):
-    """Whoever wants to know how far the check is."""
+    """A receiver of progress."""
 
     def advance(self, bytes_read: int, records: int) -> None:
-        """So many bytes of the files, and so many records, have been judged since the last call."""
+        """Report the bytes and records checked since the last call."""
 
 
 def check(
@@ -104,18 +104,18 @@ def check(
     watcher: Watcher,
     divert: Callable[[Lines], bool] | None = None,
 ) -> Tally:
-    """Judge every record of some files. Ctrl-C stops it; the tally says what was found by then.
+    """Check every record of some files. After Ctrl-C, return the results so far.
 
     Args:
-        files: their names; ``-`` is standard input.
-        decision: the reference.
+        files: the file names; ``-`` is standard input.
+        decision: the reference function.
         semantics: its repairs.
-        max_divergences: how many differing fields are kept, 0 for all; all records that differ are counted.
-        watcher: is told after every batch.
+        max_divergences: the number of differing fields to keep, or 0 for all. All records are counted.
+        watcher: receives progress after each batch.
         divert: is offered each open file, and returns whether it consumed it.
 
     Raises:
-        Contradiction: the reference contradicts itself.
+        Contradiction: the compiled and the interpreted reference disagree.
     """
     tally = Tally()
     kept = 0
@@ -164,7 +164,7 @@ def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Seman
 
 @contextmanager
 def _few_collections() -> Iterator[None]:
-    """Records hold no cycles; looking for some among a batch of them takes as long as all the rest of a check."""
+    """Make garbage collection rare. Records have no cycles, and collecting would double the run time."""
     before = gc.get_threshold()
     gc.set_threshold(200_000, *before[1:])
     try:
@@ -176,7 +176,7 @@ def _few_collections() -> Iterator[None]:
 def _batches(
     files: Sequence[str], tally: Tally, divert: Callable[[Lines], bool] | None
 ) -> Iterator[tuple[list[Row], int]]:
-    """The records in batches of one kind, with the number of bytes read since the last batch."""
+    """Yield batches of records of one kind, each with the number of bytes read since the previous batch."""
     for file in files:
         batch: list[Row] = []
         size = 0
@@ -198,7 +198,7 @@ def _batches(
                     size += len(row.text)
         except Unreadable as unreadable:
             tally.note(unreadable)
-        except KeyboardInterrupt:  # what has been read is judged
+        except KeyboardInterrupt:  # still check the records already read
             tally.interrupted = True
         if batch and lines:
             yield batch, lines.bytes_read - reported

@@ -1,6 +1,6 @@
-"""The kinds of records, how a line is recognised as one of them, and what is wrong with one that is none.
+"""Recognise the kind of a record, and explain malformed ones.
 
-A kind is one entry of KINDS and a module that defines ``KIND``, imported when the first record of that kind appears.
+Each kind is an entry of KINDS whose module is imported when its first record appears.
 """
 
 import json
@@ -22,51 +22,50 @@ class Difference(NamedTuple):
 
     field: str
     expected: Any
-    """What the reference says; JSON."""
+    """The reference's value, as JSON."""
     got: Any
-    """What the record says; JSON."""
+    """The record's value, as JSON."""
     step: int | None = None
-    """Of a trace, counted from 0."""
+    """The step of a trace, from 0."""
 
 
 class Undecided(NamedTuple):
-    """A record of which it could not be found out whether it differs."""
+    """A record that could not be decided."""
 
     step: int
-    """Of a trace, counted from 0: the steps before it agree."""
+    """The step of a trace, from 0. Earlier steps agree."""
     reason: str
 
 
 def from_the_root(path: str) -> str:
-    """A field's path as msgspec gives it, ``$.a.b``, without the sign for the whole record."""
+    """Convert a msgspec path such as ``$.a.b`` to ``a.b``."""
     return path.removeprefix("$").removeprefix(".")
 
 
 class RecordKind(NamedTuple):
-    """How to read and judge one kind of record."""
+    """The functions that read and check one kind of record."""
 
     name: str
     decode: Callable[[bytes], Any]
-    """Raises msgspec.DecodeError, or UnicodeDecodeError."""
+    """Raises msgspec.DecodeError or UnicodeDecodeError."""
     path_name: Callable[[str], str]
-    """A field's path as msgspec gives it, as people read it."""
+    """Formats a msgspec path."""
     judge: Callable[[Sequence[Any], Any, Any], Iterator[tuple[int, list[Difference] | Undecided]]]
-    """In what records differ from the reference, by index and in order; one that is passed over agrees. Raises
-    Contradiction."""
+    """Yields indices and differences in order. Records that it omits agree. Raises Contradiction."""
     draw: Callable[[Any, list[Difference]], list[str]]
-    """The record and its differences, for people."""
+    """Draws a record and its differences."""
     identify: Callable[[Any], str | None]
-    """The record's own id."""
+    """Returns the record's id."""
     decision: str = SEED_DECISION
     """The function that the records belong to. ``judge`` takes Semantics for resolve, and Repairs otherwise."""
 
 
 class Contradiction(AssertionError):
-    """Two things of this project that must agree do not: a defect here, whatever the record says."""
+    """Two evaluations of the reference disagree, which is a bug in this project."""
 
 
 KINDS: Final = {
-    # name: the keys that tell it from other kinds, and its module
+    # name: (identifying keys, module)
     "resolve vector": (frozenset("kmfpsoFeg"), "hammer2_oracle.decision.kind"),
     "operation trace": (frozenset({"id", "kind", "world", "steps"}), "hammer2_oracle.operations.kind"),
     "protocol trace": (frozenset({"cluster", "events", "start"}), "hammer2_oracle.protocol.kind"),
@@ -86,7 +85,7 @@ def kind_named(name: str) -> RecordKind:
 
 
 def read_records(lines: Lines) -> Iterator[tuple[int, bytes, RecordKind, Any] | Unreadable]:
-    """Read a file's records: each with its line number, its text and its kind, or what is wrong with that line.
+    """Yield the line number, text, kind and value of each record, or an Unreadable for a malformed one.
 
     Raises:
         Unreadable: the rest of the file cannot be read.
@@ -112,10 +111,7 @@ def read_records(lines: Lines) -> Iterator[tuple[int, bytes, RecordKind, Any] | 
 
 
 def recognise(line: bytes) -> RecordKind:
-    """Tell from its keys which kind of record a line is: the kind that it shares the most keys with.
-
-    Raises msgspec.DecodeError where it has no key of any.
-    """
+    """Return the kind that shares the most keys with a record. Raise msgspec.DecodeError if none shares any."""
     keys = set(msgspec.json.decode(line, type=dict[str, msgspec.Raw]))
     shared = {name: len(keys & marks) for name, (marks, _) in KINDS.items()}
     best = max(shared, key=shared.__getitem__)
@@ -132,13 +128,13 @@ TYPE_WORDS: Final = {
     "`array | null`": "an array or null", "`object`": "an object",
 }  # fmt: skip
 SHOWN: Final = 40
-"""Characters of a value that are shown."""
+"""The number of characters of a value to show."""
 LOOKED_AT: Final = 2**20
-"""Bytes of a line that is read once more to show the value: as Python objects a line takes many times its size."""
+"""The longest line that is decoded again to show a bad value. Decoding multiplies its size in memory."""
 
 
 def explain(lines: Lines, line: bytes, kind: RecordKind | None, error: Exception) -> Unreadable:
-    """Say in one line what is wrong with a line."""
+    """Describe why a record is malformed."""
     if not line.strip():
         return lines.unreadable("is empty, expected a JSON object")
     if LOG_LINE.match(line):
@@ -159,8 +155,8 @@ def explain(lines: Lines, line: bytes, kind: RecordKind | None, error: Exception
         return lines.unreadable(reason)
     field = kind.path_name(path)
     if match := OBJECT_FIELD.fullmatch(text):
-        reasons = {"missing required": "is missing", "contains": "is there twice"}
-        reason = reasons.get(match[1], f"is no field of the {kind.name}")
+        reasons = {"missing required": "is missing", "contains": "occurs twice"}
+        reason = reasons.get(match[1], f"is not a field of the {kind.name}")
         field = f"{field}.{match[2]}".removeprefix(".")
     return lines.unreadable(reason, field or None)
 
@@ -174,7 +170,7 @@ def _in_words(text: str) -> str:
 
 
 def _got(line: bytes, path: str, text: str) -> str:
-    """What is at a path instead, as far as that can be said in a few words."""
+    """Return ``, got <value>`` for the value at a path, or nothing if it cannot be found cheaply."""
     if len(line) > LOOKED_AT:
         return ""
     try:

@@ -1,4 +1,4 @@
-"""Lines of files that may be large, compressed, cut short or no text at all, within bounded memory."""
+"""Read the lines of large, compressed, truncated or binary files in bounded memory."""
 
 import json
 import sys
@@ -15,17 +15,17 @@ from hammer2_oracle.records.decoding import DecodingError, decoded
 from hammer2_oracle.terminal.words import shortened
 
 LINE_LIMIT: Final = 64 * 2**20
-"""Bytes in a line at the most."""
+"""The maximum length of a line, in bytes."""
 PIECE: Final = 2**18
-"""Bytes that are read, or decompressed, at a time."""
+"""Bytes to read or decompress at a time."""
 
 ENCODE: Final = msgspec.json.Encoder().encode
-REST: Final = "from here on the file is not judged"
+REST: Final = "the rest of the file was not checked"
 BYTE_ORDER_MARK: Final = b"\xef\xbb\xbf"
 
 
 class Unreadable(Exception):
-    """A place in a file where it is not what it should be: one line that says where, what, and what was expected."""
+    """Malformed input. The message gives the file, line, field and cause."""
 
     def __init__(self, file: str, line: int | None, field: str | None, reason: str) -> None:
         field, reason = field and shortened(field), shortened(reason)
@@ -38,17 +38,17 @@ class Lines:
     """The lines of one file, numbered from 1, without their line ends.
 
     Args:
-        file: its name; ``-`` is standard input. Compression and encoding are detected from the content.
+        file: the file name; ``-`` is standard input. Compression and encoding are detected from the content.
 
     Raises:
-        Unreadable: when it is opened or while it is read. Every line before has been delivered by then.
+        Unreadable: on opening or reading. All earlier lines have been delivered.
     """
 
     def __init__(self, file: str) -> None:
         self.file = "standard input" if file == "-" else file
         self.named_xz = file.endswith(".xz")
         self.number = 1
-        """Of the line that is delivered next, or could not be."""
+        """The number of the current line."""
         self.bytes_read = 0
         self._ahead, self._failure, self._pieces = b"", "", self._text()
         try:
@@ -68,11 +68,11 @@ class Lines:
             self.stream.close()
 
     def unreadable_file(self, reason: str) -> Unreadable:
-        """What is wrong with the file as a whole."""
+        """Return an error about the whole file."""
         return Unreadable(self.file, None, None, reason)
 
     def unreadable(self, reason: str, field: str | None = None) -> Unreadable:
-        """What is wrong with the line that is being read."""
+        """Return an error about the current line."""
         return Unreadable(self.file, self.number, field, reason)
 
     def __iter__(self) -> Iterator[bytes]:
@@ -115,7 +115,7 @@ class Lines:
     def _bytes(self) -> Iterator[bytes]:
         while True:
             try:
-                # Not read(): from a pipe that would wait until the piece is full.
+                # read() would block on a pipe until the piece is full.
                 piece = self.stream.read1(PIECE)  # type: ignore[attr-defined]  # every buffered reader has it
             except OSError as error:
                 raise self.unreadable(f"{error.strerror or error}; {REST}") from None
@@ -132,13 +132,11 @@ class Lines:
 
 
 def key_twice(line: bytes, read: object = UNSET) -> str | None:
-    """A key that an object in a line of JSON has twice, None if there is none.
+    """Return a duplicate key in a line of valid JSON, or None.
 
-    Args:
-        line: valid JSON.
-        read: what it was read as, where that has no key but those of the line.
+    ``read`` is the decoded line, if it is available and has no keys beyond those of the line.
     """
-    # A key that comes twice is lost when it is read, and its quotation marks with it.
+    # Decoding drops a duplicate key, so equal numbers of quotation marks rule one out.
     read = msgspec.json.decode(line) if read is UNSET else read
     if b"\\" not in line and line.count(b'"') == ENCODE(read).count(b'"'):
         return None

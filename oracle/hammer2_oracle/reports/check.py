@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster check`` prints."""
+"""The output of ``hammer2-cluster check``."""
 
 import json
 from collections.abc import Sequence
@@ -26,7 +26,7 @@ def report(
     records: int | None,
     as_json: bool,
 ) -> None:
-    """Print a tally: for machines or for people on standard output, what could not be read on standard error."""
+    """Print the results on stdout, and the unreadable places on stderr."""
     again = reproduce("check", decision, semantics, _arguments(files, records))
     command = reproduction(tally, files, decision, semantics, again)
     if as_json:
@@ -37,11 +37,11 @@ def report(
         first = next(place for place in tally.unreadable if place.file == file)
         complain(f"{first} (and {counted(places - 1, 'more line')} of this file)" if places > 1 else str(first))
     if tally.interrupted:
-        complain("stopped before all was judged")
+        complain("stopped before all records were checked")
 
 
 def show(tally: Tally, command: str | None, again: str) -> None:
-    """Print a tally for people; where no command shows the failure again, how to keep what came."""
+    """Print the results as text, ending with a way to reproduce a failure."""
     screen = Screen()
     for row, differences in tally.divergences:
         name = row.kind.identify(row.record)
@@ -57,14 +57,14 @@ def show(tally: Tally, command: str | None, again: str) -> None:
         )
     text = f"{counted(tally.records, 'record')}: {tally.agreed:,} agreed, {tally.diverged:,} diverged"
     if tally.skipped:
-        text += f", {tally.skipped:,} not judged"
+        text += f", {tally.skipped:,} not checked"
     if tally.unreadable:
         text += f"; {tally.unreadable_places.total():,} unreadable"
     screen.line(text, "bold red" if tally.status else "bold green")
     if command:
         screen.line(f"Reproduce with: {command}")
     elif tally.status:
-        screen.line(f"What came from standard input is gone; to keep it: ... | tee records.jsonl | {again}")
+        screen.line(f"Standard input cannot be replayed; save it with: ... | tee records.jsonl | {again}")
 
 
 def _arguments(files: Sequence[str], records: int | None) -> list[str]:
@@ -75,14 +75,9 @@ def _arguments(files: Sequence[str], records: int | None) -> list[str]:
 def reproduction(
     tally: Tally, files: Sequence[str], decision: Decision | Vote, semantics: Semantics | Repairs, again: str
 ) -> str | None:
-    """The command that shows a failure again, None where there is none, or where nobody has the records any more.
+    """Return the command that reproduces a failure, or None if there is no failure or its input is gone.
 
-    Args:
-        tally: what was found.
-        files: what was judged.
-        decision: by which decision.
-        semantics: by which semantics.
-        again: the command line.
+    ``again`` is the original command line. A failing record from standard input is embedded in the result.
     """
     if not tally.status or "-" not in files:
         return again if tally.status else None
@@ -96,7 +91,7 @@ def reproduction(
 def summary(
     tally: Tally, decision: Decision | Vote, semantics: Semantics | Repairs, max_divergences: int
 ) -> dict[str, Any]:
-    """The object that ``--json`` prints."""
+    """Return the object that ``--json`` prints."""
     entries = (entry for divergence in tally.divergences for entry in divergence.entries())
     return {
         "command": "check",

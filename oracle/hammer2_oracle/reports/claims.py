@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster claims`` prints."""
+"""The output of ``hammer2-cluster claims``."""
 
 import json
 import textwrap
@@ -16,24 +16,24 @@ from hammer2_spec.claims import CLAIMS, GAPS, Claim
 
 WIDTH: Final = 110
 STYLES: Final = {Outcome.FAILED: "bold red", Outcome.NOT_RUN: "yellow", Outcome.STALE: "yellow", Outcome.PASSED: ""}
-"""The worst first."""
+"""Ordered from the worst result to the best."""
 
 
-class Standing(NamedTuple):
-    """What is known of a claim."""
+class ClaimStatus(NamedTuple):
+    """The status of a claim."""
 
     claim: str
     findings: Sequence[str]
-    """The original does not keep it."""
+    """The findings in which the original violates it."""
     checks: Sequence[tuple[Check, Outcome]]
     mutants: Mapping[Check, Mapping[str, Sequence[str]]]
-    """Those that each check has noticed, by what made them."""
+    """The mutants that each check killed, by their origin."""
     said: Mapping[str, str] = {}
-    """What the steps that check it said when they last ran: how much was proved, and how far was explored."""
+    """The latest summary of each step that checks it."""
 
     @property
     def by_means(self) -> dict[Means, Outcome]:
-        """The worst outcome of each means; of tests, of those that have run: `make verify` runs the quick ones."""
+        """The worst result of each method. Tests that have not run are ignored if others have."""
         found: dict[Means, list[Outcome]] = {}
         for check, outcome in self.checks:
             found.setdefault(check.means, []).append(outcome)
@@ -43,32 +43,32 @@ class Standing(NamedTuple):
 
     @property
     def outcome(self) -> Outcome:
-        """The worst of all means but tests. These add to it: they decide where they fail, or are all there is."""
+        """The worst result over all methods. Tests count only if they failed or are the only method."""
         steps = self.by_means
         tests = steps.pop(Means.TEST, Outcome.PASSED)
         return tests if tests is Outcome.FAILED or not steps else _worst(steps.values())
 
     @property
     def is_checked(self) -> bool:
-        """Whether something would fail where the claim is not kept."""
+        """Whether the claim has any check."""
         return bool(self.checks)
 
     @property
     def sentence(self) -> str:
-        """The standing in a line."""
+        """The status in one line."""
         if not self.checks:
-            return "nothing checks it"
+            return "no check"
         ways = " and ".join(means.value for means, outcome in self.by_means.items() if outcome is Outcome.PASSED)
         behind: dict[Outcome, list[str]] = {}
         for means, outcome in self.by_means.items():
             behind.setdefault(outcome, []).append(means.value)
         behind.pop(Outcome.PASSED, None)
         killed = {(by, mutant) for its in self.mutants.values() for by, some in its.items() for mutant in some}
-        noticed = f"{counted(len(killed), 'mutant')} noticed" if killed else ""
+        noticed = f"{counted(len(killed), 'mutant')} killed" if killed else ""
         if stale := sum(by.endswith(Outcome.STALE.value) for by, _ in killed):
             noticed += f" ({stale} in earlier sources)"
         left_out = f"not modelled: {NOT_MODELLED[self.claim]}" if self.claim in NOT_MODELLED else ""
-        broken = f"broken by the original ({', '.join(self.findings)})" if self.findings else ""
+        broken = f"violated by the original ({', '.join(self.findings)})" if self.findings else ""
         repaired = f"repaired {ways}" if broken and ways else ways
         later = [f"{outcome.value} ({', '.join(means)})" for outcome, means in behind.items()]
         return "; ".join(filter(None, [broken, repaired, *later, noticed, left_out]))
@@ -78,11 +78,11 @@ def _worst(outcomes: Iterable[Outcome]) -> Outcome:
     return min(outcomes, key=list(STYLES).index)
 
 
-def standings() -> list[Standing]:
+def standings() -> list[ClaimStatus]:
     """Return the status of every claim."""
     found, evidence = checks(), Evidence()
     return [
-        Standing(
+        ClaimStatus(
             claim,
             findings_of(claim),
             [(check, evidence.of(check)) for check in its],
@@ -98,7 +98,7 @@ def show(number: str | None, as_json: bool) -> Status:
     known = standings()
     if number is not None:
         if number not in CLAIMS:
-            raise click.UsageError(f"no claim is called {number!r}, expected {min(CLAIMS)} to {max(CLAIMS)}")
+            raise click.UsageError(f"unknown claim {number!r}, expected {min(CLAIMS)} to {max(CLAIMS)}")
         known = [it for it in known if it.claim == number]
     status = status_of(known)
     if as_json:
@@ -110,14 +110,14 @@ def show(number: str | None, as_json: bool) -> Status:
     return status
 
 
-def status_of(known: Sequence[Standing]) -> Status:
-    """DIFFER if a check has failed or a claim has none, UNDECIDED if nothing is known of some, else AGREE."""
+def status_of(known: Sequence[ClaimStatus]) -> Status:
+    """Return DIFFER if a check failed or a claim has none, UNDECIDED if a result is missing, else AGREE."""
     if any(it.outcome is Outcome.FAILED or not it.is_checked for it in known):
         return Status.DIFFER
     return Status.UNDECIDED if any(it.outcome is not Outcome.PASSED for it in known) else Status.AGREE
 
 
-def _all(known: Sequence[Standing]) -> None:
+def _all(known: Sequence[ClaimStatus]) -> None:
     screen, section = Screen(), ""
     for it in known:
         claim = CLAIMS[it.claim]
@@ -144,15 +144,15 @@ def _all(known: Sequence[Standing]) -> None:
     _how_far(screen, known)
 
 
-def _how_far(screen: Screen, known: Sequence[Standing]) -> None:
-    """Print what the steps said that speak of these sources."""
+def _how_far(screen: Screen, known: Sequence[ClaimStatus]) -> None:
+    """Print the summaries of the steps whose results are current."""
     screen.line()
     for step, said in {step: said for it in known for step, said in it.said.items()}.items():
         for line in textwrap.wrap(f"{step}: {said}", WIDTH, subsequent_indent="  "):
             screen.line(line)
 
 
-def _one(it: Standing, claim: Claim) -> None:
+def _one(it: ClaimStatus, claim: Claim) -> None:
     screen = Screen()
     where = f"lines {claim.lines}" if claim.lines else "derived"
     for line in textwrap.wrap(f"{it.claim} ({where}): {claim.promise}", WIDTH, subsequent_indent="  "):
@@ -170,13 +170,13 @@ def _one(it: Standing, claim: Claim) -> None:
         screen.line(f"  {check.by}: {outcome.value}")
         for by, mutants in it.mutants[check].items():
             some = textwrap.shorten("; ".join(mutants), 2 * WIDTH, placeholder=" ...")
-            told = f"{counted(len(mutants), 'mutant')} noticed ({by}): {some}"
+            told = f"{counted(len(mutants), 'mutant')} killed ({by}): {some}"
             for line in textwrap.wrap(told, WIDTH, initial_indent="  ", subsequent_indent="    "):
                 screen.line(line)
     _how_far(screen, [it])
 
 
-def _as_json(it: Standing) -> dict[str, Any]:
+def _as_json(it: ClaimStatus) -> dict[str, Any]:
     claim = CLAIMS[it.claim]
     return {
         "claim": it.claim,
@@ -198,3 +198,7 @@ def _as_json(it: Standing) -> dict[str, Any]:
             for check, outcome in it.checks
         ],
     }
+
+
+# Released name.
+Standing = ClaimStatus

@@ -1,4 +1,4 @@
-"""What an exploration found, for people: counts, sentences, and each counterexample as a table."""
+"""The text output of ``hammer2-cluster explore``."""
 
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from hammer2_proofs.explorer.trace import Trace
 
 WIDE = 1000
-"""Columns of what is no terminal: there no line is broken."""
+"""The line width in a pipe, chosen so that no line wraps."""
 Name = TypeVar("Name")
 Way = TypeVar("Way")
 
@@ -36,13 +36,13 @@ def listing() -> None:
 def printed(
     found: "Found", broken: Mapping[str, "Trace"], result: Mapping[str, Any], stuck: "Sequence[Stuck] | None"
 ) -> None:
-    """Print what a search found.
+    """Print the results of a search.
 
     Args:
         found: the search.
-        broken: the shortest counterexample of each broken sentence.
-        result: the same as an object.
-        stuck: where there is no progress; None if that was not asked, or not judged.
+        broken: the shortest counterexample of each violated invariant.
+        result: the JSON form of the results.
+        stuck: the liveness violations, or None if liveness was not checked.
     """
     from rich.console import Console
 
@@ -65,14 +65,14 @@ def printed(
     for name in result["never"]:
         console.print(f"NEVER: {name}")
     if result["never"]:
-        console.print("what never happens shows nothing: the bounds leave no room for it, or the model is wrong")
+        console.print("an action or witness was never reached: the bounds are too small, or the model is wrong")
     if found.stopped:
-        covered = f"all states within {found.depth} steps are found, the last {found.frontier:,} of them not judged"
+        covered = f"all states within {found.depth} steps are found, the last {found.frontier:,} of them not checked"
         console.print(f"{'stopped' if broken else 'undecided'}: {found.stopped}; {covered}")
 
 
 def together(ways: Iterable[tuple[Name, Way]]) -> Iterator[tuple[list[Name], Way]]:
-    """Each way once, with the names of all that it breaks."""
+    """Yield each distinct trace with the names of all properties that it violates."""
     found: list[tuple[list[Name], Way]] = []
     for name, way in ways:
         names = next((names for names, known in found if known == way), None)
@@ -105,8 +105,8 @@ def _verdicts(
     for failure in stuck or ():
         console.print(f"NO PROGRESS: {failure.what} ({failure.states:,} states)")
     if stuck == [] and found.complete and not broken and found.model.goal is not None:
-        console.print(f"holds: once faults stop, a way leads to: {sentence(found.model.goal)}")
-        console.print("holds: short of it something always has to happen")
+        console.print(f"holds: once faults stop, this is reachable: {sentence(found.model.goal)}")
+        console.print("holds: there is no deadlock before it")
         console.print(
             "not checked, with --symmetry: fair cycles" if found.symmetry else "holds: no fair cycle avoids it"
         )
@@ -119,7 +119,7 @@ def _sentences(found: "Found") -> list[Callable[..., bool]]:
 def _broken(console: "Console", found: "Found", names: Sequence[str], trace: "Trace") -> None:
     from hammer2_proofs.explorer.table import whole
 
-    console.print(f"\nbroken after {len(trace.steps)} steps: {'; '.join(names)}")
+    console.print(f"\nviolated after {len(trace.steps)} steps: {'; '.join(names)}")
     for judged in _sentences(found):
         if sentence(judged) in names:
             console.print(f"expected: {_meant(judged)}")
@@ -130,22 +130,22 @@ def _stuck(console: "Console", found: "Found", what: Sequence[str], trace: "Trac
     from hammer2_proofs.explorer.table import whole
 
     for name in what:
-        console.print(f"\n{name}: the way there")
+        console.print(f"\n{name}: the trace that leads there")
     if found.model.goal is not None:
-        console.print(f"expected, at last: {_meant(found.model.goal)}")
+        console.print(f"expected eventually: {_meant(found.model.goal)}")
     draw(console, found.model, trace, () if cycle else [whole(found.model, trace)])
     if cycle:
-        console.print(f"\nwhat can recur from there for ever: {len(cycle.steps)} steps, and all is as at first")
+        console.print(f"\na cycle of {len(cycle.steps)} steps can repeat forever from there")
         draw(console, found.model, cycle)
 
 
 def _meant(judged: Callable[..., bool]) -> str:
-    """What a sentence says at more length."""
+    """Return the first line of an invariant's docstring."""
     return (judged.__doc__ or sentence(judged)).partition("\n")[0]
 
 
 def _list(console: "Console", heads: Sequence[str], lines: Sequence[Sequence[str]]) -> None:
-    """A table for a terminal that is too narrow for it: below each step what it changes, a line for each column."""
+    """Print a table as a list, for a narrow terminal."""
     from rich.padding import Padding
 
     for number, action, *cells in lines:
@@ -156,14 +156,7 @@ def _list(console: "Console", heads: Sequence[str], lines: Sequence[Sequence[str
 
 
 def draw(console: "Console", model: Model[Any, Any], trace: "Trace", end: Sequence[Sequence[str]] = ()) -> None:
-    """Print a counterexample.
-
-    Args:
-        console: where; if it is too narrow for the table there is a line for each of its cells instead.
-        model: what it is a counterexample of.
-        trace: the steps.
-        end: rows to follow.
-    """
+    """Print a counterexample followed by the rows ``end``, as a table if the console is wide enough."""
     from rich.measure import Measurement
     from rich.table import Table
     from rich.text import Text
@@ -179,4 +172,4 @@ def draw(console: "Console", model: Model[Any, Any], trace: "Trace", end: Sequen
     else:
         _list(console, heads, lines)
     if any(step.made is not None for step in trace.steps):
-        console.print(f"{RENUMBERED}: only their order counts, so they are counted anew; that sets no node back")
+        console.print(f"{RENUMBERED}: only the order of tids matters, so renumbering does not set a node back")

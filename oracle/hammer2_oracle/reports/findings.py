@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster findings`` prints."""
+"""The output of ``hammer2-cluster findings``."""
 
 import json
 import shlex
@@ -30,11 +30,11 @@ from hammer2_spec.vocabulary import PfsType
 
 WIDTH: Final = 110
 EFFORT: Final = STORED.with_name("effort.json")
-"""Of each finding: what was found, what was gone through, and the CPU seconds, when it was last found again."""
+"""For each finding: the result, the search space and the CPU time of its latest reproduction."""
 
 
 class Shown(NamedTuple):
-    """A property that the finding breaks, with the smallest example."""
+    """A violated property with its smallest counterexample."""
 
     prop: AnyProperty
     example: Example
@@ -64,7 +64,7 @@ def warn_if_out_of_date() -> None:
 
 
 def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:
-    """What the decision breaks without this repair alone: the finding's own claims first, and the plainest example."""
+    """Return the properties that fail with all repairs but this one: the finding's claims first, then by simplicity."""
     properties = {prop.name: prop for prop in PROPERTIES}
     without = REPAIRED._replace(**{finding.repair: False})
     shown = [
@@ -81,7 +81,7 @@ def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:
 
 
 def broken_in_the_seed(stored: dict[str, Any], finding: Finding) -> Shown | None:
-    """The plainest of the original's smallest counterexamples that this repair alone mends; its own claims first."""
+    """Return the simplest counterexample of the original that this repair alone fixes, preferring its own claims."""
     properties = {prop.name: prop for prop in PROPERTIES}
     alone = SEED._replace(**{finding.repair: True})
     shown = [
@@ -95,7 +95,7 @@ def broken_in_the_seed(stored: dict[str, Any], finding: Finding) -> Shown | None
 
 
 def surprises(example: Example) -> int:
-    """How much about an example needs an explanation of its own: the fewer, the plainer it is."""
+    """Score the unusual features of an example. Lower is simpler."""
     found = 0
     for slots, pfs_nmasters, prior, _ in filter(None, (example.first, example.other)):
         found += 2 * len(slots) + (not pfs_nmasters) + (prior is not None) + 2 * (prior == FOREIGN)
@@ -107,13 +107,13 @@ def surprises(example: Example) -> int:
 
 @cache
 def efforts() -> Mapping[str, Any]:
-    """What is kept of how each was last found again."""
+    """Load the stored results of the latest reproductions."""
     kept: dict[str, Any] = json.loads(EFFORT.read_text(encoding="utf-8"))
     return kept
 
 
 def stored_trace(repair: str) -> list[str]:
-    """The stored run that shows an operation's repair to be needed, drawn at its last step."""
+    """Draw the last step of the stored counterexample for a repair of the operations."""
     for number, line in enumerate(STORED.read_bytes().splitlines(), 1):
         trace = decode(line)
         if trace.id.split()[1].rstrip(":") == repair:
@@ -124,7 +124,7 @@ def stored_trace(repair: str) -> list[str]:
             return [
                 f"run        {trace.id.partition(': ')[2]}: {', '.join(map(str, steps))}",
                 *textwrap.wrap(
-                    f"broken     {efforts()[trace.id.split()[0]]['breaks']}", WIDTH, subsequent_indent=" " * 11
+                    f"violates   {efforts()[trace.id.split()[0]]['breaks']}", WIDTH, subsequent_indent=" " * 11
                 ),
                 f"last step  {steps[last]}, outcome {outcome}; before it:",
                 *(f"    {line}" for line in draw_before(trace, last)),
@@ -134,7 +134,7 @@ def stored_trace(repair: str) -> list[str]:
 
 
 def overview(decision: Decision, as_json: bool) -> Status:
-    """All findings in a line each, and the matrix of the decision's properties."""
+    """Print a line for each finding, and the property matrix of resolve."""
     stored = current_matrix()
     if as_json:
         found = {number: _as_json(number, finding, stored) for number, finding in FINDINGS.items()}
@@ -144,16 +144,16 @@ def overview(decision: Decision, as_json: bool) -> Status:
     screen = Screen()
     for number, finding in FINDINGS.items():
         screen.line(f"{number}  {finding.title}", "bold")
-        screen.line(f"     lines {finding.lines}; breaks {', '.join(finding.claims)}; mended by {finding.repair}")
+        screen.line(f"     lines {finding.lines}; violates {', '.join(finding.claims)}; fixed by {finding.repair}")
     screen.line()
-    screen.line("Properties of the decision: in the original, with all repairs, and which repairs are enough")
+    screen.line("Properties of resolve: in the original, with all repairs, and the minimal sufficient repairs")
     for row in stored["rows"]:
         sets = " or ".join(" + ".join(names) or "none needed" for names in row["enough"])
         style = "" if row["seed"]["standing"] == "holds" else "yellow"
         screen.line(f"  {row['seed']['standing']:<8} {row['repaired']['standing']:<6} {row['property']}: {sets}", style)
     refuted = sum(row["seed"]["standing"] == "refuted" for row in stored["rows"])
     screen.line(
-        f"{len(FINDINGS)} findings; of {len(stored['rows'])} properties the original breaks {refuted}, "
+        f"{len(FINDINGS)} findings; of {len(stored['rows'])} properties the original violates {refuted}, "
         f"the repaired decision {sum(row['repaired']['standing'] != 'holds' for row in stored['rows'])}"
     )
     protocol_report.overview(screen)
@@ -161,7 +161,7 @@ def overview(decision: Decision, as_json: bool) -> Status:
 
 
 def one(number: str, decision: Decision, as_json: bool) -> Status:
-    """One finding in full."""
+    """Print one finding in full."""
     finding = FINDINGS[number]
     stored = current_matrix()
     if as_json:
@@ -170,30 +170,28 @@ def one(number: str, decision: Decision, as_json: bool) -> Status:
         return Status.AGREE
     screen = Screen()
     screen.line(f"{number}  {finding.title}", "bold")
-    screen.line(f"lines {finding.lines}; mended by the repair {finding.repair}")
+    screen.line(f"lines {finding.lines}; fixed by the repair {finding.repair}")
     for line in _paragraphs(finding):
         screen.line(line)
     screen.line()
     if finding.repair not in RESOLVE_REPAIRS:
-        screen.line(
-            f"The smallest run found that goes wrong with all repairs but this one, semantics -{finding.repair}:"
-        )
+        screen.line(f"The smallest run found that fails with all repairs but this one, semantics -{finding.repair}:")
         for line in stored_trace(finding.repair):
             screen.line(f"  {line}")
-        screen.line("The command replays the recorded run; with --semantics repaired it shows what is mended.")
+        screen.line("The command replays the recorded run; with --semantics repaired it shows what the repair changes.")
         return Status.AGREE
     broken = broken_without(stored, finding)
     if in_the_seed := broken_in_the_seed(stored, finding):
-        _show(screen, "The original, semantics seed, breaks", in_the_seed)
+        _show(screen, "The original, semantics seed, violates", in_the_seed)
     else:
-        screen.line("No smallest counterexample of the original is mended by this repair alone.")
+        screen.line("No smallest counterexample of the original is fixed by this repair alone.")
     screen.line()
     without = f"With all repairs but this one, semantics -{finding.repair}"
     screen.line(f"{without}, {counted(len(broken), 'property')} {'fails' if len(broken) == 1 else 'fail'}:")
     for shown in broken:
         screen.line(f"  {shown.prop.name} ({', '.join(shown.prop.claims)})")
     screen.line()
-    _show(screen, f"{without}, the decision breaks", broken[0])
+    _show(screen, f"{without}, resolve violates", broken[0])
     return Status.AGREE
 
 
@@ -215,11 +213,11 @@ def _paragraphs(finding: Finding) -> Iterator[str]:
         )
     yield ""
     yield from textwrap.wrap(finding.story, WIDTH)
-    yield from textwrap.wrap(f"Mended: {finding.mended}", WIDTH)
+    yield from textwrap.wrap(f"Repair: {finding.mended}", WIDTH)
 
 
 def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str, Any]:
-    """A finding for machines: examples of the decision's as the matrix has them, an operation's run as its trace."""
+    """Return a finding as JSON, with its counterexamples."""
     row: dict[str, Any] = {"number": number, **finding._asdict()}
     if finding.repair in RESOLVE_REPAIRS:
         row["broken"] = [

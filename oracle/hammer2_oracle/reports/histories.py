@@ -96,7 +96,7 @@ class Histories:
         for file in tally.unreadable_places:
             complain(str(next(it for it in tally.unreadable if it.file == file)))
         if tally.interrupted:
-            complain("stopped before all was judged")
+            complain("stopped before all records were checked")
         self._draw()
         return status
 

@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster prove --teeth`` does and prints: the fate of every mutant of resolve."""
+"""Run ``hammer2-cluster prove --mutation`` and print the result of each mutant of resolve."""
 
 import json
 from collections.abc import Iterator
@@ -20,9 +20,9 @@ STYLES = {Outcome.REFUTED: "", Outcome.EQUIVALENT: "cyan", Outcome.UNDECIDED: "b
 
 
 def prove_teeth(as_json: bool, mutation: Mutation | None = None, teeth: Teeth | None = None) -> Status:
-    """Judge the mutants (of resolve) and print their fates as they become known; Ctrl-C sums up what is known by then.
+    """Check the mutants, printing each result. After Ctrl-C, summarize the results so far.
 
-    AGREE if each is refuted or proved equivalent, DIFFER if there are fewer than there should be, else UNDECIDED.
+    Return AGREE if all are refuted or proved equivalent, DIFFER if there are too few, else UNDECIDED.
     """
     mutation = mutation or mutants_of_resolve()
     teeth = teeth or Teeth()
@@ -42,14 +42,14 @@ def prove_teeth(as_json: bool, mutation: Mutation | None = None, teeth: Teeth | 
 
 
 def status_of(summary: Summary) -> Status:
-    """The exit status."""
+    """Return the exit status."""
     if summary.undecided or len(summary.fates) < len(summary.mutation.mutants):
         return Status.UNDECIDED
     return Status.AGREE if summary.passed else Status.DIFFER
 
 
 def told(fate: Fate) -> Iterator[str]:
-    """One mutant: what was done, what became of it, and which properties of the claims notice it."""
+    """Yield the description of a mutant, its result and the properties that kill it."""
     yield f"{fate.outcome.value:<10} {fate.mutant.description}"
     if fate.kill is None:
         yield f"           {fate.obligation}"
@@ -60,7 +60,7 @@ def told(fate: Fate) -> Iterator[str]:
 
 
 def call_in_words(kill: Kill) -> str:
-    """The call in a row, what the mutant answered, and what is right."""
+    """Describe the call that kills a mutant."""
     configuration, _, expected = kill.call
     slots, pfs_nmasters, prior, _ = configuration
     row = " ".join("*" * (i == prior) + format_slot(slot) for i, slot in enumerate(slots)) or "no slots"
@@ -76,33 +76,33 @@ def call_in_words(kill: Kill) -> str:
 
 
 def show(summary: Summary, screen: Screen) -> None:
-    """Print the result for people."""
+    """Print the summary."""
     mutation, counts = summary.mutation, summary.counts
     screen.line()
     for name, count in summary.by_obligation.most_common():
         screen.line(f"{count:5} refuted by the specification, {name}")
     broken = sum(bool(fate.properties) for fate in summary.fates)
-    screen.line(f"{broken:5} of these break a named property of the claims by that very answer")
+    screen.line(f"{broken:5} of these also violate a named property with that answer")
     asked = ", ".join(f"{count} {outcome}" for outcome, count in summary.asked_too.most_common()) or "none"
-    screen.line(f"{summary.asked_too.total():5} of these put to the prover as well: {asked}")
+    screen.line(f"{summary.asked_too.total():5} of these also checked by the solver: {asked}")
     screen.line(f"{counts[Outcome.EQUIVALENT]:5} proved equivalent: 0 to 8 slots, all semantics")
-    screen.line(f"{mutation.same_code + mutation.same_text:5} changes made no new program and are not counted")
+    screen.line(f"{mutation.same_code + mutation.same_text:5} mutations left the program unchanged and are not counted")
     screen.line(f"{sum(fate.cpu_seconds for fate in summary.fates):5.0f} CPU-seconds")
     screen.line(summary.sentence, "bold")
     if len(summary.fates) < len(mutation.mutants):
         screen.line(f"stopped after {len(summary.fates)} of {len(mutation.mutants)} mutants", "bold red")
     elif not summary.complete:
-        screen.line(f"expected at least {summary.least} mutants: the mutator has lost some", "bold red")
+        screen.line(f"expected at least {summary.least} mutants: check the mutation operators", "bold red")
     elif summary.asked_too["refuted"] < LEAST_ASKED:
-        screen.line(f"expected the prover to find at least {LEAST_ASKED} by itself", "bold red")
+        screen.line(f"expected the solver to refute at least {LEAST_ASKED} by itself", "bold red")
     for fate in summary.undecided:
         screen.line(f"undecided: {fate.mutant.name}: {fate.mutant.description}: {fate.obligation}", "bold red")
     if not summary.passed:
-        screen.line(f"Reproduce with: {pasted('prove', '--teeth')}")
+        screen.line(f"Reproduce with: {pasted('prove', '--mutation')}")
 
 
 def summary_as_json(summary: Summary) -> dict[str, Any]:
-    """The object that ``--json`` prints."""
+    """Return the object that ``--json`` prints."""
     mutation, counts = summary.mutation, summary.counts
     return {
         "command": "prove --teeth",
@@ -122,7 +122,7 @@ def summary_as_json(summary: Summary) -> dict[str, Any]:
 
 
 def fate_as_json(fate: Fate) -> dict[str, Any]:
-    """One mutant."""
+    """Return the result of one mutant as JSON."""
     mutant, kill = fate.mutant, fate.kill
     result: dict[str, Any] = {
         "mutant": mutant.name,

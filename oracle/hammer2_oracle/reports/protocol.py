@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster findings`` prints of the protocol: findings, what the seed breaks, the matrix."""
+"""The protocol's part of the output of ``hammer2-cluster findings``."""
 
 import json
 import shlex
@@ -26,62 +26,62 @@ from hammer2_spec.transition_system import Model
 
 WIDTH: Final = 110
 COLUMN: Final = 25
-"""So wide are the names of what is taken away."""
+"""The width of the column of disabled mechanisms."""
 
 Row = Mapping[str, Any]
 
 
 def violations(found: list[dict[str, Any]]) -> dict[str, Row]:
-    """The sentences that the seed breaks, as findings V01, V02, ..."""
+    """Number the invariants that the original violates as V01, V02 and so on."""
     of_the_seed = (row for row in found if row["without"] == ["seed"])
     return {f"V{number:02}": row for number, row in enumerate(of_the_seed, start=1)}
 
 
 def by_number(found: list[dict[str, Any]]) -> dict[str, Row]:
-    """The counterexample of each finding; refused where one is missing."""
+    """Return the counterexample of each finding. Raise click.ClickException if one is missing."""
     return {**{number: _shortest(found, number) for number in PROTOCOL_FINDINGS}, **violations(found)}
 
 
 def finding_of(number: str, row: Row) -> Finding | LiteralFinding:
-    """What a finding says in words."""
+    """Return the description of a finding."""
     return PROTOCOL_FINDINGS[number] if number in PROTOCOL_FINDINGS else LITERAL_FINDINGS[row["sentence"]]
 
 
 def ends(row: Row) -> str:
-    """What the last step of a counterexample does."""
-    return "leads to a state without progress" if row["standing"] == protocol_findings.STUCK else "breaks"
+    """Return the verb phrase for the way a counterexample ends."""
+    return "leads to a state without progress" if row["standing"] == protocol_findings.STUCK else "violates"
 
 
 def the_seed_has(row: Row) -> list[str]:
-    """The ingredients of a row's model that the original's comments have, read literally."""
+    """Return the mechanisms of a row's model that the original's comments describe."""
     return sorted(SEED_HAS & {*INGREDIENTS_OF[row["model"]]})
 
 
 def numbers() -> list[str]:
-    """The numbers of all findings of the protocol."""
+    """Return the numbers of all protocol findings."""
     return [*PROTOCOL_FINDINGS, *violations(protocol_findings.load())]
 
 
 def overview(screen: Screen) -> None:
-    """The findings in a line each, what the seed breaks, and the matrix of ingredients."""
+    """Print a line for each finding, the original's violations, and the ablation matrix."""
     found = protocol_findings.load()
     screen.line()
     screen.line("The protocol: failures and resynchronization, which the original only promises")
     for number, finding in PROTOCOL_FINDINGS.items():
         screen.line(f"{number}  {finding.title}", "bold")
-        screen.line(f"     lines {finding.lines}; breaks {', '.join(finding.claims)}; mended by {finding.repair}")
+        screen.line(f"     lines {finding.lines}; violates {', '.join(finding.claims)}; fixed by {finding.repair}")
     screen.line()
-    screen.line("What breaks if the original's comments are read literally")
+    screen.line("Invariants violated if the original's comments are read literally")
     for number, row in violations(found).items():
         screen.line(f"{number}  {len(row['steps']):>2} steps  {row['sentence']}", "yellow")
     screen.line()
-    screen.line("Each ingredient of the protocol taken away")
+    screen.line("The effect of disabling each protocol mechanism")
     for line in _matrix(found):
         screen.line(line)
 
 
 def _names(row: Row) -> list[str]:
-    """What is taken away, and after an arrow what is done instead; all but the last line stand by themselves."""
+    """Return the lines that name the disabled mechanisms and, after an arrow, their replacements."""
     instead = " + ".join(row["instead"])
     names = (" + ".join(row["without"]) or "nothing") + (f" -> {instead}" if instead else "")
     return [names] if len(names) <= COLUMN else [*textwrap.wrap(names, WIDTH), ""]
@@ -100,7 +100,7 @@ def _matrix(found: list[dict[str, Any]]) -> Iterator[str]:
 
 
 def one(number: str, decision: Decision, as_json: bool) -> Status:
-    """One finding in full, with its shortest counterexample, which is run again."""
+    """Print one finding in full, after re-executing its shortest counterexample."""
     found = protocol_findings.load()
     row = by_number(found)[number]
     if as_json:
@@ -110,9 +110,9 @@ def one(number: str, decision: Decision, as_json: bool) -> Status:
     for line in _head(number, row):
         screen.line(line)
     for text in (line for objection in protocol_findings.objections(row) for line in textwrap.wrap(objection, WIDTH)):
-        raise click.ClickException(f"the stored counterexample is none: {text}")
+        raise click.ClickException(f"the stored counterexample is invalid: {text}")
     screen.line()
-    screen.line(f"The shortest way ({row['situation']}) {ends(row)}: {row['sentence']}")
+    screen.line(f"The shortest trace ({row['situation']}) {ends(row)}: {row['sentence']}")
     for line in drawn(row):
         screen.line(f"  {line}")
     screen.line(f"$ {shlex.join(command(row))}")
@@ -129,7 +129,7 @@ def _shortest(found: list[dict[str, Any]], number: str) -> Row:
 def _head(number: str, row: Row) -> Iterator[str]:
     finding = finding_of(number, row)
     yield f"{number}  {finding.title}"
-    mender = f"; mended by the ingredient {finding.repair}" if isinstance(finding, Finding) else ""
+    mender = f"; fixed by the mechanism {finding.repair}" if isinstance(finding, Finding) else ""
     yield f"lines {finding.lines}{mender}"
     for name in finding.claims:
         claim = CLAIMS[name]
@@ -138,28 +138,28 @@ def _head(number: str, row: Row) -> Iterator[str]:
     yield ""
     yield from textwrap.wrap(finding.story, WIDTH)
     if isinstance(finding, Finding):
-        yield from textwrap.wrap(f"Mended: {finding.mended}", WIDTH)
-        yield f"The ingredient: {ingredients()[finding.repair]}"
+        yield from textwrap.wrap(f"Repair: {finding.mended}", WIDTH)
+        yield f"The mechanism: {ingredients()[finding.repair]}"
     else:
         has = ", ".join(the_seed_has(row))
-        yield from textwrap.wrap(f"The original's comments, read literally, have of the protocol: {has}.", WIDTH)
+        yield from textwrap.wrap(f"The original's comments, read literally, describe these mechanisms: {has}.", WIDTH)
 
 
 def ingredients() -> dict[str, str]:
-    """What each ingredient says, of the protocol and of the tree."""
+    """Return the description of each mechanism of the protocol and tree models."""
     return {**TREE_WHY, **WHY}
 
 
 def drawn(row: Row) -> Iterator[str]:
-    """The steps, each with what it changes; what recurs for ever after them, if anything; other ways to no progress."""
+    """Yield the steps of a counterexample with their changes, then any cycle and any alternative traces."""
     model = protocol_findings.model_of(row)
     yield from _changed(model, row["steps"], protocol_findings.states(row))
     if row.get("cycle"):
-        renumbered = "; of tids only their order counts, so that they are renumbered" if model.normalize else ""
-        yield f"From there this can recur for ever{renumbered}:"
+        renumbered = "; tids are renumbered, since only their order matters" if model.normalize else ""
+        yield f"From there this cycle can repeat forever{renumbered}:"
         yield from _changed(model, row["cycle"], protocol_findings.recurring(row))
     for way in row.get("also", ()):
-        yield f"Another {ends(row)}: {way['sentence']}"
+        yield f"Another trace {ends(row)}: {way['sentence']}"
         yield from drawn({**row, "also": [], **way})
 
 
@@ -183,7 +183,7 @@ def _changed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]],
 
 
 def command(row: Row) -> list[str]:
-    """The command that finds it again."""
+    """Return the command that finds a counterexample again."""
     words = [program(), "explore", row["model"]]
     for name, value in row["bounds"].items():
         words += [f"--{name.replace('_', '-')}", str(value)]
@@ -199,11 +199,11 @@ def command(row: Row) -> list[str]:
 
 
 def as_object(number: str, row: Row) -> dict[str, Any]:
-    """A finding for machines."""
+    """Return a finding as JSON."""
     return {"number": number, **finding_of(number, row)._asdict(), "counterexample": dict(row)}
 
 
 def everything() -> dict[str, Any]:
-    """The protocol's findings and matrix for machines."""
+    """Return the protocol's findings and ablation matrix as JSON."""
     found = protocol_findings.load()
     return {"findings": {number: as_object(number, row) for number, row in by_number(found).items()}, "matrix": found}

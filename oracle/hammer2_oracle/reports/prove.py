@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster prove`` does and prints."""
+"""Run ``hammer2-cluster prove`` and print the results."""
 
 import json
 import re
@@ -30,7 +30,7 @@ STATUS: Final = {
 }
 FILE_NAME_LENGTH: Final = 100
 Z3_STATUS: Final = "(set-info :status unknown)\n"
-"""z3 writes it into every script; no solver has been asked yet."""
+"""A line that z3 adds to every script, and that exported scripts omit."""
 
 
 def prove(
@@ -42,7 +42,7 @@ def prove(
     decision: Decision | Vote,
     as_json: bool,
 ) -> Status:
-    """Ask for the obligations of these names and print answers as they come; Ctrl-C sums up what is known by then."""
+    """Run the solvers, printing each result. After Ctrl-C, summarize the results so far."""
     to_ask = questions(asked, solvers)
     tally, screen = Tally(len(to_ask)), Screen()
     with progress_display("proving", len(to_ask)) as update:
@@ -54,7 +54,7 @@ def prove(
                 before = result.detail
                 update(1)
         except KeyboardInterrupt:
-            complain("stopped before all was asked")
+            complain("stopped before all obligations were tried")
     status = worst(
         *(STATUS[result.status] for result in tally.results), *([] if tally.complete else [Status.UNDECIDED])
     )
@@ -148,6 +148,6 @@ def _reproduction(
 
 @contextmanager
 def lifting() -> Iterator[None]:
-    """Say on a terminal that the sources are being lifted, which takes some seconds."""
+    """Show progress while the sources are lifted, which takes several seconds."""
     with progress_display("lifting the sources"):
         yield

@@ -1,4 +1,4 @@
-"""Finds a finding again, by the search that shows it: ``hammer2-cluster findings F12 --again``."""
+"""Repeat the search behind a finding: ``hammer2-cluster findings F12 --reproduce``."""
 
 import json
 from typing import NamedTuple
@@ -25,22 +25,18 @@ from hammer2_spec.semantics import RESOLVE_REPAIRS
 
 
 class Again(NamedTuple):
-    """What a search came to."""
+    """The result of a search."""
 
     size: str
-    """Of the smallest example: its slots or steps."""
+    """The size of the smallest counterexample, in slots or steps."""
     seen: str
-    """What was gone through."""
+    """The search space."""
     breaks: str
-    """The sentence that the example breaks."""
+    """The violated property."""
 
 
 def find_again(number: str) -> Again:
-    """Find one again.
-
-    Raises:
-        click.ClickException: it is not found, or is another one than what is stored.
-    """
+    """Search for a finding. Raise click.ClickException if it is not found or differs from the stored one."""
     if number not in FINDINGS:
         return _in_the_protocol(protocol_report.by_number(protocol_findings.load())[number])
     if FINDINGS[number].repair in RESOLVE_REPAIRS:
@@ -49,16 +45,16 @@ def find_again(number: str) -> Again:
 
 
 def _in_the_decision(finding: Finding) -> Again:
-    """The plainest example that a solver finds."""
+    """Find the simplest counterexample with a solver."""
     shown = findings_report.broken_without(findings_report.current_matrix(), finding)[0]
     if Search(shown.prop, shown.semantics).smallest(FEW) != shown.example:
-        raise click.ClickException(f"the smallest example against {shown.prop.name} is another one")
+        raise click.ClickException(f"the smallest example against {shown.prop.name} differs from the stored one")
     size = counted(len(shown.example.first.slots), "slot")
     return Again(size, f"all clusters of up to {FEW} slots", shown.prop.sentence)
 
 
 def _in_the_operations(finding: Finding) -> Again:
-    """The smallest run that goes wrong."""
+    """Find the smallest failing run."""
     found = evidence(finding.repair)
     if found is None:
         raise click.ClickException(f"{finding.repair} is not needed any more")
@@ -68,7 +64,7 @@ def _in_the_operations(finding: Finding) -> Again:
 
 
 def _in_the_protocol(row: protocol_report.Row) -> Again:
-    """The shortest way to what is broken, or to where nothing leads on."""
+    """Find the shortest trace to a violation or a stuck state."""
     stuck, of_the_seed = row["standing"] == protocol_findings.STUCK, row["without"] == ["seed"]
     found = search(
         protocol_findings.model_of(row),
@@ -78,18 +74,18 @@ def _in_the_protocol(row: protocol_report.Row) -> Again:
     )
     sentences = [it.what for it in check(found)] if stuck else traces(found)
     if row["sentence"] not in sentences:
-        raise click.ClickException(f"not broken any more: {row['sentence']}")
+        raise click.ClickException(f"no longer violated: {row['sentence']}")
     return Again(counted(len(row["steps"]), "step"), f"{found.states:,} states", row["sentence"])
 
 
 def report(number: str, decision: Decision, as_json: bool) -> Status:
-    """Find one again, and say what was found."""
+    """Search for a finding and print the result."""
     found = find_again(number)
     if as_json:
         again = {"number": number, **found._asdict()}
         click.echo(json.dumps({"command": "findings", "decision": decision.name, "again": again}))
         return Status.AGREE
     screen = Screen()
-    screen.line(f"{number} is found again: {found.size}, after a search through {found.seen}", "bold")
-    screen.line(f"broken: {found.breaks}")
+    screen.line(f"{number} is reproduced: {found.size}, after searching {found.seen}", "bold")
+    screen.line(f"violated: {found.breaks}")
     return Status.AGREE

@@ -1,4 +1,4 @@
-"""What ``hammer2-cluster resolve`` prints."""
+"""The output of ``hammer2-cluster resolve``."""
 
 import json
 from typing import Any
@@ -22,7 +22,7 @@ from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 
 
 def report(configuration: Configuration, decision: Decision, semantics: Semantics, as_json: bool) -> None:
-    """Decide and explain a valid configuration, for machines or for people."""
+    """Resolve a valid configuration and print the explanation."""
     explanation = explain(configuration, semantics)
     if as_json:
         click.echo(json.dumps(summary(configuration, explanation, decision, semantics)))
@@ -31,7 +31,7 @@ def report(configuration: Configuration, decision: Decision, semantics: Semantic
 
 
 def show(configuration: Configuration, explanation: Explanation, decision: Decision, semantics: Semantics) -> None:
-    """Print an explanation for people."""
+    """Print an explanation as text."""
     screen = Screen()
     verdict, parts = explanation.verdict, explanation.parts
     for line in draw(configuration.slots, {"focus before": configuration.prior, "focus after": verdict.focus}):
@@ -57,7 +57,7 @@ def show(configuration: Configuration, explanation: Explanation, decision: Decis
 def summary(
     configuration: Configuration, explanation: Explanation, decision: Decision, semantics: Semantics
 ) -> dict[str, Any]:
-    """The object that ``--json`` prints."""
+    """Return the object that ``--json`` prints."""
     slots, pfs_nmasters, prior, flags = configuration
     verdict, agreed, needed, parts, focus_why, _, error_why, access_why = explanation
     return {
@@ -93,5 +93,5 @@ def summary(
 
 
 def focus_as_json(focus: int | None) -> int | str | None:
-    """null, a slot's index, or "foreign"."""
+    """Return null, a slot index or "foreign"."""
     return "foreign" if focus == FOREIGN else focus

@@ -9,7 +9,7 @@ from hammer2_oracle.terminal.status import Status
 
 
 class Ending(click.ClickException):
-    """A command ends early, with one line that says why."""
+    """Ends a command early with a message and an exit status."""
 
     def __init__(self, status: Status, message: str) -> None:
         super().__init__(message)
@@ -17,10 +17,10 @@ class Ending(click.ClickException):
 
     @property
     def exit_code(self) -> int:  # type: ignore[override]  # click has a plain attribute there
-        """What click leaves with."""
+        """The exit status, under the name that click uses."""
         return self.status
 
     def show(self, file: IO[Any] | None = None) -> None:
-        """Print the line."""
+        """Print the message."""
         del file
         complain(self.message)

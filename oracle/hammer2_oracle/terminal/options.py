@@ -1,4 +1,4 @@
-"""Options that commands share, and the line that reproduces a run."""
+"""Options that several commands share, and the command line that reproduces a run."""
 
 import math
 from collections.abc import Callable, Sequence
@@ -20,36 +20,36 @@ KNOWN: Final[dict[str, Decision | Vote]] = {**DECISIONS, **VOTES}
 
 
 class SemanticsType(click.ParamType[Semantics | Repairs]):
-    """``seed``, ``repaired``, or switches, of the function that ``--decision`` selects."""
+    """A set of repairs for the function that ``--decision`` selects."""
 
     name = "semantics"
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Semantics | Repairs:
-        """Read the text."""
+        """Parse a set of repairs."""
         if ctx and isinstance(vote := ctx.params.get("decision"), Vote):
             try:
                 return repairs.parse(str(value))
             except ValueError as error:
-                self.fail(f"{error}; {pasted('findings', '--decision', vote.name)} names them all", param, ctx)
+                self.fail(f"{error}; {pasted('findings', '--decision', vote.name)} lists the repairs", param, ctx)
         try:
             return value if isinstance(value, Semantics) else parse("seed" if value == "upstream" else str(value))
         except ValueError as error:
-            self.fail(f"{error}; {pasted('findings')} names them all", param, ctx)
+            self.fail(f"{error}; {pasted('findings')} lists the repairs", param, ctx)
 
 
 class FiniteRange(click.FloatRange):
-    """A number within bounds, and a number: ``nan`` is in every range of click's."""
+    """A float range that rejects ``nan``, which click's ranges accept."""
 
     def convert(self, value: float, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """Read the text."""
+        """Parse a finite number."""
         number = float(super().convert(value, param, ctx))
         if not math.isfinite(number):
-            self.fail(f"{value!r} is no finite number", param, ctx)
+            self.fail(f"{value!r} is not a finite number", param, ctx)
         return number
 
 
 SECONDS: Final = FiniteRange(min=0, max=1_000_000, min_open=True)
-"""How long something may take; the solvers count milliseconds in 32 bits."""
+"""A duration. It is bounded because the solvers count milliseconds in 32 bits."""
 
 
 class DecisionType(click.ParamType[Decision | Vote]):
@@ -62,12 +62,12 @@ class DecisionType(click.ParamType[Decision | Vote]):
         if isinstance(value, Decision | Vote):
             return value
         if value not in KNOWN:
-            self.fail(f"no decision is called {value!r}, expected {' or '.join(KNOWN)}", param, ctx)
+            self.fail(f"unknown decision {value!r}, expected {' or '.join(KNOWN)}", param, ctx)
         return KNOWN[str(value)]
 
 
 def semantics_option(default: str) -> Callable[[F], F]:
-    """``--semantics``: which mistakes of the seed are mended."""
+    """Add ``--semantics``."""
     return click.option(
         "--semantics",
         type=SemanticsType(),
@@ -80,7 +80,7 @@ def semantics_option(default: str) -> Callable[[F], F]:
 
 
 def decision_option(function: F) -> F:
-    """``--decision``: which function of the original is meant."""
+    """Add ``--decision``."""
     return click.option(
         "--decision",
         type=DecisionType(),
@@ -120,25 +120,25 @@ def semantics_name(semantics: Semantics | Repairs) -> str:
     return repairs.describe(semantics) if isinstance(semantics, Repairs) else describe(semantics)
 
 
-def silence_option(function: F) -> F:
-    """``--timeout``: how long an implementation may say nothing."""
+def timeout_option(function: F) -> F:
+    """Add ``--timeout``."""
     return click.option(
         "--timeout",
         type=SECONDS,
         default=10.0,
         show_default=True,
         metavar="SECONDS",
-        help="How long the implementation may be silent.",
+        help="Time to wait for each reply.",
     )(function)
 
 
 def json_option(function: F) -> F:
-    """``--json``: one object for machines instead of text for people."""
+    """Add ``--json``."""
     return click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")(function)
 
 
 def reproduce(command: str, decision: Decision | Vote, semantics: Semantics | Repairs, arguments: Sequence[str]) -> str:
-    """The command line that does the same again, to be pasted into a shell."""
+    """Return the shell command that repeats a run."""
     words = [command, "--semantics", semantics_name(semantics)]
     if decision.name != SEED_DECISION:
         words += ["--decision", decision.name]
@@ -146,6 +146,10 @@ def reproduce(command: str, decision: Decision | Vote, semantics: Semantics | Re
 
 
 def complain(message: str) -> None:
-    """Print one line on standard error. Where that cannot be written, the exit status still says it."""
+    """Print one line on stderr, ignoring write errors."""
     with suppress(OSError):
         click.echo(f"{NAME}: {escaped(shortened(' '.join(message.split())))}", err=True)
+
+
+# Released name.
+silence_option = timeout_option

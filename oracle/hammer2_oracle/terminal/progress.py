@@ -12,14 +12,14 @@ from hammer2_proofs.support.progress import progress_display
 
 
 class Silent:
-    """Shows nothing."""
+    """A progress display that shows nothing."""
 
     def advance(self, bytes_read: int, records: int) -> None:
-        """Ignore it."""
+        """Ignore the progress."""
 
 
 def total_bytes(files: Sequence[str]) -> int | None:
-    """How much there is to read, None where that cannot be known."""
+    """Return the total size of the files, or None if it is unknown."""
     try:
         status = [os.fstat(sys.stdin.fileno()) if file == "-" else Path(file).stat() for file in files]
     except (OSError, ValueError, AttributeError):
@@ -29,7 +29,7 @@ def total_bytes(files: Sequence[str]) -> int | None:
 
 @contextmanager
 def reading_progress(files: Sequence[str]) -> Iterator[Silent]:
-    """Show how far the reading of files is: records judged, their rate, and the time that remains."""
+    """Show the number of records checked, their rate and the remaining time."""
     started = time.monotonic()
     with progress_display("reading", total_bytes(files), in_bytes=True) as update:
 

@@ -1,4 +1,4 @@
-"""Text for people: in colour on a terminal, plain in a pipe."""
+"""Text output: coloured on a terminal, plain in a pipe."""
 
 import sys
 

@@ -1,1 +1,1 @@
-"""Sets of vectors: what must be accepted and rejected, how strong that is, and what came of a run over it."""
+"""Generate test vectors, measure their coverage and mutation score, and check receipts."""

@@ -1,4 +1,4 @@
-"""Which branches of the decision and of the operations vectors take."""
+"""Measure the branch coverage that vectors achieve in resolve and the operations."""
 
 import importlib
 import inspect
@@ -29,10 +29,10 @@ UNREACHABLE: Final[Mapping[tuple[str, bool], Mapping[str, str]]] = {
         "choose: good_slaves (2): true": NO_GOOD_SLAVE,
     },
 }
-"""Branches of the decision that nothing comes to with a repair, or without it."""
+"""The unreachable branches of resolve, keyed by a repair and whether it is enabled."""
 
-NOBODY_IS_LATE: Final = "nobody is late where nobody waits"
-UNTOLD: Final = "a trace cannot tell that io_getblk failed"
+NOBODY_IS_LATE: Final = "no node is late in a sequential run"
+UNTOLD: Final = "a trace cannot express that io_getblk failed"
 UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[tuple[str, str, bool], str]]] = {
     (): {
         ("data", "if iocb.error:", True): UNTOLD,
@@ -44,8 +44,12 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ("locking", "if verdict.outcome is not Outcome.OK:", True): "the decision asserts nothing with these repairs",
     },
     tuple((name, on) for name, on in REPAIRED._asdict().items() if on): {
-        ("locking", "if cluster.flags & ClusterFlag.LOCKED:", True): "by its contract nobody locks what is locked",
-        ("locking", "if not cluster.flags & ClusterFlag.LOCKED:", True): "by its contract nobody unlocks what is not",
+        ("locking", "if cluster.flags & ClusterFlag.LOCKED:", True): "the contract forbids locking a locked cluster",
+        (
+            "locking",
+            "if not cluster.flags & ClusterFlag.LOCKED:",
+            True,
+        ): "the contract forbids unlocking an unlocked cluster",
     },
     (("believed_writes", True),): {
         ("modifying", "if not takes_writes(above) or deref(items[i].chain).parent is not above:", True): NOBODY_IS_LATE,
@@ -58,11 +62,11 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         "believed_writes every member is written (standing.writable)"
     },
 }
-"""The same of the operations, with some repairs and without others: by module, line and which way."""
+"""The unreachable branches of the operations, by repairs, then by module, source line and direction."""
 
 
 def decision_branches(vectors: Sequence[Vector], semantics: Semantics) -> dict[str, Any]:
-    """Which branches of the specification of the decision, as it is under one semantics, vectors take."""
+    """Return the branch coverage of the specification of resolve under one semantics."""
     conditions, module, switches = Conditions(), hammer2_spec.resolve, semantics._asdict()
     functions = {name: it for name, it in vars(module).items() if isfunction(it) and it.__module__ == module.__name__}
     trees = {name: folded(inspect.getsource(it), "semantics", switches) for name, it in functions.items()}
@@ -83,7 +87,7 @@ def decision_branches(vectors: Sequence[Vector], semantics: Semantics) -> dict[s
 
 
 class Replayed:
-    """Traces as a judge of the operations."""
+    """Traces in the role of a test suite for the operations."""
 
     name = "vectors"
     straight = True
@@ -92,27 +96,27 @@ class Replayed:
         self.traces, self.semantics = traces, semantics
 
     def parts(self) -> Mapping[str, int]:
-        """All of one kind."""
+        """Return the number of cases of each kind."""
         return {"traces": len(self.traces)}
 
     def count(self) -> int:
-        """Traces."""
+        """Return the number of traces."""
         return len(self.traces)
 
     def wrong_in(self, case: int) -> str | None:
-        """The operation in which the trace does not agree."""
+        """Return the operation at which a trace diverges, or None."""
         divergence = check_trace(self.traces[case], self.semantics)
         return None if divergence is None else divergence.op
 
 
 @cache
 def every_way(semantics: Semantics) -> frozenset[Way]:
-    """All branches of the operations, as they are under one semantics where nobody waits."""
+    """Return all branches of the sequential operations under one semantics."""
     return frozenset(ways_through(code_of(semantics, list(OPERATIONS))))
 
 
 def reasons(ways: Iterable[Way], semantics: Semantics) -> dict[Way, str]:
-    """Why nothing goes some of these ways under one semantics."""
+    """Return the reason for each of these branches that is unreachable."""
     switches = semantics._asdict()
     known = {
         key: why
@@ -125,7 +129,7 @@ def reasons(ways: Iterable[Way], semantics: Semantics) -> dict[Way, str]:
 
 
 def operation_branches(traces: Sequence[Trace], semantics: Semantics) -> dict[str, Any]:
-    """Which branches of the operations traces take, which cannot be taken and why, and which are not taken."""
+    """Summarize the taken, unreachable and missed branches of the operations."""
     every = every_way(semantics)
     missed = sorted(every - coverage_of(Replayed(traces, semantics)).ways)
     why = reasons(missed, semantics)
@@ -147,6 +151,6 @@ def _line(where: Place) -> str:
 
 
 def described(where: Place, way: bool) -> str:
-    """A branch for people."""
+    """Describe a branch."""
     outcome = "" if where.kind == "case" else f": {'true' if way else 'false'}"
     return f"{where.module}.py:{where.line}:{where.column + 1} {where.kind}{outcome}"

@@ -1,4 +1,4 @@
-"""A set of vectors, judged by the reference: what must be accepted agrees, what must be rejected does not."""
+"""Check a vector set against the reference: ``hammer2-cluster check --vectors``."""
 
 import hashlib
 from importlib.metadata import version
@@ -18,9 +18,9 @@ from hammer2_spec.semantics import Semantics, parse
 
 
 def run(directory: Path, receipt_file: Path, decision: Decision | Vote) -> Status:
-    """Judge the files of a manifest under its semantics, write the receipt and print it.
+    """Check the files of a manifest, then write and print the receipt.
 
-    Raises click.ClickException where something cannot be read, or is not what the manifest speaks of.
+    Raise click.ClickException if a file is unreadable or does not match the manifest.
     """
     if isinstance(decision, Vote):
         raise click.UsageError(f"--vectors does not apply to --decision {decision.name}; name the .jsonl file instead")

@@ -1,4 +1,4 @@
-"""Runs of the operations that go a way through the code that no earlier one goes, written down as traces."""
+"""Find operation traces that increase branch coverage."""
 
 import lzma
 from collections.abc import Iterator, Mapping, Sequence
@@ -10,7 +10,7 @@ from msgspec import UNSET, structs
 from hammer2_cluster.model import NodeSpec
 from hammer2_oracle.conform.hypotheses import right_for
 from hammer2_oracle.conform.messages import OperationQuestion
-from hammer2_oracle.conform.operation_case import Performance
+from hammer2_oracle.conform.operation_case import OperationCase
 from hammer2_oracle.conform.operation_questions import every_case
 from hammer2_oracle.conform.operations import performances
 from hammer2_oracle.operations import record as records
@@ -37,19 +37,13 @@ RARE: Final = [
         World((NodeSpec(element=BrefType.DATA, bytes=0),) * 2, 2),
     )
 ]
-"""What no program comes to in the worlds of all programs."""
+"""Cases that reach branches which the standard worlds do not."""
 RECORDED: Final = DATA / "golden" / "traces-public.jsonl.xz"
-"""Traces of the original, as it was run."""
+"""Traces recorded from the original."""
 
 
-def telling_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) -> list[Trace]:
-    """Beside these traces: runs of programs in worlds that take branches of their own.
-
-    Args:
-        kept: traces that there are already.
-        semantics: under which all is run.
-        most_bad: answers of the layer below that are not the good day's, in one run, at the most.
-    """
+def covering_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) -> list[Trace]:
+    """Return runs with at most ``most_bad`` injected faults that cover branches which ``kept`` does not."""
     every, ways = every_case(), _ways_to_go(semantics)
 
     def work() -> list[tuple[int, tuple[int, ...]]]:
@@ -69,8 +63,8 @@ def telling_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) -> 
     return [trace for trace, whole in made if whole]
 
 
-def telling_records(kept: Sequence[Trace], semantics: Semantics) -> list[Trace]:
-    """Beside these traces: recorded ones of the original, of which these semantics do the same."""
+def covering_recordings(kept: Sequence[Trace], semantics: Semantics) -> list[Trace]:
+    """Return recordings of the original that agree with the semantics and add coverage to ``kept``."""
     ways = _ways_to_go(semantics)
 
     def work() -> list[int]:
@@ -92,11 +86,10 @@ def _recorded() -> Iterator[bytes]:
         yield from lines
 
 
-def telling_performances(kept: Sequence[Trace], semantics: Semantics, cases: Sequence[Case]) -> list[Trace]:
-    """Beside these traces: operations on their own, in worlds to which the repaired ones lead in some cases, or nearly.
+def covering_operations(kept: Sequence[Trace], semantics: Semantics, cases: Sequence[Case]) -> list[Trace]:
+    """Return single operations that add coverage to ``kept``, in states that the repaired code reaches.
 
-    The original ends many programs early. Alone it often makes the calls that the repaired one makes; what it then does
-    with the answers is its own.
+    The original aborts many programs early, so it reaches these states only when started in them.
     """
     ways = _ways_to_go(semantics)
 
@@ -106,7 +99,7 @@ def telling_performances(kept: Sequence[Trace], semantics: Semantics, cases: Seq
         for name, performance in () if watch.has_seen_all else _performances(cases):
             for edit, question in edited(performance.question):
                 right = right_for(semantics, performance._replace(question=question)) if edit else performance
-                watch.forget()  # what was gone to lead there
+                watch.forget()  # ignore the branches taken during setup
                 single = None if right is None else alone(right, semantics, name + edit)
                 if single is not None and watch.tells():
                     found.append(msgspec.json.encode(single))
@@ -115,8 +108,8 @@ def telling_performances(kept: Sequence[Trace], semantics: Semantics, cases: Seq
     return [decode(line) for line in apart(work)]
 
 
-def _performances(cases: Sequence[Case]) -> Iterator[tuple[str, Performance]]:
-    """The operations of good days, those with the same calls and outcome once."""
+def _performances(cases: Sequence[Case]) -> Iterator[tuple[str, OperationCase]]:
+    """Yield the fault-free operations, once for each sequence of call types."""
     seen = set()
     for case in cases:
         trace, _ = record_case(case, [], REPAIRED, "")
@@ -128,7 +121,7 @@ def _performances(cases: Sequence[Case]) -> Iterator[tuple[str, Performance]]:
 
 
 def edited(question: OperationQuestion) -> Iterator[tuple[str, OperationQuestion]]:
-    """The question, then the same in worlds to which no program leads: something about its clusters is another."""
+    """Yield a test case, then variants with states that no program reaches."""
     yield "", question
     world = question.world
     clusters = {name: world.clusters.get(question.args.get(name, -1)) for name in ("cluster", "cparent")}
@@ -155,11 +148,11 @@ def _with_chains(question: OperationQuestion, changes: Mapping[int, Mapping[str,
 
 
 GONE: Final = records.ClusterRecord(None, 0, 0, 0, None, 0, 0, [None] * MAXCLUSTER, [0] * MAXCLUSTER)
-"""In the place of a cluster that was freed, to which nothing refers."""
+"""A placeholder for a freed cluster."""
 
 
-def alone(performance: Performance, semantics: Semantics, name: str) -> records.Trace | None:
-    """A trace of one operation under these semantics; None where it makes other calls, or must not be called so."""
+def alone(performance: OperationCase, semantics: Semantics, name: str) -> records.Trace | None:
+    """Return a one-step trace of an operation, or None if it makes other calls or violates a precondition."""
     question, calls = performance.question, list(performance.calls)
     given = question.world
     clusters = [given.clusters.get(n, GONE) for n in range(given.next_cluster)]
@@ -180,13 +173,13 @@ def alone(performance: Performance, semantics: Semantics, name: str) -> records.
 
 
 def _ways_to_go(semantics: Semantics) -> frozenset[Way]:
-    """The ways that the code can go. Asked before a process is forked, they are found out once for all."""
+    """Return the reachable branches. Call it before forking, so that the result is cached."""
     every = every_way(semantics)
     return every - {*reasons(every, semantics)}
 
 
 class _Watch:
-    """Sees which ways the code goes, in this process from now on."""
+    """Records the branches that this process takes from now on."""
 
     def __init__(self, kept: Sequence[Trace], semantics: Semantics, ways: frozenset[Way]) -> None:
         self._every = ways
@@ -198,17 +191,23 @@ class _Watch:
         self.forget()
 
     def forget(self) -> None:
-        """Begin anew."""
+        """Discard the branches taken since the last query."""
         self._now.clear()
 
     @property
     def has_seen_all(self) -> bool:
-        """Whether the code has gone every way that it can go."""
+        """Whether every reachable branch is covered."""
         return self._every == self._known
 
     def tells(self) -> bool:
-        """Whether the code has gone a way, since then, that it has not gone before; begin anew."""
+        """Return whether a new branch was taken since the last query."""
         new = (self._now & self._every) - self._known
         self._known |= new
         self.forget()
         return bool(new)
+
+
+# Released names.
+telling_runs = covering_runs
+telling_records = covering_recordings
+telling_performances = covering_operations

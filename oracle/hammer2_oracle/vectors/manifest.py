@@ -1,4 +1,4 @@
-"""The manifest of a set of vectors, and the receipt of a run over them: what was executed, what skipped and why."""
+"""The manifest of a vector set, and the receipt of a run over it."""
 
 import hashlib
 from collections.abc import Sequence
@@ -24,16 +24,16 @@ class Entry(Struct, forbid_unknown_fields=True):
 
     name: str
     kind: Kind
-    verdict: Annotated[Literal["accept", "reject"], Meta(description="what must become of each of its records")]
+    verdict: Annotated[Literal["accept", "reject"], Meta(description="the required result for each record")]
     records: Count
     sha256: Digest
     coverage: dict[str, Any]
 
 
 class Manifest(Struct, forbid_unknown_fields=True):
-    """What a directory of vectors holds."""
+    """The contents of a vector directory."""
 
-    version: Annotated[str, Meta(description="of hammer2-cluster, which made it")]
+    version: Annotated[str, Meta(description="the version of hammer2-cluster that wrote it")]
     semantics: str
     seed: Count
     size: Size
@@ -41,7 +41,7 @@ class Manifest(Struct, forbid_unknown_fields=True):
 
 
 def entry(part: Part) -> Entry:
-    """A file as the manifest has it."""
+    """Return the manifest entry of a file."""
     return Entry(
         part.name,
         part.kind,
@@ -53,24 +53,24 @@ def entry(part: Part) -> Entry:
 
 
 def text_of(part: Part) -> bytes:
-    """The content of a file."""
+    """Return the content of a file."""
     return b"".join(line + b"\n" for line in part.lines)
 
 
 def manifest(parts: Sequence[Part], semantics: Semantics, seed: int, size: Size) -> bytes:
-    """The content of the manifest: the same whenever and wherever it is made."""
+    """Return the content of the manifest, which is deterministic."""
     made = Manifest(version("hammer2-cluster"), describe(semantics), seed, size, [entry(part) for part in parts])
     return msgspec.json.format(msgspec.json.encode(made), indent=1) + b"\n"
 
 
 def text_as_named(directory: Path, file: Entry) -> bytes:
-    """The content of a file of vectors. Raises ValueError where it is not what the manifest says."""
+    """Read a vector file. Raise ValueError if it does not match the manifest."""
     try:
         text = (directory / file.name).read_bytes()
     except OSError as error:
         raise ValueError(f"{file.name}: {error.strerror}") from None
     if hashlib.sha256(text).hexdigest() != file.sha256:
-        raise ValueError(f"{file.name} is not the file that the manifest speaks of")
+        raise ValueError(f"{file.name} does not match the hash in the manifest; regenerate the vectors")
     return text
 
 
@@ -78,30 +78,30 @@ def text_as_named(directory: Path, file: Entry) -> bytes:
 
 
 class Executed(Struct, forbid_unknown_fields=True):
-    """What came of one file."""
+    """The results for one file."""
 
-    right: Annotated[Count, Meta(description="records accepted or rejected as they must be")]
-    wrong: Annotated[Count, Meta(description="records that were not")]
-    skipped: Annotated[dict[str, Count], Meta(description="how many were not executed, by the reason")]
-    examples: Annotated[
-        list[str], Meta(description="the first of those that were wrong: their lines, and in what they differ")
-    ] = msgspec.field(default_factory=list)
+    right: Annotated[Count, Meta(description="records with the required result")]
+    wrong: Annotated[Count, Meta(description="records with the opposite result")]
+    skipped: Annotated[dict[str, Count], Meta(description="the number of skipped records for each reason")]
+    examples: Annotated[list[str], Meta(description="the first wrong records, with line and difference")] = (
+        msgspec.field(default_factory=list)
+    )
 
 
 class Receipt(Struct, forbid_unknown_fields=True):
-    """That an implementation was run over a set of vectors."""
+    """The results of running an implementation over a vector set."""
 
     implementation: Annotated[str, Meta(min_length=1, description="its name and version")]
-    manifest: Annotated[str, Meta(description="where the manifest is, seen from where check is called")]
+    manifest: Annotated[str, Meta(description="the manifest's path, relative to the directory in which check runs")]
     sha256: Annotated[Digest, Meta(description="of the manifest")]
     executed: Annotated[dict[str, Executed], Meta(description="for each file of the manifest")]
     breaches: Annotated[
-        list[str], Meta(description="how the implementation broke the protocol, or could not answer; none is right")
+        list[str], Meta(description="protocol errors and reported errors; any of them fails the receipt")
     ] = msgspec.field(default_factory=list)
 
 
 def differences(receipt: Receipt) -> list[Difference]:
-    """What is missing from a receipt, or went wrong."""
+    """Return the omissions and failures in a receipt."""
     try:
         text = Path(receipt.manifest).read_bytes()
         made = msgspec.json.decode(text, type=Manifest)

@@ -1,4 +1,4 @@
-"""A run over a set of vectors: an implementation is asked what they hold, and a receipt says what came of it."""
+"""Run an implementation over a vector set: ``hammer2-cluster conform --vectors``."""
 
 import hashlib
 import shlex
@@ -14,8 +14,8 @@ import msgspec
 
 from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.examination import Examination, Failed, GivenUp, Skipped
-from hammer2_oracle.conform.implementation import Misbehaved
-from hammer2_oracle.conform.judging import Standing, asserts
+from hammer2_oracle.conform.implementation import ProtocolError
+from hammer2_oracle.conform.judging import CaseResult, asserts
 from hammer2_oracle.conform.messages import Answer
 from hammer2_oracle.conform.operations import in_json, judge_performance, performances
 from hammer2_oracle.decision.kind import in_words
@@ -31,17 +31,17 @@ from hammer2_spec.semantics import Semantics, parse
 UNDEFINED: Final = "undefined in the original, and done otherwise"
 PARTS: Final = {"resolve vector": "resolve", "operation trace": "operations"}
 EXAMPLES: Final = 5
-"""So many records of each file are shown that went wrong."""
+"""The number of failing records to show for each file."""
 
 
 def run(command: Sequence[str], directory: Path, receipt_file: Path, timeout: float) -> Status:
-    """Ask an implementation all vectors, write the receipt and print it.
+    """Run all vectors, then write and print the receipt.
 
-    Raises click.ClickException where it cannot be asked, or the vectors are not those of their manifest.
+    Raise click.ClickException if the implementation does not start or a file does not match the manifest.
     """
     try:
         receipt = receipt_of(command, directory, timeout)
-    except Misbehaved as reason:
+    except ProtocolError as reason:
         raise click.ClickException(f"{shlex.join(command)}: {reason}") from None
     except (msgspec.DecodeError, ValueError) as error:
         raise click.ClickException(f"{directory}: {error}") from None
@@ -50,10 +50,9 @@ def run(command: Sequence[str], directory: Path, receipt_file: Path, timeout: fl
 
 
 def receipt_of(command: Sequence[str], directory: Path, timeout: float) -> Receipt:
-    """Ask an implementation all vectors of a directory.
+    """Run all vectors of a directory. Protocol errors and the cases not run after them go into the receipt.
 
-    Raises Misbehaved where it does not start, OSError, msgspec.DecodeError, and ValueError where a file is not the
-    manifest's. What breaks the protocol later is in the receipt, and so is what was not asked after that.
+    Raise ProtocolError if the implementation does not start, and OSError, msgspec.DecodeError or ValueError for bad files.
     """
     text = (directory / FILE).read_bytes()
     made = msgspec.json.decode(text, type=Manifest)
@@ -62,18 +61,18 @@ def receipt_of(command: Sequence[str], directory: Path, timeout: float) -> Recei
     with closing(Examination(command, timeout)) as examination:
         who = examination.introduction
         if not _claims(who.semantics, semantics):
-            complain(f"{who.name} claims to be {who.semantics}, and is asked vectors of {made.semantics}")
+            complain(f"{who.name} claims to be {who.semantics}, but the vectors are for {made.semantics}")
         executed = {file.name: _executed(file, directory, examination, semantics, breaches) for file in made.files}
         try:
             examination.stop()
-        except (Misbehaved, GivenUp) as reason:
+        except (ProtocolError, GivenUp) as reason:
             breaches.append(str(reason))
     place = from_here(str((directory / FILE).resolve()))
     return Receipt(f"{who.name} {who.version}", place, hashlib.sha256(text).hexdigest(), executed, breaches)
 
 
 def _claims(claimed: str, semantics: Semantics) -> bool:
-    """Whether an implementation says that it has these semantics."""
+    """Return whether an implementation claims these semantics."""
     try:
         return parse(claimed) == semantics
     except ValueError:
@@ -81,17 +80,17 @@ def _claims(claimed: str, semantics: Semantics) -> bool:
 
 
 class _Verdict(NamedTuple):
-    """What came of a record."""
+    """The result of one record."""
 
     accepted: bool = False
     skipped: str = ""
-    """Why it cannot be told."""
+    """The reason for skipping it."""
     differs: str = ""
-    """In what it is not accepted."""
+    """The differing fields."""
     undefined: bool = False
-    """The original asserts there: whatever is answered is no mistake."""
+    """Whether the original asserts here, so that any answer is accepted."""
     breach: str = ""
-    """How the implementation broke the protocol, or why it could not answer: right of nothing."""
+    """A protocol error or a reported error, which is wrong for any record."""
 
 
 def _executed(
@@ -100,9 +99,9 @@ def _executed(
     text = text_as_named(directory, file)
     lines, part = text.splitlines(), PARTS.get(file.kind)
     if part is None:
-        return Executed(0, 0, {f"a {file.kind} cannot be asked: it is for who checks traces": len(lines)})
+        return Executed(0, 0, {f"a {file.kind} is for trace checkers, not for ports": len(lines)})
     if part not in examination.introduction.parts:
-        return Executed(0, 0, {f"it does not claim to do {part}": len(lines)})
+        return Executed(0, 0, {f"the implementation does not offer {part}": len(lines)})
     ask = partial(_decisions, semantics=semantics) if part == "resolve" else _operations
     right, wrong, skipped, examples = 0, 0, Counter[str](), list[str]()
     try:
@@ -118,14 +117,14 @@ def _executed(
             else:
                 wrong += 1
                 if not verdict.breach and len(examples) < EXAMPLES:
-                    examples.append(f"{line}: {verdict.differs or 'it agrees, and should not'}")
+                    examples.append(f"{line}: {verdict.differs or 'accepted, but must be rejected'}")
     except GivenUp as reason:
-        skipped[f"not asked: {reason}"] = len(lines) - right - wrong - skipped.total()
+        skipped[f"not run: {reason}"] = len(lines) - right - wrong - skipped.total()
     return Executed(right, wrong, dict(skipped), examples)
 
 
 def _decisions(lines: Sequence[bytes], examination: Examination, semantics: Semantics) -> Iterator[_Verdict]:
-    """Whether the implementation answers as each record says."""
+    """Compare the implementation's answers with resolve vectors."""
     vectors = [msgspec.json.decode(line, type=Vector) for line in lines]
     replies = examination.ask_all([it.configuration for it in vectors])
     for it, (_, reply) in zip(vectors, replies, strict=True):
@@ -141,7 +140,7 @@ def _decisions(lines: Sequence[bytes], examination: Examination, semantics: Sema
 
 
 def _differing(vector: Vector, reply: Answer) -> Iterator[str]:
-    """The fields in which an answer is not the recorded one."""
+    """Yield the fields in which an answer differs from the record."""
     for name, key in zip(Verdict._fields, Answer.__struct_fields__, strict=True):
         recorded, got = getattr(vector, key), getattr(reply, key)
         if recorded != got:
@@ -149,7 +148,7 @@ def _differing(vector: Vector, reply: Answer) -> Iterator[str]:
 
 
 def _operations(lines: Sequence[bytes], examination: Examination) -> Iterator[_Verdict]:
-    """The same of traces: accepted is one whose operations all agree."""
+    """Run the operations of each trace. A trace is accepted if all of them agree."""
     for line in lines:
         verdict = _Verdict(accepted=True)
         for performance in performances(decode(line)):
@@ -157,12 +156,12 @@ def _operations(lines: Sequence[bytes], examination: Examination) -> Iterator[_V
             reply = judgement.reply
             if isinstance(reply, Skipped):
                 verdict = _Verdict(skipped=reply.reason)
-            elif judgement.standing in (Standing.FAILED, Standing.MISBEHAVED):
+            elif judgement.standing in (CaseResult.FAILED, CaseResult.MISBEHAVED):
                 verdict = _Verdict(breach=reply.reason if isinstance(reply, Failed) else str(reply))
-            elif judgement.standing is not Standing.AGREES:
+            elif judgement.standing is not CaseResult.AGREES:
                 told = f"recorded {in_json(judgement.expected)}, got {in_json(judgement.got)}"
                 differs = f"{performance.question.op}: {judgement.field}: {told}"
-                verdict = _Verdict(differs=differs, undefined=judgement.standing is Standing.UNDEFINED)
+                verdict = _Verdict(differs=differs, undefined=judgement.standing is CaseResult.UNDEFINED)
             else:
                 continue
             break

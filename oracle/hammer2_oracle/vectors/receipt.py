@@ -1,4 +1,4 @@
-"""What is printed of a receipt, and where it is left."""
+"""Write and print a receipt."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ from hammer2_oracle.vectors.manifest import Receipt, differences
 
 
 def handed_over(receipt: Receipt, file: Path, again: str) -> Status:
-    """Write a receipt and print it; ``again``: the command that does the run once more."""
+    """Write and print a receipt. ``again`` is the command that repeats the run."""
     file.write_bytes(msgspec.json.encode(receipt) + b"\n")
     screen = Screen()
     for name, done in receipt.executed.items():

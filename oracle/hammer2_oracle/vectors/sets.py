@@ -1,6 +1,6 @@
-"""What a set of vectors holds: decisions and traces that are right, and one wrong edit of each, to be rejected.
+"""Generate a vector set: valid decisions and traces, and an invalid variant of each.
 
-Everything follows from the semantics, the seed and the size.
+The result depends only on the semantics, the seed and the size.
 """
 
 from collections import Counter
@@ -22,17 +22,17 @@ from hammer2_oracle.operations.recorder import record_case
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.protocol.scenarios import Size, edited_scenarios, right_coverage, scenarios, wrong_coverage
 from hammer2_oracle.vectors.branches import decision_branches, operation_branches
-from hammer2_oracle.vectors.covering_traces import RARE, alone, telling_performances, telling_records, telling_runs
+from hammer2_oracle.vectors.covering_traces import RARE, alone, covering_operations, covering_recordings, covering_runs
 from hammer2_spec.configuration import FOREIGN, Configuration, Outcome
 from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag
 
 Kind: TypeAlias = Literal["resolve vector", "operation trace", "protocol trace"]
 PRIME: Final = 23
-"""At least as many as there are kinds of members: the lines of the plane over so many points meet in every pair."""
+"""The order of the covering array. It must be at least the number of member classes."""
 NMASTERS: Final = (None, 0, 1, 2, 3, 4, 5, 8, 9, 255)
 BAD_DAYS: Final = 2
-"""Of each program in each world, beside the good one."""
+"""The number of runs with random faults for each program and world."""
 MOST_ANSWERS: Final = 60
 LARGEST_ANSWER: Final = 3
 
@@ -43,13 +43,13 @@ class Part(NamedTuple):
     name: str
     kind: Kind
     accept: bool
-    """Whether each must be accepted, or each rejected."""
+    """Whether the records must be accepted, as opposed to rejected."""
     lines: list[bytes]
     coverage: dict[str, Any]
 
 
 def parts(semantics: Semantics, size: Size, seed: int) -> Iterator[Part]:
-    """The files of a set, one after the other."""
+    """Yield the files of a set."""
     vectors = resolve_vectors(semantics, size)
     covered = vector_coverage(vectors) | decision_branches(vectors, semantics)
     yield Part("resolve-accept.jsonl", "resolve vector", True, encoded(vectors), covered)
@@ -68,7 +68,7 @@ def parts(semantics: Semantics, size: Size, seed: int) -> Iterator[Part]:
 
 
 def encoded(items: Iterable[msgspec.Struct]) -> list[bytes]:
-    """Lines, none twice."""
+    """Encode records as distinct lines."""
     return list(dict.fromkeys(map(msgspec.json.encode, items)))
 
 
@@ -76,10 +76,10 @@ def encoded(items: Iterable[msgspec.Struct]) -> list[bytes]:
 
 
 def covering(count: int) -> Iterator[Configuration]:
-    """Clusters of so many slots in which every two slots hold every two kinds of members, with few configurations.
+    """Yield clusters of ``count`` slots in which every two slots hold every pair of member classes.
 
-    Rows are the lines y = ax + b of the plane over PRIME points, columns its points x: two columns and two values
-    decide one line. That stays true when points are folded onto fewer values. Two more columns are nmasters, the focus.
+    Each row is a line y = ax + b modulo PRIME, and each column a value of x, so two columns and two values determine a
+    row. Folding values onto fewer classes preserves this. Two extra columns choose the focus and ``pfs_nmasters``.
     """
     before = (ClusterFlag.LOCKED, ClusterFlag.LOCKED | CLUSTER_ZFLAGS, 2**31 | ClusterFlag.RDHARD)
     for a in range(PRIME):
@@ -94,7 +94,7 @@ def covering(count: int) -> Iterator[Configuration]:
 
 
 def resolve_vectors(semantics: Semantics, size: Size) -> list[Vector]:
-    """All small clusters, numbers at their edges, members of like worth, and covering arrays of larger ones."""
+    """Return all small clusters, boundary values, ties, and covering arrays of larger clusters."""
     asked = [*campaigns.smoke(), *campaigns.small(2 if size == "full" else 1), *campaigns.edges(), *campaigns.rivals()]
     for count in range(3, MAXCLUSTER + 1) if size == "full" else (3, MAXCLUSTER):
         asked += covering(count)
@@ -106,7 +106,7 @@ def resolve_vectors(semantics: Semantics, size: Size) -> list[Vector]:
 
 
 def wrong_vector(right: Vector, number: int) -> Vector:
-    """The same question with an answer that is wrong in one field."""
+    """Return a vector with one output field changed."""
     flags = (ClusterFlag.WRHARD, ClusterFlag.RDHARD, ClusterFlag.MSYNCED, ClusterFlag.SSYNCED)
     edits: list[dict[str, Any]] = [
         {"F": None if right.F is not None else 0},
@@ -118,7 +118,7 @@ def wrong_vector(right: Vector, number: int) -> Vector:
 
 
 def vector_coverage(vectors: Sequence[Vector]) -> dict[str, Any]:
-    """What there is of everything."""
+    """Count the vectors by their features."""
     return {
         "slots": tallied(len(it.s) for it in vectors),
         "outcomes": tallied(it.o for it in vectors),
@@ -128,7 +128,7 @@ def vector_coverage(vectors: Sequence[Vector]) -> dict[str, Any]:
 
 
 def tallied(values: Iterable[object]) -> dict[str, int]:
-    """How often each comes, in order."""
+    """Count values, sorted by their text."""
     counts = Counter(map(str, values))
     return {value: counts[value] for value in sorted(counts)}
 
@@ -137,8 +137,8 @@ def tallied(values: Iterable[object]) -> dict[str, int]:
 
 
 def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[records.Trace]:
-    """Runs of programs in worlds, each with something in it that no earlier one has: good days, then bad ones."""
-    random = Random(seed)  # noqa: S311 - a seed decides
+    """Return runs that each add a feature or a branch: fault-free ones first, then ones with faults."""
+    random = Random(seed)  # noqa: S311 - reproducible, not secret
     seen: set[object] = set()
     kept = []
     for day in range(1 + BAD_DAYS if size == "full" else 1):
@@ -151,15 +151,15 @@ def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[record
                 seen |= new
                 kept.append(trace)
     kept += _otherwise(kept, semantics)
-    kept += telling_runs(kept, semantics, 1 if size == "full" else 0)
-    kept += telling_performances(kept, semantics, RARE)
-    kept += telling_records(kept, semantics)
-    kept += telling_performances(kept, semantics, every_case())
+    kept += covering_runs(kept, semantics, 1 if size == "full" else 0)
+    kept += covering_operations(kept, semantics, RARE)
+    kept += covering_recordings(kept, semantics)
+    kept += covering_operations(kept, semantics, every_case())
     return [*unlike(kept)]
 
 
 def unlike(traces: Iterable[records.Trace]) -> Iterator[records.Trace]:
-    """Each content once, under the first name that it came with; a name that is taken gets a number."""
+    """Drop duplicate traces, and number duplicate names."""
     contents: set[bytes] = set()
     names: Counter[str] = Counter()
     for trace in traces:
@@ -172,10 +172,9 @@ def unlike(traces: Iterable[records.Trace]) -> Iterator[records.Trace]:
 
 
 def _otherwise(kept: Sequence[records.Trace], semantics: Semantics) -> Iterator[records.Trace]:
-    """For operations that no program comes to: one on its own, in a world to which the repaired ones lead.
+    """Yield a one-step trace for each operation that no program reaches under these semantics.
 
-    The original ends many programs early. Alone it often makes the calls that the repaired one makes; what it then does
-    with the answers is its own.
+    The initial state is taken from a run of the repaired code, because the original aborts many programs early.
     """
     missing = never_performed(kept)
     for case in every_case():
@@ -192,13 +191,13 @@ def _otherwise(kept: Sequence[records.Trace], semantics: Semantics) -> Iterator[
 
 
 def never_performed(traces: Iterable[records.Trace]) -> list[str]:
-    """The operations that are in no trace."""
+    """Return the operations that occur in no trace."""
     performed = {type(step).__struct_config__.tag for trace in traces for step in trace.steps}
     return sorted(records.OPERATIONS.keys() - performed)
 
 
 def features(trace: records.Trace, size: Size) -> set[object]:
-    """What a trace can show: each operation with its outcome, and the kinds of calls that it made."""
+    """Return the operation, outcome and call types of each step."""
     found: set[object] = set()
     for step in trace.steps:
         op, calls = type(step).__struct_config__.tag, [type(call).__struct_config__.tag for call in step.calls]
@@ -207,7 +206,7 @@ def features(trace: records.Trace, size: Size) -> set[object]:
 
 
 def trace_coverage(traces: Sequence[records.Trace]) -> dict[str, Any]:
-    """What there is of everything."""
+    """Count the steps by their features."""
     steps = [step for trace in traces for step in trace.steps]
     return {
         "steps": len(steps),
@@ -219,8 +218,8 @@ def trace_coverage(traces: Sequence[records.Trace]) -> dict[str, Any]:
 
 
 def wrong_traces(trace: records.Trace, semantics: Semantics, number: int, seed: int) -> Iterator[records.Trace]:
-    """The trace with one illegal edit, if there is one of this kind: the step that has it is shown to differ."""
-    random = Random(f"{seed} {number}")  # noqa: S311 - a seed decides
+    """Yield the trace with one edit that makes its last step diverge, if any edit does."""
+    random = Random(f"{seed} {number}")  # noqa: S311 - reproducible, not secret
     names = list(EDITS)
     for name in names[number % len(names) :] + names[: number % len(names)]:
         places = list(range(len(trace.steps)))
@@ -278,4 +277,4 @@ EDITS: Final[dict[str, Callable[[records.AnyStep], records.AnyStep | None]]] = {
     "another flag passed": _argument,
     "nothing changed": _state,
 }
-"""Ways in which a step may be wrong."""
+"""The edits that make a step invalid."""

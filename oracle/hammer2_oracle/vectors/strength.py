@@ -1,4 +1,4 @@
-"""How strong vectors of decisions are: which wrong versions of the specification they tell from the right one."""
+"""The mutation score of resolve vectors against the specification."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -19,38 +19,38 @@ from hammer2_spec.configuration import Configuration, Verdict
 from hammer2_spec.semantics import Semantics
 
 CPU_SECONDS: Final = 2.0
-"""For all vectors; a mutant that takes longer is inconclusive."""
+"""The time limit for one mutant. A mutant that exceeds it is inconclusive."""
 LOOKED_AT: Final = 10
-"""Vectors on which a mutant differs that are held against the properties."""
+"""The number of killing vectors for which the violated properties are determined."""
 
 
-class Late(Exception):
-    """A mutant takes too long."""
+class TimeLimitExceeded(Exception):
+    """A mutant exceeded its time limit."""
 
 
 @dataclass
-class Strength:
-    """What became of the mutants."""
+class MutationScore:
+    """The results of mutation testing."""
 
     mutants: int = 0
     killed: int = 0
     survivors: list[str] = field(default_factory=list)
-    """In words."""
+    """Their descriptions."""
     inconclusive: list[str] = field(default_factory=list)
-    """Those that took too long."""
+    """The mutants that timed out."""
     properties: Counter[str] = field(default_factory=Counter)
-    """How many mutants each property tells from the right one, on these vectors."""
+    """The number of mutants that each property kills on these vectors."""
     functions: Counter[str] = field(default_factory=Counter)
-    """How many mutants of each function were killed."""
+    """The number of killed mutants in each function."""
 
     @property
     def sentence(self) -> str:
-        """The result in one line."""
+        """The one-line summary."""
         survive = f"{len(self.survivors)} survive, {len(self.inconclusive)} inconclusive"
         return f"{self.killed} of {self.mutants} mutants of the specification killed, {survive}"
 
     def as_json(self) -> dict[str, Any]:
-        """The object for machines."""
+        """Return the results as JSON."""
         return {
             "mutants": self.mutants,
             "killed": self.killed,
@@ -61,10 +61,10 @@ class Strength:
         }
 
 
-def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) -> Strength:
-    """Ask every mutant of the specification (or each n-th), if it is one under these semantics, all vectors.
+def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) -> MutationScore:
+    """Run the vectors on every n-th mutant that changes the specification under these semantics.
 
-    A mutant survives that answers all as they say. It may do so because it is no mistake at all.
+    A survivor may be equivalent to the specification.
     """
     asked = [(it.configuration, it.answer) for it in vectors]
     code = Code({"resolve": text_of(hammer2_spec.resolve)}, semantics, ["resolve"])
@@ -79,7 +79,7 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) ->
 
 
 def _broken(configuration: Configuration, right: Verdict, got: Verdict | None) -> list[str]:
-    """The properties that a wrong answer breaks; none if it makes no sense, such as flags that are no number."""
+    """Return the properties that a wrong answer violates, or none if the answer has invalid types."""
     try:
         return [prop.name for prop in broken(configuration, right, got)]
     except (TypeError, LookupError):
@@ -89,20 +89,20 @@ def _broken(configuration: Configuration, right: Verdict, got: Verdict | None) -
 def _differing(
     mutant: Mutant, asked: Sequence[tuple[Configuration, tuple[object, ...]]], semantics: Semantics
 ) -> Iterator[tuple[Configuration, Verdict, Verdict | None]]:
-    """Where a mutant does not answer as the vectors say, with the right answer and its own; None if it has none."""
+    """Yield each input on which a mutant differs, with both results. Its result is None if it raises."""
     right = hammer2_spec.resolve.resolve
     try:
         decide = load(mutant).resolve
-    except Exception:  # noqa: BLE001 - whatever a mutant does
+    except Exception:  # noqa: BLE001 - a mutant may raise anything
         yield asked[0][0], right(*asked[0][0], semantics), None
         return
     for configuration, answer in asked:
         try:
             got = Verdict(*decide(*configuration, semantics))
             same = (got.outcome.text, *got[1:]) == answer
-        except Late:
+        except TimeLimitExceeded:
             raise
-        except Exception:  # noqa: BLE001 - whatever a mutant does
+        except Exception:  # noqa: BLE001 - a mutant may raise anything
             yield configuration, right(*configuration, semantics), None
             return
         if not same:
@@ -110,18 +110,18 @@ def _differing(
 
 
 def limited(seconds: float) -> AbstractContextManager[None]:
-    """Raise Late after so many seconds of CPU time."""
-    return cpu_limit(seconds, Late)
+    """Raise TimeLimitExceeded after some seconds of CPU time."""
+    return cpu_limit(seconds, TimeLimitExceeded)
 
 
-def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | None]) -> Strength:
-    """Run a check on each mutant. It returns the violated properties, or None for a survivor, or raises Late."""
-    found = Strength(len(mutants))
+def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | None]) -> MutationScore:
+    """Run a check on each mutant. It returns the violated properties, or None for a survivor, or raises TimeLimitExceeded."""
+    found = MutationScore(len(mutants))
 
     def count(mutant: Mutant) -> None:
         try:
             violated = check(mutant)
-        except Late:
+        except TimeLimitExceeded:
             found.inconclusive.append(mutant.description)
             return
         if violated is None:
@@ -134,3 +134,8 @@ def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | N
     if len(run_mutants(map(count, mutants), len(mutants))) < len(mutants):
         raise KeyboardInterrupt  # a partial score would be misleading
     return found
+
+
+# Released names.
+Strength = MutationScore
+Late = TimeLimitExceeded

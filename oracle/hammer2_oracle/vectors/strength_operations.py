@@ -1,4 +1,4 @@
-"""How strong traces of operations are: which wrong versions of the operations they tell from the right ones."""
+"""The mutation score of operation traces."""
 
 from collections.abc import Sequence
 from functools import cache, partial
@@ -6,7 +6,7 @@ from functools import cache, partial
 from hammer2_oracle.conform.operation_questions import every_case
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.vectors.branches import Replayed
-from hammer2_oracle.vectors.strength import Late, Strength, score
+from hammer2_oracle.vectors.strength import MutationScore, TimeLimitExceeded, score
 from hammer2_proofs.mutation.mutants import Mutant, load
 from hammer2_proofs.operations.mutation import (
     CASE_SECONDS,
@@ -25,14 +25,14 @@ from hammer2_spec.semantics import Semantics
 
 
 class Judged(Replayed):
-    """Traces that are right, and traces that are not, as a judge of the operations."""
+    """Valid and invalid traces in the role of a test suite for the operations."""
 
     def __init__(self, right: Sequence[Trace], wrong: Sequence[Trace], semantics: Semantics) -> None:
         super().__init__([*right, *wrong], semantics)
         self.right = len(right)
 
     def wrong_in(self, case: int) -> str | None:
-        """None if a right trace agrees, or a wrong one does not."""
+        """Return None if a valid trace agrees or an invalid one diverges."""
         return None if (super().wrong_in(case) is None) == (case < self.right) else ""
 
 
@@ -42,14 +42,14 @@ def _cases() -> dict[str, Case]:
 
 
 def case_of(trace: Trace) -> tuple[Case, list[int]] | None:
-    """The program and the world that a trace is of, and what the layer below answered; None: it is of none."""
+    """Return the program and the injected faults behind a trace, or None if it has no program."""
     name, _, picks = trace.id.partition(", [")
     case = _cases().get(name)
     return None if case is None else (case, [int(pick) for pick in picks.rstrip("]").split(", ") if pick])
 
 
 def broken(mutant: Mutant, trace: Trace, semantics: Semantics) -> str | None:
-    """The sentence that a mutant breaks where it runs the program of a trace, and the right operations do not."""
+    """Return the invariant that a mutant violates in a trace's program and the unmutated code does not."""
     if (known := case_of(trace)) is None:
         return None
     case, picks = known
@@ -63,18 +63,18 @@ def broken(mutant: Mutant, trace: Trace, semantics: Semantics) -> str | None:
 
     try:
         rule = apart(partial(work, mutated=True), CASE_SECONDS)
-    except Died:  # it breaks down: no sentence says so
+    except Died:  # a crash violates no named invariant
         return None
     return rule if rule != work(mutated=False) else None
 
 
 def strength(
     right: Sequence[Trace], wrong: Sequence[Trace], semantics: Semantics, every: int = 1, processes: int = 1
-) -> Strength:
-    """Let every mutant of the operations (or each n-th), if it is one under these semantics, replay all traces.
+) -> MutationScore:
+    """Replay the traces on every n-th mutant that changes the operations under these semantics.
 
-    It is killed if a right trace does not agree with it, or a wrong one does. Traces are not judged by the rules of the
-    operations; where that trace is of a program, the program is, and the rule that it then breaks is counted.
+    A mutant is killed if a valid trace diverges or an invalid one agrees. If that trace comes from a program, the
+    program is run to find the violated invariant.
     """
     judge = Judged(right, wrong, semantics)
     code = code_of(semantics, list(OPERATIONS))
@@ -84,7 +84,7 @@ def strength(
     def check(mutant: Mutant) -> list[str] | None:
         result = results[mutant]
         if result.outcome is Outcome.STOPPED:
-            raise Late
+            raise TimeLimitExceeded
         if result.outcome is Outcome.ALIVE:
             return None
         rule = None if result.case is None else broken(mutant, judge.traces[result.case], semantics)

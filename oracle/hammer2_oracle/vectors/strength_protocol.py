@@ -1,4 +1,4 @@
-"""How strong traces of the protocol are: which wrong versions of it they tell from the right one."""
+"""The mutation score of protocol traces."""
 
 from collections.abc import Mapping, Sequence
 from functools import cache
@@ -8,7 +8,7 @@ from typing import Final
 
 from hammer2_oracle.protocol.following import WIDE_NUMBERS, Index, Rules, follow, steps
 from hammer2_oracle.protocol.record import ProtocolTrace
-from hammer2_oracle.vectors.strength import Late, Strength, limited, score
+from hammer2_oracle.vectors.strength import MutationScore, TimeLimitExceeded, limited, score
 from hammer2_proofs.mutation.mutants import Mutant, load
 from hammer2_proofs.protocol.equivalents import MODULES
 from hammer2_proofs.protocol.mutation import mutants_of
@@ -17,19 +17,19 @@ from hammer2_spec.protocol.state import State
 from hammer2_spec.transition_system import sentence
 
 CPU_SECONDS: Final = 10.0
-"""For all traces; a mutant that takes longer is inconclusive."""
+"""The time limit for one mutant. A mutant that exceeds it is inconclusive."""
 LOOKED_AT: Final = 3
-"""Traces on which a mutant differs that are held against the invariants."""
+"""The number of killing traces for which the violated invariants are determined."""
 
 
 @cache
 def mutants() -> list[Mutant]:
-    """Every mutant of what the protocol runs with all ingredients in."""
+    """Return all mutants of the protocol with every mechanism enabled."""
     return [fate.mutant for module in MODULES for fate in mutants_of(module)]
 
 
 class _Mutated:
-    """The protocol as it is when it calls a mutant's function."""
+    """The protocol with one function replaced by a mutant."""
 
     def __init__(self, mutant: Mutant) -> None:
         changed: Mapping[Name, FunctionType] = {
@@ -38,16 +38,16 @@ class _Mutated:
         self._wide, self._narrow = steps(changed, WIDE_NUMBERS), steps(changed, {})
 
     def rules(self, trace: ProtocolTrace) -> Rules:
-        """Those of a trace's cluster."""
+        """Return the mutated rules for a trace's cluster."""
         return Rules(trace.cluster, self._narrow if trace.cluster.rank_tids else self._wide)
 
     def judged_wrong(self, legal: Sequence[ProtocolTrace], illegal: Sequence[ProtocolTrace]) -> list[ProtocolTrace]:
-        """The first few traces that it judges otherwise; one illegal trace is enough."""
+        """Return a few legal traces that the mutant rejects, or else one illegal trace that it accepts."""
         found = list(islice((it for it in legal if follow(self.rules(it), it) is not None), LOOKED_AT))
         return found or list(islice((it for it in illegal if follow(self.rules(it), it) is None), 1))
 
     def broken(self, trace: ProtocolTrace) -> set[str]:
-        """The invariants that it breaks where it does what a trace does."""
+        """Return the invariants that the mutant violates along a trace."""
         rules, found = self.rules(trace), set[str]()
         now: State | None = rules.initial
         for event in trace.events:
@@ -59,11 +59,10 @@ class _Mutated:
         return found
 
 
-def strength(legal: Sequence[ProtocolTrace], illegal: Sequence[ProtocolTrace], chosen: Sequence[Mutant]) -> Strength:
-    """Let mutants of the protocol judge all traces.
-
-    A mutant is killed if it rejects a legal trace, or does not reject an illegal one.
-    """
+def strength(
+    legal: Sequence[ProtocolTrace], illegal: Sequence[ProtocolTrace], chosen: Sequence[Mutant]
+) -> MutationScore:
+    """Check the traces with each mutant. It is killed if it rejects a legal trace or accepts an illegal one."""
 
     def check(mutant: Mutant) -> set[str] | None:
         try:
@@ -71,7 +70,7 @@ def strength(legal: Sequence[ProtocolTrace], illegal: Sequence[ProtocolTrace], c
                 mutated = _Mutated(mutant)
                 wrong = mutated.judged_wrong(legal, illegal)
                 return {name for trace in wrong for name in mutated.broken(trace)} if wrong else None
-        except Late:
+        except TimeLimitExceeded:
             raise
         except Exception:  # noqa: BLE001 - a mutant that raises is killed
             return set()

@@ -16,7 +16,7 @@ from hammer2_oracle.claims import evidence, ledger
 from hammer2_oracle.claims.evidence import Record
 from hammer2_oracle.claims.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.cli import main
-from hammer2_oracle.reports.claims import Standing, standings, status_of
+from hammer2_oracle.reports.claims import ClaimStatus, standings, status_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.protocol import verification
 from hammer2_proofs.schedules.judge import Judge
@@ -215,7 +215,7 @@ def test_sentences_of_the_protocol_and_repairs_of_operations_have_noticed_what_w
     ],
 )
 def test_the_worst_check_of_a_claim_decides_and_none_is_worse(outcomes: list[Outcome], expected: Status) -> None:
-    assert status_of([Standing("C36", [], [(PROVED, outcome) for outcome in outcomes], {})]) is expected
+    assert status_of([ClaimStatus("C36", [], [(PROVED, outcome) for outcome in outcomes], {})]) is expected
 
 
 @pytest.mark.slow

@@ -11,8 +11,8 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.conform import concurrent
 from hammer2_oracle.conform.examination import Examination
 from hammer2_oracle.conform.faults import schedule
-from hammer2_oracle.conform.ghost import Ghost, Guarantees
-from hammer2_oracle.conform.messages import Came, Crash, Get, Partition, Pause, Put, ScenarioQuestion
+from hammer2_oracle.conform.ghost import Guarantees, ScenarioChecker
+from hammer2_oracle.conform.messages import Crash, Get, Partition, Pause, Put, ScenarioQuestion, StepResult
 from hammer2_oracle.conform.scenario_questions import story
 from hammer2_oracle.conform.scenarios import judge_program
 from tests.support.paths import PORTS, ROOT
@@ -43,24 +43,24 @@ def conform(options, command):
 
 
 def timed_out(name, content):
-    return Put(name, content), Came("unknown")
+    return Put(name, content), StepResult("unknown")
 
 
 def read(name, content):
-    return Get(name), Came("read", content)
+    return Get(name), StepResult("read", content)
 
 
 @pytest.mark.parametrize(
     "steps",
     [
-        [timed_out("a", "1"), (Put("b", "2"), Came("acknowledged")), read("a", None), read("a", "1")],
+        [timed_out("a", "1"), (Put("b", "2"), StepResult("acknowledged")), read("a", None), read("a", "1")],
         [timed_out("a", "1"), timed_out("a", "2"), read("a", "2"), read("a", "1")],
     ],
     ids=["late", "reordered"],
 )
 def test_only_the_strict_profile_orders_timed_out_changes(steps):
     for strict in (True, False):
-        ghost = Ghost(ScenarioQuestion(["master"] * 3, 3), strict=strict)
+        ghost = ScenarioChecker(ScenarioQuestion(["master"] * 3, 3), strict=strict)
         breaches = [ghost.judge(*step) for step in steps]
         assert any(it and not it.unavailable for it in breaches) == strict
     assert not ghost.judge(*read("a", None)).unavailable, "a value cannot disappear in either profile"
@@ -146,9 +146,9 @@ def test_our_cluster_fails_without_a_fixed_majority():
     # -O disables the contracts, which would otherwise stop the first commit on a minority.
     command = [sys.executable, "-O", THREADED, "fixed_majority"]
     options = "--concurrent-only --fault-rounds 2 --recovery-window 60 --timeout 60 --seed"
-    # The stale read depends on timing, because lookups have a quorum check of their own. Most runs show it.
-    runs = (conform(f"{options} {seed}", command) for seed in range(12))
-    assert_stale_read(*next(it for it in runs if it[0]["status"]))
+    # The stale read depends on timing. About nine runs in ten show it.
+    runs = (conform(f"{options} {seed}", command) for seed in range(8))
+    assert_stale_read(*next(it for it in runs if it[1][0] == "failed"))
 
 
 @pytest.mark.slow

@@ -26,14 +26,14 @@ from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform import campaigns, examination, searching
 from hammer2_oracle.conform.examination import Examination, Failed
-from hammer2_oracle.conform.implementation import Implementation, Misbehaved
-from hammer2_oracle.conform.judging import Judgement, Standing, Tally, inferred, judge
+from hammer2_oracle.conform.implementation import Implementation, ProtocolError
+from hammer2_oracle.conform.judging import CaseResult, Judgement, Tally, inferred, judge
 from hammer2_oracle.conform.messages import Answer, Question, answer, question
-from hammer2_oracle.conform.operation_questions import good_days
+from hammer2_oracle.conform.operation_questions import fault_free_cases
 from hammer2_oracle.conform.operations import OperationJudgement
 from hammer2_oracle.conform.random_questions import life, search
 from hammer2_oracle.conform.report import AnyJudgement
-from hammer2_oracle.conform.run import Plan, examine
+from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.conform.shrinking import smallest
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations, semantics
@@ -160,16 +160,16 @@ def test_every_misbehaviour_has_a_verdict_of_its_own(how: str, said: str) -> Non
 )
 def test_who_says_nothing_is_not_waited_for(monkeypatch: pytest.MonkeyPatch, how: str, said: str) -> None:
     monkeypatch.setattr(examination, "RESTARTS", 1)  # each silence takes its seconds
-    report = examine([*FAKE, "repaired", "repaired", how, "210"], Plan(slots=1, lives=0, timeout=3))
+    report = run_conformance([*FAKE, "repaired", "repaired", how, "210"], Plan(slots=1, lives=0, timeout=3))
     assert (report.status, report.stopped) == (Status.DIFFER, "it has been started anew 1 times")
-    assert report.tally.counts[Standing.AGREES] > 200
+    assert report.tally.counts[CaseResult.AGREES] > 200
     assert str(report.tally.first[0].reply).startswith(said)
 
 
 @pytest.mark.parametrize("twice", ['"protocol":1,"protocol":1', '"protocol":1,"\\u0070rotocol":1'])
 def test_an_introduction_with_a_key_twice_is_none(twice: str) -> None:
     who = f'{{"started":{{{twice},"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}}}'
-    with pytest.raises(Misbehaved, match="says a key twice: 'protocol' in"):
+    with pytest.raises(ProtocolError, match="says a key twice: 'protocol' in"):
         Implementation([sys.executable, "-c", f"print({who!r}); input()"], 30)
 
 
@@ -189,7 +189,7 @@ def test_after_a_breach_everything_is_asked_all_the_same() -> None:
         asked = list(examined_one.ask_all(questions))
     assert [it for it, _ in asked] == questions
     assert sum(isinstance(reply, Answer) for _, reply in asked) > 0.9 * len(questions)
-    assert any(isinstance(reply, Misbehaved) for _, reply in asked)
+    assert any(isinstance(reply, ProtocolError) for _, reply in asked)
 
 
 @pytest.mark.slow
@@ -264,7 +264,7 @@ def test_what_says_nothing_of_vectors_is_refused_beside_them(option: str) -> Non
 def test_where_the_original_asserts_failing_is_undefined_too() -> None:
     soft = Slot(True, PfsType.SOFT_MASTER, 7, 0)
     judgement = judge(Configuration((soft, soft), 1, None, 4), Failed("I would panic"), SEED)
-    assert judgement.standing is Standing.UNDEFINED
+    assert judgement.standing is CaseResult.UNDEFINED
 
 
 @pytest.mark.parametrize(("how", "standing"), [("skip", "skipped"), ("fail", "failed")])
@@ -462,9 +462,9 @@ def test_an_answer_is_read_as_it_was_written(configuration: Configuration, chose
 def test_many_wrong_decisions_hide_no_wrong_operation() -> None:
     tally: Tally[AnyJudgement] = Tally(kept=2)
     decision = judge(Configuration((), 1, None, 0), Failed("no"), SEED)
-    performance = next(good_days(SEED, 1))
+    performance = next(fault_free_cases(SEED, 1))
     wrong = [decision._replace(reply=Answer(outcome, None, 5, 4)) for outcome in ("ok", "kkassert:L510", "no outcome")]
-    operation = OperationJudgement(performance, Failed("no"), Standing.FAILED)
+    operation = OperationJudgement(performance, Failed("no"), CaseResult.FAILED)
     bad: list[AnyJudgement] = [*wrong, decision, operation]
     for it in bad:
         tally.note(it)
@@ -489,14 +489,14 @@ def test_the_smallest_cluster_that_goes_wrong_in_each_way_is_kept_and_told_how_m
     least: dict[object, Configuration] = {}
     for configuration in sorted(SMALL, key=campaigns.size):
         judgement = judge(configuration, answer(resolve(*configuration, port)), judged_by)
-        if judgement.standing is Standing.DIFFERS:
+        if judgement.standing is CaseResult.DIFFERS:
             least.setdefault(judgement.kind, configuration)
-    report = examine([*FAKE, has, claimed], Plan(lives=0, timeout=30))
+    report = run_conformance([*FAKE, has, claimed], Plan(lives=0, timeout=30))
     for it in report.tally.first:
         assert isinstance(it, Judgement)
         assert it.kind not in least or campaigns.size(it.configuration) <= campaigns.size(least[it.kind])
     assert len({it.kind for it in report.tally.first} & least.keys()) >= 5
-    assert sum(report.tally.kinds.values()) == report.tally.counts[Standing.DIFFERS]
+    assert sum(report.tally.kinds.values()) == report.tally.counts[CaseResult.DIFFERS]
 
 
 def test_numbers_are_made_smaller_until_no_smaller_one_goes_wrong() -> None:
@@ -563,7 +563,7 @@ def test_every_part_is_asked_by_the_seed_that_is_given(monkeypatch: pytest.Monke
     seed = Mock(wraps=hypothesis.seed)
     monkeypatch.setattr(searching, "seed", seed)
     command = [sys.executable, str(PORTS / port[0]), *port[1:]]
-    report = examine(command, Plan(slots=0, lives=1, programs=1, seed=4711, timeout=30))
+    report = run_conformance(command, Plan(slots=0, lives=1, programs=1, seed=4711, timeout=30))
     assert report.status == Status.AGREE
     seed.assert_called_once_with(4711)
 

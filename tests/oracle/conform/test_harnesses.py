@@ -14,9 +14,9 @@ import pytest
 import hammer2_cluster.decision.resolve
 from hammer2_oracle.commands.harness import DIRECTORY, FILES
 from hammer2_oracle.conform import campaigns, examination
-from hammer2_oracle.conform.judging import Standing
+from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.report import Report
-from hammer2_oracle.conform.run import Plan, examine
+from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.conform.scenario_questions import smoke
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
@@ -58,7 +58,7 @@ def perl_port() -> list[str]:
 
 def assert_green(report: Report) -> None:
     assert report.status == Status.AGREE, report.tally.first
-    assert report.tally.counts[Standing.AGREES] == report.tally.counts.total() > 300
+    assert report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() > 300
     assert not report.tally.reasons
 
 
@@ -68,18 +68,18 @@ def assert_green(report: Report) -> None:
 @pytest.mark.slow
 def test_a_right_port_in_c_is_green_in_all_modes(c_port: str) -> None:
     for plan in (QUICK, QUICK._replace(slots=2, lives=0), QUICK._replace(semantics=SEED), QUICK._replace(infer=True)):
-        report = examine([c_port], plan)
+        report = run_conformance([c_port], plan)
         assert_green(report)
         assert report.semantics == SEED
 
 
 def test_a_right_port_in_perl_is_green(perl_port: list[str]) -> None:
-    assert_green(examine(perl_port, QUICK))
+    assert_green(run_conformance(perl_port, QUICK))
 
 
 @pytest.mark.parametrize("semantics", ["seed", "repaired"])
 def test_a_right_port_in_python_is_green(semantics: str) -> None:
-    assert_green(examine([*PYTHON_PORT, semantics], QUICK))
+    assert_green(run_conformance([*PYTHON_PORT, semantics], QUICK))
 
 
 CLUSTERS = ("cluster.c", "cluster.pl")
@@ -95,11 +95,11 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 
 
 def test_a_right_cluster_in_c_or_perl_is_green(cluster: list[str]) -> None:
-    report = examine(cluster, QUICK._replace(lives=40))
+    report = run_conformance(cluster, QUICK._replace(lives=40))
     assert (report.status, report.introduction.parts) == (Status.AGREE, ["scenarios"])
     assert report.introduction.capabilities == ["clients", "replace"]
     assert (
-        report.tally.counts[Standing.AGREES] == report.tally.counts.total() == len(smoke(["clients", "replace"])) + 40
+        report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() == len(smoke(["clients", "replace"])) + 40
     )
 
 
@@ -108,9 +108,9 @@ def test_a_right_cluster_in_c_or_perl_is_green(cluster: list[str]) -> None:
 
 @pytest.mark.parametrize("how", ["early", "forgets", "cached", "empty-votes"])
 def test_a_wrong_cluster_in_c_or_perl_is_found(cluster: list[str], how: str) -> None:
-    report = examine([*cluster, how], QUICK._replace(lives=0))
-    assert report.tally.counts[Standing.DIFFERS] > 0
-    assert report.tally.counts[Standing.MISBEHAVED] == 0
+    report = run_conformance([*cluster, how], QUICK._replace(lives=0))
+    assert report.tally.counts[CaseResult.DIFFERS] > 0
+    assert report.tally.counts[CaseResult.MISBEHAVED] == 0
 
 
 def test_each_client_is_told_from_the_other_by_every_harness(cluster: list[str]) -> None:
@@ -132,10 +132,13 @@ def test_a_cluster_in_c_is_asked_what_it_declares_and_skips_what_it_does_not_do(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
     program = built("cluster.c", tmp_path_factory.mktemp("cluster"))
-    report = examine([program, "one-client"], QUICK._replace(lives=0))
+    report = run_conformance([program, "one-client"], QUICK._replace(lives=0))
     assert (report.status, report.introduction.capabilities) == (Status.AGREE, [])
     assert report.tally.counts.total() == len(smoke([]))
-    assert "this port does not do that: remove" in examine([program, "skips"], QUICK._replace(lives=0)).tally.reasons
+    assert (
+        "this port does not do that: remove"
+        in run_conformance([program, "skips"], QUICK._replace(lives=0)).tally.reasons
+    )
     who, decided = talked([program], '{"start":{}}', '{"run":1,"resolve":[]}', '{"stop":true}')
     assert decided == {"run": 1, "skipped": "this harness knows scenarios alone"}
     assert who["started"]["language"] == "C"  # type: ignore[index]  # an object
@@ -144,17 +147,17 @@ def test_a_cluster_in_c_is_asked_what_it_declares_and_skips_what_it_does_not_do(
 @pytest.mark.slow
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_every_mistake_of_the_port_in_c_is_found(c_port: str, mistake: int) -> None:
-    report = examine([c_port, str(mistake)], QUICK._replace(slots=2, lives=100))
+    report = run_conformance([c_port, str(mistake)], QUICK._replace(slots=2, lives=100))
     assert report.status == Status.DIFFER
-    assert report.tally.counts[Standing.MISBEHAVED] == 0
-    assert report.tally.counts[Standing.DIFFERS] > 0
+    assert report.tally.counts[CaseResult.MISBEHAVED] == 0
+    assert report.tally.counts[CaseResult.DIFFERS] > 0
     assert not report.unstable
 
 
 @pytest.mark.parametrize("mistake", OF_BITS)
 def test_what_is_lost_at_the_edge_of_a_number_is_found_without_luck(c_port: str, mistake: int) -> None:
-    report = examine([c_port, str(mistake)], QUICK._replace(slots=0, lives=0))
-    assert report.tally.campaigns["numbers at their edges"][Standing.DIFFERS] > 0
+    report = run_conformance([c_port, str(mistake)], QUICK._replace(slots=0, lives=0))
+    assert report.tally.campaigns["numbers at their edges"][CaseResult.DIFFERS] > 0
 
 
 def test_all_mistakes_of_the_port_in_c_are_tried() -> None:
@@ -170,10 +173,10 @@ def test_all_mistakes_of_the_port_in_c_are_tried() -> None:
     ],
 )
 def test_a_port_in_c_that_breaks_the_protocol_is_told_how(c_port: str, how: str, said: str) -> None:
-    report = examine([c_port, how], QUICK._replace(lives=0))
+    report = run_conformance([c_port, how], QUICK._replace(lives=0))
     assert report.status == Status.DIFFER
-    assert report.tally.counts[Standing.MISBEHAVED] > 0
-    assert report.tally.counts[Standing.AGREES] > 200
+    assert report.tally.counts[CaseResult.MISBEHAVED] > 0
+    assert report.tally.counts[CaseResult.AGREES] > 200
     assert str(report.tally.first[0].reply).startswith(said)
 
 
@@ -186,17 +189,17 @@ def test_a_port_in_c_that_says_nothing_is_told_how(
     c_port: str, monkeypatch: pytest.MonkeyPatch, how: str, said: str
 ) -> None:
     monkeypatch.setattr(examination, "RESTARTS", 1)  # each silence takes its seconds
-    report = examine([c_port, how], QUICK._replace(lives=0, timeout=2))
+    report = run_conformance([c_port, how], QUICK._replace(lives=0, timeout=2))
     assert report.status == Status.DIFFER
-    assert report.tally.counts[Standing.AGREES] > 90
+    assert report.tally.counts[CaseResult.AGREES] > 90
     assert str(report.tally.first[0].reply).startswith(said)
 
 
 def test_a_port_in_c_that_lies_about_what_it_has_mended_is_found(c_port: str) -> None:
-    report = examine([c_port, "repaired"], QUICK)
+    report = run_conformance([c_port, "repaired"], QUICK)
     assert report.status == Status.DIFFER
     assert {"the original"} <= set(report.tally.like)
-    assert examine([c_port, "repaired"], QUICK._replace(infer=True)).semantics == SEED
+    assert run_conformance([c_port, "repaired"], QUICK._replace(infer=True)).semantics == SEED
 
 
 def test_a_port_in_c_that_speaks_another_version_is_not_examined(c_port: str) -> None:
@@ -208,7 +211,7 @@ def test_a_port_in_c_that_speaks_another_version_is_not_examined(c_port: str) ->
 
 
 def test_a_port_in_c_that_aborts_where_the_original_asserts_is_spared_that(c_port: str) -> None:
-    report = examine([c_port, "abort"], QUICK)
+    report = run_conformance([c_port, "abort"], QUICK)
     assert report.status == Status.AGREE
     assert report.tally.not_asked > 10
 
@@ -241,9 +244,9 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path, monkeypatch: pytest
         mutant = next(it for it in members if differs(it, asked))
         file = tmp_path / f"{family}.py"
         file.write_text(mutant.text)
-        report = examine([*PYTHON_PORT, "repaired", str(file)], QUICK._replace(lives=0))
-        assert report.tally.counts[Standing.DIFFERS] > 0, mutant.description
-        assert report.tally.counts[Standing.MISBEHAVED] == 0, mutant.description
+        report = run_conformance([*PYTHON_PORT, "repaired", str(file)], QUICK._replace(lives=0))
+        assert report.tally.counts[CaseResult.DIFFERS] > 0, mutant.description
+        assert report.tally.counts[CaseResult.MISBEHAVED] == 0, mutant.description
 
 
 OF_SLAVES = ("if focus is None:", "if focus is None or focus_type == PfsType.SLAVE:")
@@ -262,8 +265,8 @@ def test_the_last_of_equal_members_as_the_focus_is_found(
     text = inspect.getsource(hammer2_cluster.decision.resolve)
     assert text.count(f" {right}\n") == 1
     (tmp_path / "port.py").write_text(text.replace(f" {right}\n", f" {wrong}\n"))
-    report = examine([*PYTHON_PORT, semantics, str(tmp_path / "port.py")], QUICK._replace(lives=0))
-    assert report.tally.campaigns["members of like worth"][Standing.DIFFERS] > 0
+    report = run_conformance([*PYTHON_PORT, semantics, str(tmp_path / "port.py")], QUICK._replace(lives=0))
+    assert report.tally.campaigns["members of like worth"][CaseResult.DIFFERS] > 0
 
 
 # ---- the command

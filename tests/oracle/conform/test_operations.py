@@ -20,7 +20,7 @@ from hammer2_oracle.conform.campaigns import smoke
 from hammer2_oracle.conform.divergence import AnyDivergence, OperationDivergence, read, save
 from hammer2_oracle.conform.examination import Examination
 from hammer2_oracle.conform.hypotheses import as_said, said_by
-from hammer2_oracle.conform.judging import NOBODY, Standing
+from hammer2_oracle.conform.judging import NOBODY, CaseResult
 from hammer2_oracle.conform.messages import (
     ASKED,
     Answered,
@@ -28,22 +28,22 @@ from hammer2_oracle.conform.messages import (
     Effects,
     RunOperation,
 )
-from hammer2_oracle.conform.operation_case import Performance, world_of
+from hammer2_oracle.conform.operation_case import OperationCase, world_of
 from hammer2_oracle.conform.operation_inference import Heard, decision, infer, questions
 from hammer2_oracle.conform.operation_questions import (
     LARGEST_ANSWER,
     MOST_ANSWERS,
     drawn_ahead,
     every_case,
-    good_days,
+    fault_free_cases,
     of_case,
 )
 from hammer2_oracle.conform.operation_rules import rules
 from hammer2_oracle.conform.operations import Below, OperationJudgement, judge_performance, judged, performances, spoken
 from hammer2_oracle.conform.page import page, picture
-from hammer2_oracle.conform.replaying import Fate, replay
+from hammer2_oracle.conform.replaying import ReplayOutcome, replay
 from hammer2_oracle.conform.report import Report, drawn, lines, records
-from hammer2_oracle.conform.run import Plan, examine
+from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.operations.changes import cluster_record, look
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import STEPS, IoGetblk
@@ -64,7 +64,7 @@ SCHEMA = json.loads((ROOT / "docs" / "reference" / "conform.schema.json").read_t
 
 @cache
 def examined(*words: str, plan: Plan = QUICK) -> Report:
-    return examine([*PORT, *words], plan)
+    return run_conformance([*PORT, *words], plan)
 
 
 def first(report: Report) -> OperationJudgement:
@@ -77,7 +77,7 @@ def first(report: Report) -> OperationJudgement:
 def test_a_right_implementation_is_green(semantics: str) -> None:
     report = examined(semantics)
     assert report.status == Status.AGREE, list(drawn(report.tally.first[0], report.semantics))
-    assert report.tally.counts[Standing.AGREES] == report.tally.counts.total() > 100
+    assert report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() > 100
     assert list(report.tally.campaigns) == [
         "introduction", "operations on good days", "operations on 10 random days", "told to stop",
     ]  # fmt: skip
@@ -103,7 +103,7 @@ def test_where_a_wrong_implementation_parts_first_is_said(
     report = examined("repaired", "repaired", how)
     judgement = first(report)
     assert report.status == Status.DIFFER
-    assert judgement.standing is Standing.DIFFERS
+    assert judgement.standing is CaseResult.DIFFERS
     assert judgement.field.startswith(field)
     assert judgement.expected != judgement.got
     assert judgement not in report.unstable
@@ -152,8 +152,8 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
         with closing(Examination(port, 30)) as examination:
             judgement = judge_performance(judge.performances[case], examination)
         found[family] = judgement.standing
-    assert {*found.values()} == {Standing.DIFFERS, Standing.MISBEHAVED}  # the latter dies of it
-    assert sum(it is Standing.DIFFERS for it in found.values()) > 0.5 * len(families)
+    assert {*found.values()} == {CaseResult.DIFFERS, CaseResult.MISBEHAVED}  # the latter dies of it
+    assert sum(it is CaseResult.DIFFERS for it in found.values()) > 0.5 * len(families)
 
 
 def test_after_a_wrong_call_the_operation_may_come_to_its_end() -> None:
@@ -161,14 +161,14 @@ def test_after_a_wrong_call_the_operation_may_come_to_its_end() -> None:
     assert list(report.tally.like) == [NOBODY]
     assert any(it.endswith("that differ are neither the original's nor repaired ones") for it in lines(report, []))
     assert not report.stopped  # as it would be if it had to be started anew each time
-    assert report.tally.counts[Standing.DIFFERS] > 10
+    assert report.tally.counts[CaseResult.DIFFERS] > 10
 
 
 def test_one_that_lies_about_what_it_has_mended_is_found() -> None:
     report = examined("seed", "repaired")
     assert report.status == Status.DIFFER
-    assert report.tally.counts[Standing.DIFFERS] > 0
-    assert dict(report.tally.like) == {"the original": report.tally.counts[Standing.DIFFERS]}
+    assert report.tally.counts[CaseResult.DIFFERS] > 0
+    assert dict(report.tally.like) == {"the original": report.tally.counts[CaseResult.DIFFERS]}
     assert "    that is what the original would say" in list(drawn(first(report), report.semantics))
     [record, *_] = records(report, PORT, "conform ...")
     assert isinstance(record, OperationDivergence)
@@ -192,27 +192,27 @@ def test_what_breaks_the_protocol_is_told_from_what_differs(
         "repaired", "repaired", how, plan=QUICK._replace(programs=3, timeout=2 if how == "silent" else 30)
     )
     assert report.status == Status.DIFFER
-    assert {it.standing for it in report.tally.first} == {Standing.MISBEHAVED}
+    assert {it.standing for it in report.tally.first} == {CaseResult.MISBEHAVED}
     assert str(first(report).reply).startswith(said)
 
 
 def test_one_that_dies_where_the_original_does_is_spared_that() -> None:
     report = examined("seed", "seed", "dies", plan=QUICK._replace(programs=150))
     assert report.status == Status.AGREE
-    assert report.tally.counts[Standing.UNDEFINED] == 1
+    assert report.tally.counts[CaseResult.UNDEFINED] == 1
     assert report.tally.not_asked > 0
 
 
 def test_what_is_skipped_is_counted_with_its_reason() -> None:
     report = examined("repaired", "repaired", "skip")
     assert report.status == Status.AGREE
-    assert dict(report.tally.reasons) == {"lookups are not ported yet": report.tally.counts[Standing.SKIPPED]}
+    assert dict(report.tally.reasons) == {"lookups are not ported yet": report.tally.counts[CaseResult.SKIPPED]}
 
 
 def test_what_only_random_days_find_is_shrunk() -> None:
     plan = QUICK._replace(programs=1, lives=60, seed=1)
     report = examined("repaired", "repaired", "wrong-state", plan=plan)
-    assert report.tally.counts[Standing.DIFFERS] == 1
+    assert report.tally.counts[CaseResult.DIFFERS] == 1
     assert first(report).performance.question.op == "ref"
 
 
@@ -235,10 +235,10 @@ def test_every_operation_is_asked_on_the_world_that_a_replay_has_before_it() -> 
 
 
 def test_nothing_is_asked_twice_and_good_days_have_every_operation_that_they_can() -> None:
-    asked = list(good_days(REPAIRED, 60))
+    asked = list(fault_free_cases(REPAIRED, 60))
     assert len({msgspec.json.encode([it.question, it.calls]) for it in asked}) == len(asked)
     assert len({it.question.op for it in asked}) >= 28
-    assert any(it.asserts for it in good_days(SEED, 60))
+    assert any(it.asserts for it in fault_free_cases(SEED, 60))
     assert list(drawn_ahead(REPAIRED, 60)) == asked
 
 
@@ -260,15 +260,15 @@ def test_divergences_are_kept_drawn_and_replayed(tmp_path: Path) -> None:
         assert all(len(step.cells) == len(drawing.columns) for step in drawing.steps)
         assert len(drawing.steps) == len(again.calls) + 1
     fates = [it.fate for it in replay(read(tmp_path), [], 30)]
-    assert fates == [Fate.FAILS] * len(paths)
-    assert [it.fate for it in replay(read(tmp_path), [*PORT, "repaired"], 30)] == [Fate.FIXED] * len(paths)
+    assert fates == [ReplayOutcome.FAILS] * len(paths)
+    assert [it.fate for it in replay(read(tmp_path), [*PORT, "repaired"], 30)] == [ReplayOutcome.FIXED] * len(paths)
     junit.write(tmp_path / "junit.xml", report, divergences)
     assert page(report, divergences, []).count("<section>") == len(divergences)
 
 
 @pytest.mark.slow
 def test_all_that_is_said_has_the_published_form() -> None:
-    performance: Performance = next(it for it in good_days(REPAIRED, 20) if it.calls)
+    performance: OperationCase = next(it for it in fault_free_cases(REPAIRED, 20) if it.calls)
     run = RunOperation(1, performance.question)
     effects = Effects(1, msgspec.to_builtins(getattr(performance.calls[0], "fx", {}) or {}))
     for message in (run, effects, Answered(1, result=performance.expected), Answered(1, result=Done("fault"))):
@@ -291,7 +291,7 @@ def test_what_is_mended_is_inferred_from_operations() -> None:
 def test_an_answer_that_no_repairs_explain_is_a_divergence() -> None:
     report = examined("repaired", "repaired", "wrong-outcome", plan=QUICK._replace(infer=True, programs=1, lives=0))
     assert (report.status, report.described) == (Status.DIFFER, "repaired")
-    assert report.unexplained == report.tally.campaigns["operations that tell repairs apart"][Standing.DIFFERS] > 0
+    assert report.unexplained == report.tally.campaigns["operations that tell repairs apart"][CaseResult.DIFFERS] > 0
     assert "it matches none of the known semantics; the closest is repaired" in "\n".join(lines(report, []))
 
 
@@ -324,7 +324,7 @@ def test_decisions_that_no_repairs_explain_are_told_where_operations_are_asked_t
 ) -> None:
     monkeypatch.setenv("PYTHONPATH", str(ROOT / "oracle" / "hammer2_oracle" / "harnesses"))
     plan = Plan(slots=0, lives=0, programs=1, infer=True, timeout=30)
-    assert (examine([sys.executable, "-c", DECIDES_ALONE], plan).unexplained or 0) > 0
+    assert (run_conformance([sys.executable, "-c", DECIDES_ALONE], plan).unexplained or 0) > 0
 
 
 def test_what_no_answer_tells_is_taken_as_claimed_and_said() -> None:
@@ -345,7 +345,7 @@ def test_a_port_of_some_operations_is_judged_by_what_these_show() -> None:
     heard = [Heard(it, said_by(SEED, it)) for it in questions() if it.question.op in PORTED_FIRST]
     found = infer(heard, claimed=REPAIRED).semantics
     assert not found.failed_lock  # which shows where a member fails, and so on no good day
-    asked = [it for it in good_days(found, 1_000) if it.question.op in PORTED_FIRST]
+    asked = [it for it in fault_free_cases(found, 1_000) if it.question.op in PORTED_FIRST]
     assert len(asked) > 1_000
     assert all(said_by(SEED, it).done == it.expected for it in asked if not it.asserts)
 
@@ -408,13 +408,13 @@ def test_whatever_happens_below_what_is_expected_is_what_a_right_implementation_
 
 
 def test_a_call_that_is_left_out_is_missed_though_all_else_is_right() -> None:
-    asked = [it for it in good_days(REPAIRED, 20) if it.calls]
+    asked = [it for it in fault_free_cases(REPAIRED, 20) if it.calls]
     for performance in asked:
         below = Below(performance.calls)
         for call in performance.calls[:-1]:
             below(msgspec.convert(spoken(call), ASKED[type(call)]))
         judgement = judged(performance, performance.expected, below)
-        assert judgement.standing is Standing.DIFFERS
+        assert judgement.standing is CaseResult.DIFFERS
         assert judgement.field == f"calls[{len(performance.calls) - 1}]"
         assert (judgement.expected, judgement.got) == (spoken(performance.calls[-1]), None)
     assert len(asked) > 20

@@ -16,7 +16,7 @@ from hammer2_oracle.conform import junit
 from hammer2_oracle.conform.divergence import Divergence, file_name
 from hammer2_oracle.conform.page import page, picture
 from hammer2_oracle.conform.report import Report, records
-from hammer2_oracle.conform.run import Plan, examine
+from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
@@ -30,7 +30,7 @@ STRANGE = "<b>port</b> & \x00co\x1b"
 
 @cache
 def found(*fake: str) -> tuple[Report, list[Divergence]]:
-    report = examine([*FAKE, *fake], Plan(slots=1, lives=5, timeout=30))
+    report = run_conformance([*FAKE, *fake], Plan(slots=1, lives=5, timeout=30))
     divergences = records(report, [*FAKE, *fake], "conform ...")
     return report, [it for it in divergences if isinstance(it, Divergence)]
 

@@ -41,7 +41,7 @@ def called(*words: str) -> Result:
     return CliRunner().invoke(main, words)
 
 
-def examine(*fake: str) -> list[Path]:
+def run_conformance(*fake: str) -> list[Path]:
     """The files that an examination leaves."""
     assert called("conform", *QUICK, "--", *FAKE, *fake).exit_code == Status.DIFFER
     return sorted(Path("divergences").iterdir())
@@ -57,7 +57,7 @@ def replayed(place: Path | str, *fake: str) -> dict[str, Any]:
 
 @pytest.mark.slow
 def test_every_divergence_is_one_record_of_the_published_form() -> None:
-    files = examine("repaired", "seed")
+    files = run_conformance("repaired", "seed")
     assert len(files) == 7
     schema = json.loads((ROOT / "docs" / "reference" / "divergence.schema.json").read_text())
     for file in files:
@@ -71,15 +71,15 @@ def test_every_divergence_is_one_record_of_the_published_form() -> None:
 
 
 def test_the_same_divergence_is_kept_once() -> None:
-    files = examine("repaired", "seed")
-    assert files == examine("repaired", "seed")
+    files = run_conformance("repaired", "seed")
+    assert files == run_conformance("repaired", "seed")
     divergence = msgspec.json.decode(files[0].read_bytes(), type=Divergence)
     assert file_name(msgspec.structs.replace(divergence, semantics="repaired")) != files[0].name
 
 
 @pytest.mark.slow
 def test_what_still_fails_is_drawn_and_what_is_mended_is_fixed() -> None:
-    files = examine("repaired", "seed")
+    files = run_conformance("repaired", "seed")
     again = called("replay", "divergences")
     assert again.exit_code == Status.DIFFER
     assert again.stdout.count(": still failing: ") == again.stdout.count("expected focus") == len(files)
@@ -101,7 +101,7 @@ def test_a_single_one_is_replayed_by_the_command_that_conform_prints() -> None:
 
 
 def test_what_broke_the_protocol_is_asked_again_too() -> None:
-    file, *_ = examine("repaired", "repaired", "fail-always")
+    file, *_ = run_conformance("repaired", "repaired", "fail-always")
     found = replayed(file)
     assert (found["fails"], found["divergences"][0]["why"]) == (1, "failed")
     assert replayed(file, "repaired")["fixed"] == 1
@@ -113,20 +113,20 @@ def test_what_broke_the_protocol_is_asked_again_too() -> None:
     [("exit", "was given up before it was asked this again"), ("tires", "went wrong only now and then")],
 )
 def test_what_may_go_wrong_only_now_and_then_is_not_called_fixed(how: str, then: str) -> None:
-    files = examine("seed", "seed", how, "50")
+    files = run_conformance("seed", "seed", how, "50")
     found = replayed(files[0])
     assert (found["status"], found["open"]) == (Status.UNDECIDED, 1)
     assert found["divergences"][0]["why"] == f"it {then}, and did not go wrong in 20 tries"
 
 
 def test_what_goes_wrong_now_and_then_is_asked_until_it_does() -> None:
-    file, *_ = examine("seed", "seed", "unstable", "50")
+    file, *_ = run_conformance("seed", "seed", "unstable", "50")
     found = replayed(file, "seed", "seed", "unstable", "3")
     assert (found["status"], found["fails"]) == (Status.DIFFER, 1)
 
 
 def test_what_is_skipped_now_is_not_called_fixed() -> None:
-    file, *_ = examine("repaired", "seed")
+    file, *_ = run_conformance("repaired", "seed")
     found = replayed(file, "seed", "seed", "skip-all")
     assert (found["status"], found["divergences"][0]["why"]) == (Status.UNDECIDED, "it skips this: not written yet")
 
@@ -148,7 +148,7 @@ def test_what_is_no_divergence_is_one_line(text: str, said: str) -> None:
 
 
 def test_semantics_that_do_not_exist_are_no_divergence() -> None:
-    file, *_ = examine("repaired", "seed")
+    file, *_ = run_conformance("repaired", "seed")
     file.write_text(file.read_text().replace('"semantics": "seed",\n "impl', '"semantics": "mended",\n "impl'))
     assert "is no divergence: semantics 'mended'" in called("replay", str(file)).stderr
 

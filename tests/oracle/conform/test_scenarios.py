@@ -18,11 +18,10 @@ from msgspec import structs
 from hammer2_oracle.conform import junit, scenario_questions
 from hammer2_oracle.conform.divergence import ScenarioDivergence, read, save
 from hammer2_oracle.conform.examination import RESTARTS, Examination, GivenUp
-from hammer2_oracle.conform.ghost import Breach, Ghost
-from hammer2_oracle.conform.judging import GOOD, Standing
+from hammer2_oracle.conform.ghost import ScenarioChecker, Violation
+from hammer2_oracle.conform.judging import GOOD, CaseResult
 from hammer2_oracle.conform.messages import (
     ENDINGS,
-    Came,
     Crash,
     Fail,
     Get,
@@ -38,11 +37,12 @@ from hammer2_oracle.conform.messages import (
     Status,
     Step,
     Stepped,
+    StepResult,
 )
 from hammer2_oracle.conform.page import page, picture
-from hammer2_oracle.conform.replaying import Fate, replay
+from hammer2_oracle.conform.replaying import ReplayOutcome, replay
 from hammer2_oracle.conform.report import Report, drawn, records
-from hammer2_oracle.conform.run import Plan, examine
+from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.conform.scenario_questions import NEW_MEDIA, SMOKE, TWO_CLIENTS, search, smoke
 from hammer2_oracle.conform.scenario_rules import CURRENT, QUORUM
 from hammer2_oracle.conform.scenarios import Program, ScenarioJudgement, judge_program, rows, smallest
@@ -80,7 +80,7 @@ WRONG = {
 
 @cache
 def examined(*words: str, plan: Plan = SMOKE_ALONE) -> Report:
-    return examine([*PORT, *words], plan)
+    return run_conformance([*PORT, *words], plan)
 
 
 def found(report: Report) -> list[ScenarioJudgement]:
@@ -94,7 +94,7 @@ def broken(judgements: list[ScenarioJudgement]) -> set[str]:
 def test_a_right_cluster_is_green() -> None:
     report = examined(plan=Plan(lives=60, timeout=30))
     assert report.status == Exit.AGREE, [*drawn(report.tally.first[0], report.semantics)]
-    assert report.tally.counts[Standing.AGREES] == report.tally.counts.total() == len(EVERY) + 60
+    assert report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() == len(EVERY) + 60
     assert [*report.tally.campaigns] == [
         "introduction", "scenarios that tell", "scenarios: 60 random ones", "told to stop",
     ]  # fmt: skip
@@ -108,16 +108,16 @@ def test_this_cluster_is_green_whether_it_resynchronizes_when_told_or_by_itself(
     words: list[str], run_seed: str
 ) -> None:
     plan = Plan(lives=2000 if NIGHTLY else 12, seed=int(run_seed), timeout=60, strict=True)
-    report = examine([*CLUSTER, *words], plan)
+    report = run_conformance([*CLUSTER, *words], plan)
     assert report.status == Exit.AGREE, [*drawn(report.tally.first[0], report.semantics)]
     assert report.tally.counts.total() == len(EVERY) + plan.lives
-    skipped = report.tally.counts[Standing.SKIPPED]
+    skipped = report.tally.counts[CaseResult.SKIPPED]
     assert dict(report.tally.reasons) == {"a slave's medium is replaced while nobody uses the store": skipped}
-    assert report.tally.counts[Standing.AGREES] > 0.9 * report.tally.counts.total()
+    assert report.tally.counts[CaseResult.AGREES] > 0.9 * report.tally.counts.total()
 
 
 def test_this_cluster_is_found_out_when_it_acknowledges_what_is_in_memory_only() -> None:
-    examination = Examination([*CLUSTER, "flush_before_ack"], 60)
+    examination = Examination([CLUSTER[0], "-O", CLUSTER[1], "flush_before_ack"], 60)  # -O: without contracts
     judgement = judge_program(SMOKE["nothing is acknowledged before a majority has flushed it"], examination)
     examination.close()
     assert broken([judgement]) == {"every_majority_of_intact_media_yields_what_was_acknowledged"}
@@ -147,7 +147,7 @@ def test_random_programs_find_it_too(how: str) -> None:
     judgement = search(examination, 200, 1, lambda _: None)
     examination.close()
     assert judgement is not None
-    assert judgement.standing is Standing.DIFFERS
+    assert judgement.standing is CaseResult.DIFFERS
     assert len(judgement.asked.steps) <= 8
 
 
@@ -165,13 +165,13 @@ def test_what_breaks_the_protocol_is_told_from_what_differs(how: str, said: str)
     examination = Examination([*PORT, how], 2 if how == "silent" else 30)
     judgement = judge_program(next(iter(SMOKE.values())), examination)
     examination.close()
-    assert judgement.standing is Standing.MISBEHAVED
+    assert judgement.standing is CaseResult.MISBEHAVED
     assert str(judgement.reply) == said
 
 
 def test_what_goes_wrong_again_and_again_is_counted_but_told_once() -> None:
     report = examined("dies")
-    assert report.tally.counts[Standing.MISBEHAVED] == len(SMOKE)
+    assert report.tally.counts[CaseResult.MISBEHAVED] == len(SMOKE)
     assert [(len(it.program.scenario.nodes), len(it.asked.steps)) for it in found(report)] == [(1, 1), (3, 1), (3, 1)]
 
 
@@ -182,7 +182,7 @@ def test_what_was_found_before_it_was_given_up_is_told() -> None:
     examination.close()
     assert examination.restarts > RESTARTS
     assert judgement is not None
-    assert judgement.standing is Standing.MISBEHAVED
+    assert judgement.standing is CaseResult.MISBEHAVED
     with pytest.raises(GivenUp):
         judge_program(judgement.program, examination)
 
@@ -199,7 +199,7 @@ def test_only_what_is_declared_is_asked(monkeypatch: pytest.MonkeyPatch, capabil
 
     def judge(program: Program, *_: object) -> ScenarioJudgement:
         asked.append(program)
-        return ScenarioJudgement(program, (), Came("done"), Standing.AGREES)
+        return ScenarioJudgement(program, (), StepResult("done"), CaseResult.AGREES)
 
     monkeypatch.setattr(scenario_questions, "judge_program", judge)
     search(whoever(*capabilities), 60, 1, lambda _: None)
@@ -220,7 +220,7 @@ def test_a_scenario_without_a_step_is_none(monkeypatch: pytest.MonkeyPatch) -> N
 
     def judge(program: Program, *_: object) -> ScenarioJudgement:
         asked.append(program)
-        return ScenarioJudgement(program, (), Came("done"), Standing.AGREES)
+        return ScenarioJudgement(program, (), StepResult("done"), CaseResult.AGREES)
 
     monkeypatch.setattr(scenario_questions, "judge_program", judge)
     assert search(whoever(), 60, 1, lambda _: None) is None
@@ -232,7 +232,7 @@ def test_what_is_skipped_is_counted_with_its_reason() -> None:
     report = examined("skip")
     assert report.status == Exit.AGREE
     assert dict(report.tally.reasons) == {"files are not removed yet": 3}
-    assert report.tally.counts[Standing.SKIPPED] == 3
+    assert report.tally.counts[CaseResult.SKIPPED] == 3
 
 
 def test_a_cluster_that_never_acknowledged_a_put_is_not_called_right() -> None:
@@ -244,35 +244,35 @@ def test_a_cluster_that_never_acknowledged_a_put_is_not_called_right() -> None:
 def test_an_implementation_of_one_part_is_asked_nothing_of_the_others() -> None:
     assert not any("scenarios" in name for name in examined("").tally.campaigns if name == "smoke")
     decisions = [sys.executable, str(PORTS / "port.py"), "seed"]
-    report = examine(decisions, Plan(slots=0, lives=0, timeout=30))
+    report = run_conformance(decisions, Plan(slots=0, lives=0, timeout=30))
     assert not any("scenarios" in name for name in report.tally.campaigns)
 
 
 # ---- the judge
 
 
-def judged(*story: tuple[Step, Came], scenario: ScenarioQuestion = THREE) -> Breach | None:
+def judged(*story: tuple[Step, StepResult], scenario: ScenarioQuestion = THREE) -> Violation | None:
     """Nothing is wrong before the last step; what is there."""
-    ghost = Ghost(scenario)
+    ghost = ScenarioChecker(scenario)
     for step, came in story[:-1]:
         assert ghost.judge(step, came) is None
     return ghost.judge(*story[-1])
 
 
-def put(content: str, ended: str = "acknowledged") -> tuple[Step, Came]:
-    return Put("a", content), Came(ended)  # type: ignore[arg-type]  # one of them
+def put(content: str, ended: str = "acknowledged") -> tuple[Step, StepResult]:
+    return Put("a", content), StepResult(ended)  # type: ignore[arg-type]  # one of them
 
 
-def get(content: str | None) -> tuple[Step, Came]:
-    return Get("a"), Came("read", content)
+def get(content: str | None) -> tuple[Step, StepResult]:
+    return Get("a"), StepResult("read", content)
 
 
-def quietly(step: Step) -> tuple[Step, Came]:
-    return step, Came("done")
+def quietly(step: Step) -> tuple[Step, StepResult]:
+    return step, StepResult("done")
 
 
-def shown(*nodes: str) -> tuple[Step, Came]:
-    return Status(), Came("shown", nodes=[*nodes])  # type: ignore[list-item]  # one of them
+def shown(*nodes: str) -> tuple[Step, StepResult]:
+    return Status(), StepResult("shown", nodes=[*nodes])  # type: ignore[list-item]  # one of them
 
 
 DOUBTFUL = (quietly(Fail(1, "flush")), quietly(Fail(2, "flush")))
@@ -292,7 +292,7 @@ def test_what_came_to_an_unknown_end_may_be_seen_or_not_and_at_any_time() -> Non
 
 
 def test_what_a_later_version_was_acknowledged_without_is_never_seen() -> None:
-    doubt = (put("1"), *DOUBTFUL, put("2", "unknown"), (Put("b", "3"), Came("acknowledged")))
+    doubt = (put("1"), *DOUBTFUL, put("2", "unknown"), (Put("b", "3"), StepResult("acknowledged")))
     assert judged(*doubt, get("1")) is None
     assert judged(*doubt, get("2")) is None
     late = judged(*doubt, get("1"), get("2"))
@@ -314,21 +314,21 @@ def test_of_several_doubtful_changes_some_may_be_seen_in_their_order() -> None:
         ((put("1"), get(None)), "a_hard_read_returns_everything_acknowledged"),
         ((put("1"), put("2"), get("1")), "a_hard_read_returns_everything_acknowledged"),
         ((put("1"), quietly(Crash(0)), get(None)), "every_majority_of_intact_media_yields_what_was_acknowledged"),
-        ((put("1"), (Remove("a"), Came("acknowledged")), get("1")), "a_hard_read_returns_everything_acknowledged"),
+        ((put("1"), (Remove("a"), StepResult("acknowledged")), get("1")), "a_hard_read_returns_everything_acknowledged"),
         ((put("1"), get("2")), "a_mixture_of_versions_never_looks_synchronized"),
         ((quietly(Fail(0)), quietly(Fail(1)), put("1", "refused"), quietly(Reconnect(0)), get("1")), "C33"),
         ((quietly(Fail(0)), quietly(Fail(1)), put("1")), "C34"),
         ((quietly(Fail(0)), quietly(Fail(1)), get(None)), "C34"),
         ((quietly(Fail(0)), put("1", "refused")), "C05"),
         ((quietly(Fail(0)), put("1", "unknown")), "C05"),
-        ((quietly(Fail(0)), (Get("a"), Came("refused"))), "C02"),
-        ((quietly(Fail(0)), (Resync(), Came("refused"))), "C97"),
+        ((quietly(Fail(0)), (Get("a"), StepResult("refused"))), "C02"),
+        ((quietly(Fail(0)), (Resync(), StepResult("refused"))), "C97"),
         ((quietly(Resync()), shown("synchronized", "synchronized", "behind")), "C97"),
         ((quietly(Fail(0)), quietly(Fail(1)), quietly(Crash(0, "flush")), put("1")), "C34"),
         ((*RETURNED, quietly(Resync()), quietly(Fail(2)), put("1", "refused")), "C05"),
         ((quietly(Fail(0)), put("1"), shown(*["synchronized"] * 3)), "a_node_declared_synchronized_is"),
         ((put("1"), quietly(Replace(0)), get(None)), "every_majority_of_intact_media_yields_what_was_acknowledged"),
-        ((put("1"), quietly(Replace(0)), (Get("a"), Came("refused"))), "C02"),
+        ((put("1"), quietly(Replace(0)), (Get("a"), StepResult("refused"))), "C02"),
         ((put("1"), quietly(Replace(0)), put("2", "refused")), "C05"),
         ((quietly(Fail(1)), quietly(Replace(0)), put("1")), "C34"),
         ((quietly(Fail(1)), quietly(Fail(2)), quietly(Replace(0)), quietly(Reconnect(1)), get(None)), "C34"),
@@ -342,7 +342,7 @@ def test_of_several_doubtful_changes_some_may_be_seen_in_their_order() -> None:
         ((*[quietly(Replace(n)) for n in range(3)], quietly(Fail(0)), quietly(Fail(1)), put("1")), "C34"),
     ],
 )  # fmt: skip
-def test_each_answer_that_is_wrong_breaks_its_sentence(story: tuple[tuple[Step, Came], ...], rule: str) -> None:
+def test_each_answer_that_is_wrong_breaks_its_sentence(story: tuple[tuple[Step, StepResult], ...], rule: str) -> None:
     breach = judged(*story)
     assert breach is not None
     assert breach.rules[0].name == rule
@@ -354,35 +354,35 @@ def test_each_answer_that_is_wrong_breaks_its_sentence(story: tuple[tuple[Step, 
         (quietly(Fail(0)), shown("synchronized", "synchronized", "synchronized")),
         (quietly(Fail(0)), put("1"), quietly(Reconnect(0)), shown("synchronized", "synchronized", "synchronized")),
         (quietly(Fail(0)), put("1"), quietly(Reconnect(0)), shown("behind", "synchronized", "synchronized")),
-        (quietly(Fail(0)), quietly(Fail(1)), put("1", "refused"), (Get("a"), Came("refused"))),
-        (quietly(Fail(0)), quietly(Fail(1)), (Resync(), Came("refused"))),
+        (quietly(Fail(0)), quietly(Fail(1)), put("1", "refused"), (Get("a"), StepResult("refused"))),
+        (quietly(Fail(0)), quietly(Fail(1)), (Resync(), StepResult("refused"))),
         (quietly(Fail(0)), quietly(Reconnect(0)), quietly(Fail(1)), put("1", "refused")),
-        (quietly(Fail(0, "resync")), quietly(Fail(1, "flush")), put("1", "unknown"), (Get("a"), Came("refused"))),
+        (quietly(Fail(0, "resync")), quietly(Fail(1, "flush")), put("1", "unknown"), (Get("a"), StepResult("refused"))),
         (quietly(Fail(0)), quietly(Resync()), quietly(Reconnect(0)), shown("behind", "synchronized", "synchronized")),
         (quietly(Resync()), put("1"), shown("synchronized", "synchronized", "behind")),
-        (quietly(Fail(0, "resync")), (Resync(), Came("refused"))),
+        (quietly(Fail(0, "resync")), (Resync(), StepResult("refused"))),
         (quietly(Resync()), quietly(Fail(1)), shown("behind", "away", "synchronized")),
         (quietly(Fail(0)), quietly(Fail(1)), quietly(Resync()), shown("away", "away", "behind")),
         (*RETURNED, quietly(Fail(2)), put("1", "refused")),
         (quietly(Fail(0)), shown(*["synchronized"] * 3), quietly(Reconnect(0)), quietly(Fail(1)), put("1", "refused")),
-        (quietly(Fail(0)), (Remove("a"), Came("acknowledged")), shown(*["synchronized"] * 3)),
+        (quietly(Fail(0)), (Remove("a"), StepResult("acknowledged")), shown(*["synchronized"] * 3)),
         (put("1"), quietly(Replace(0)), quietly(Replace(1)), get(None)),  # too many are lost
-        (put("1"), quietly(Replace(0)), quietly(Replace(1)), (Resync(), Came("refused"))),
-        (quietly(Fail(1)), quietly(Replace(0)), (Resync(), Came("refused"))),
-        (quietly(Fail(1)), quietly(Replace(0)), (Get("a"), Came("refused"))),
+        (put("1"), quietly(Replace(0)), quietly(Replace(1)), (Resync(), StepResult("refused"))),
+        (quietly(Fail(1)), quietly(Replace(0)), (Resync(), StepResult("refused"))),
+        (quietly(Fail(1)), quietly(Replace(0)), (Get("a"), StepResult("refused"))),
         (quietly(Replace(0)), quietly(Fail(1)), put("1")),  # it may have been filled before
         (quietly(Replace(0)), quietly(Fail(1)), put("1", "refused")),
         (quietly(Replace(0)), shown(*["synchronized"] * 3)),
     ],
 )
-def test_what_nobody_promised_is_not_judged(story: tuple[tuple[Step, Came], ...]) -> None:
+def test_what_nobody_promised_is_not_judged(story: tuple[tuple[Step, StepResult], ...]) -> None:
     assert judged(*story) is None
 
 
 def test_new_media_that_are_called_synchronized_have_to_serve() -> None:
     story = (put("1"), quietly(Replace(0)), shown(*["synchronized"] * 3), quietly(Fail(1)))
     assert judged(*story, get("1")) is None
-    breach = judged(*story, (Get("a"), Came("refused")))
+    breach = judged(*story, (Get("a"), StepResult("refused")))
     assert breach is not None
     assert [rule.name for rule in breach.rules] == ["C02", "a_node_declared_synchronized_is"]
 
@@ -390,7 +390,7 @@ def test_new_media_that_are_called_synchronized_have_to_serve() -> None:
 def test_a_node_that_is_called_synchronized_has_to_serve() -> None:
     story = (quietly(Fail(0)), put("1"), quietly(Reconnect(0)), shown(*["synchronized"] * 3), quietly(Fail(1)))
     assert judged(*story, get("1")) is None
-    breach = judged(*story, (Get("a"), Came("refused")))
+    breach = judged(*story, (Get("a"), StepResult("refused")))
     assert breach is not None
     assert [rule.name for rule in breach.rules] == ["C02", "a_node_declared_synchronized_is"]
 
@@ -408,8 +408,8 @@ def test_what_goes_wrong_in_another_way_is_not_the_smaller_one() -> None:
 
     def judge(smaller: Program) -> ScenarioJudgement:
         rule = (CURRENT if len(smaller.steps) == 2 else QUORUM,)
-        replies = (Came("done"),) * len(smaller.steps)
-        return ScenarioJudgement(smaller, replies, Came("done"), Standing.DIFFERS, Breach(rule, "", ""))
+        replies = (StepResult("done"),) * len(smaller.steps)
+        return ScenarioJudgement(smaller, replies, StepResult("done"), CaseResult.DIFFERS, Violation(rule, "", ""))
 
     assert smallest(judge(program), judge).program.steps == program.steps
     assert smallest(judge(Program(THREE, (Fail(0),))), judge).program == Program(ScenarioQuestion(["master"], 1), ())
@@ -433,8 +433,8 @@ def test_divergences_are_kept_drawn_and_replayed(tmp_path: Path) -> None:
         assert [step.kind for step in drawing.steps] == [""] * (len(again.question.steps) - 1) + ["got"]
         assert drawing.rules
         assert again.rules[0].endswith(")")
-    assert [it.fate for it in replay(read(tmp_path), [], 30)] == [Fate.FAILS] * len(paths)
-    assert [it.fate for it in replay(read(tmp_path), PORT, 30)] == [Fate.FIXED] * len(paths)
+    assert [it.fate for it in replay(read(tmp_path), [], 30)] == [ReplayOutcome.FAILS] * len(paths)
+    assert [it.fate for it in replay(read(tmp_path), PORT, 30)] == [ReplayOutcome.FIXED] * len(paths)
     junit.write(tmp_path / "junit.xml", report, divergences)
     assert "a_tid_has_one_content" in (tmp_path / "junit.xml").read_text()
     assert page(report, divergences, []).count("<section>") == len(divergences)
@@ -452,10 +452,10 @@ def test_a_step_that_is_not_answered_is_drawn_too() -> None:
 def test_all_that_is_said_has_the_published_form() -> None:
     published = json.loads((ROOT / "docs" / "reference" / "conform.schema.json").read_text())
     schema = jsonschema.Draft202012Validator(published)
-    endings = {"read": Came("read", None), "shown": Came("shown", nodes=["away"])}
+    endings = {"read": StepResult("read", None), "shown": StepResult("shown", nodes=["away"])}
     said: list[msgspec.Struct] = [RunScenario(1, THREE)]
     said += [RunStep(2, step) for step in {type(step): step for it in EVERY.values() for step in it.steps}.values()]
-    said += [Stepped(3, endings[it] if it in endings else Came(it)) for ended in ENDINGS.values() for it in ended]
+    said += [Stepped(3, endings[it] if it in endings else StepResult(it)) for ended in ENDINGS.values() for it in ended]
     said += [Stepped(4, skipped="not yet"), Stepped(5, error="no memory")]
     for message in said:
         assert schema.is_valid(json.loads(msgspec.json.encode(message)))
@@ -530,7 +530,7 @@ def test_in_the_page_only_what_differs_is_red() -> None:
 
 def test_a_picture_shows_whose_media_are_new_and_which_client_did_it() -> None:
     program = Program(THREE, (Replace(1), Put("a", "a1", 1)))
-    drawing = [*rows(program, (Came("done"), Came("acknowledged")))]
+    drawing = [*rows(program, (StepResult("done"), StepResult("acknowledged")))]
     assert [(row.name, row.cells) for row in drawing] == [
         ("replace 1", ["", "emptied", ""]), ("put a 'a1', client 1", ["", "", ""]),
     ]  # fmt: skip
@@ -538,7 +538,7 @@ def test_a_picture_shows_whose_media_are_new_and_which_client_did_it() -> None:
 
 def test_a_picture_shows_who_is_there() -> None:
     program = Program(THREE, (Fail(0), Crash(1, "flush"), Reconnect(0), Get("a")))
-    drawing = [*rows(program, (Came("done"), Came("done"), Came("done"), Came("read", "1")))]
+    drawing = [*rows(program, (StepResult("done"), StepResult("done"), StepResult("done"), StepResult("read", "1")))]
     assert [row.cells for row in drawing] == [
         ["away", "", ""], ["away", "leaving", ""], ["there", "leaving", ""], ["", "leaving", ""],
     ]  # fmt: skip

@@ -18,7 +18,7 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vectors import strength as module
 from hammer2_oracle.vectors import strength_operations, strength_protocol
 from hammer2_oracle.vectors.sets import resolve_vectors
-from hammer2_oracle.vectors.strength import Strength, strength
+from hammer2_oracle.vectors.strength import MutationScore, strength
 from hammer2_proofs.mutation.mutants import Mutant, Mutation, mutate
 from hammer2_spec.protocol import reading, writing
 from hammer2_spec.semantics import REPAIRED, SEED
@@ -36,7 +36,7 @@ def as_mutants(monkeypatch: pytest.MonkeyPatch, *texts: str, of: str = "resolve"
 
 
 @cache
-def strength_of_all() -> Strength:
+def strength_of_all() -> MutationScore:
     return strength(VECTORS, REPAIRED, EVERY)
 
 

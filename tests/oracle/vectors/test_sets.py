@@ -33,7 +33,7 @@ from hammer2_oracle.schemas import text_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vectors import checking, sets
 from hammer2_oracle.vectors.branches import decision_branches, every_way, reasons
-from hammer2_oracle.vectors.covering_traces import telling_performances
+from hammer2_oracle.vectors.covering_traces import covering_operations
 from hammer2_oracle.vectors.manifest import Executed, Receipt, differences
 from hammer2_spec import resolve as resolve_specification
 from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot
@@ -125,7 +125,7 @@ def test_decisions_and_operations_take_every_branch_that_can_be_taken(directory:
 @pytest.mark.slow
 def test_worlds_to_which_no_program_leads_are_told_where_they_show_something() -> None:
     cases = [case for case in every_case()[:20] if case.program_name in ("lock", "resize", "climb")]
-    found = telling_performances([], REPAIRED, cases)
+    found = covering_operations([], REPAIRED, cases)
     edits = {trace.id.rpartition(", ")[2] for trace in found}
     assert {"it has no parents", "it consists of rings of block tables"} <= edits
     for trace in found:
