@@ -1,4 +1,4 @@
-"""The replay of recorded operation traces, everything checked, beside a bare JSON parser."""
+"""The speed of replaying recorded operation traces, compared with only parsing them."""
 
 import json
 import lzma
@@ -25,4 +25,4 @@ def figures() -> Iterator[Figure]:
     read = steps / cpu_seconds(lambda: [check_trace(decode(line)) for line in lines])
     yield Figure("the same, reading the records too", read, "steps/CPU-s")
     parsed = steps / cpu_seconds(lambda: [json.loads(line) for line in lines])
-    yield Figure("the same, beside only parsing their JSON", parsed / read, "x slower")
+    yield Figure("the same, compared with only parsing their JSON", parsed / read, "x slower")

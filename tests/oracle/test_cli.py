@@ -67,16 +67,16 @@ BAD_USAGE: dict[str, tuple[Sequence[str], str]] = {
     "no such semantics": (["resolve", "--semantics", "seeds", "--no-pfs"], "expected seed, repaired, "),
     "a misspelt repair": (["resolve", "--semantics", "-majorty_tid", "--no-pfs"], "(-majority_tid?); "),
     "a repair without sign": (["resolve", "--semantics", "sound_votes", "--no-pfs"], "(+sound_votes?); "),
-    "where the repairs are": (["resolve", "--semantics", "+wings", "--no-pfs"], " findings names them all"),
-    "no number of seconds": (["prove", "--timeout", "nan"], "'nan' is no finite number"),
+    "where the repairs are": (["resolve", "--semantics", "+wings", "--no-pfs"], " findings lists the repairs"),
+    "no number of seconds": (["prove", "--timeout", "nan"], "'nan' is not a finite number"),
     "an endless time": (["prove", "--timeout", "inf"], "inf is not in the range 0<x<=1000000"),
     "a time too long to count": (["conform", "--timeout", "1e300", "--", "x"], "is not in the range"),
-    "a silent implementation": (["conform", "--timeout", "nan", "--", "x"], "'nan' is no finite number"),
-    "a list that is proved": (["prove", "--list", "--timeout", "3"], "--list and --smt2 ask no solver"),
+    "a silent implementation": (["conform", "--timeout", "nan", "--", "x"], "'nan' is not a finite number"),
+    "a list that is proved": (["prove", "--list", "--timeout", "3"], "--list and --smt2 run no solver"),
     "a list that is exported": (["prove", "--list", "--smt2", "x"], "expected --list or --smt2, not both"),
-    "a solver for scripts": (["prove", "--smt2", "x", "--solver", "z3"], "--list and --smt2 ask no solver"),
-    "teeth with a time": (["prove", "--teeth", "--timeout", "3"], "--teeth judges all mutants: it takes no NAME,"),
-    "no such decision": (["check", "--decision", "guess", "x"], "no decision is called 'guess', expected resolve"),
+    "a solver for scripts": (["prove", "--smt2", "x", "--solver", "z3"], "--list and --smt2 run no solver"),
+    "teeth with a time": (["prove", "--teeth", "--timeout", "3"], "--mutation tests all mutants: it takes no NAME,"),
+    "no such decision": (["check", "--decision", "guess", "x"], "unknown decision 'guess', expected resolve"),
 }
 
 
@@ -168,7 +168,7 @@ def test_closed_standard_streams_are_no_crash(redirection: str, status: int) -> 
 @pytest.mark.parametrize(
     ("row", "status", "found", "again"),
     [
-        (ROW, Status.UNDECIDED, r"^([0-9]+) records: \1 agreed, 0 diverged$", "to keep it: "),
+        (ROW, Status.UNDECIDED, r"^([0-9]+) records: \1 agreed, 0 diverged$", "save it with: "),
         (ROW.replace("13060", "0"), Status.DIFFER, r"^([0-9]+) records: 0 agreed, \1 diverged$", "Reproduce with: "),
     ],
 )
@@ -183,7 +183,7 @@ def test_an_interrupt_says_what_was_found_by_then(row: str, status: Status, foun
     assert process.returncode == status
     assert re.search(found, output, re.MULTILINE)
     assert again in output
-    assert one_line(errors) == "hammer2-cluster: stopped before all was judged"
+    assert one_line(errors) == "hammer2-cluster: stopped before all records were checked"
 
 
 @pytest.mark.parametrize(

@@ -19,10 +19,10 @@ from hammer2_oracle.vectors.sets import Part
 from hammer2_spec.semantics import SEED
 from tests.support.paths import ROOT
 
-HOW_TO = ROOT / "docs" / "how-to" / "examine-in-ci.md"
+HOW_TO = ROOT / "docs" / "how-to" / "test-in-ci.md"
 PORT = ROOT / "tests" / "ports" / "port.py"
 RIGHT = (ROOT / "impl" / "hammer2_cluster" / "decision" / "resolve.py").read_text()
-SHORT = {"--slots 3": "--slots 1", "--lives 20000": "--lives 20"}
+SHORT = {"--slots 3": "--slots 1", "--examples 20000": "--examples 20"}
 
 
 def commands() -> list[str]:

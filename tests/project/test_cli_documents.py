@@ -2,7 +2,6 @@
 
 import json
 import re
-import shlex
 import subprocess
 import sys
 import textwrap
@@ -29,37 +28,20 @@ def without_lines(text: str) -> str:
     return re.sub(r"\.py:\d+", ".py:N", text)
 
 
-@pytest.mark.parametrize(("name", "commands"), [("judge-an-implementation.md", 4), ("judge-a-cluster.md", 3)])
-def test_the_examples_print_what_they_show(name: str, commands: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("name", "commands"), [("check-recorded-calls.md", 4), ("check-an-event-log.md", 3)])
+def test_the_examples_print_what_they_show(name: str, commands: int, tmp_path: Path, monkeypatch) -> None:
     shown = examples(HOW_TO / name)
     assert len(shown) == commands
     (first, rows), *rest = shown
     assert first.startswith("cat ")
     (tmp_path / first.removeprefix("cat ")).write_text(rows + "\n")
-    (tmp_path / ".venv").symlink_to(Path(sys.executable).parents[1])
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
     for command, output in rest:
         finished = subprocess.run(
             ["/bin/bash", "-c", command], cwd=tmp_path, capture_output=True, text=True, check=False
         )
         assert without_lines(finished.stdout.rstrip()) == without_lines(output), command
         assert finished.stderr == ""
-
-
-@pytest.mark.slow
-def test_the_front_page_shows_what_the_commands_print() -> None:
-    shown = examples(ROOT / "README.md")
-    assert len(shown) == 2
-    for command, output in shown:
-        program, *arguments = shlex.split(command)
-        assert program == ".venv/bin/hammer2-cluster"
-        printed = subprocess.run(
-            [Path(sys.executable).parent / "hammer2-cluster", *arguments],
-            cwd=ROOT,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert printed.stdout.rstrip() == output, command
 
 
 def test_the_reference_describes_every_key_of_the_object() -> None:

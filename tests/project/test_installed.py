@@ -24,7 +24,7 @@ PORTABLE = {
     "resolve --nmasters 1 master:0X1F": 0,
     "check vectors.jsonl": 0,
     **{f"findings {number}": 0 for number in ("", "F03", "F20", "P01", "V02")},
-    f"conform --slots 0 --lives 2 -- {PORT} skips": 3,
+    f"conform --slots 0 --examples 2 -- {PORT} skips": 3,
     f"conform --slots 0 -- {PORT} wrong": 1,
     "replay divergences": 1,
     "harness c": 0,

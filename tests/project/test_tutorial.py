@@ -10,8 +10,8 @@ import pytest
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
-TUTORIAL = ROOT / "docs" / "tutorial" / "test-your-implementation.md"
-TUTORIALS = {TUTORIAL.name: "a C compiler with json-c", "test-cluster-check.md": "a C compiler with json-c"}
+TUTORIAL = ROOT / "docs" / "tutorial" / "test-cluster-resolve.md"
+TUTORIALS = {TUTORIAL.name: "a C compiler with json-c", "test-cluster-check.md": "a C compiler"}
 BLOCK = re.compile(r"(?:`([\w.]+)`:\n)?\n((?: {4}.*\n)(?: {4}.*\n|\n(?= {4}))*)")
 COUNT = re.compile(r"\b\d{1,3}(?:,\d{3})*(?= (?:decisions|agreed|differed)\b)")
 """How many questions there are depends on how many mistakes are known."""

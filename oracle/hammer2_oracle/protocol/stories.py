@@ -34,12 +34,12 @@ class Story(NamedTuple):
 
 STORIES: Final = (
     Story(
-        "a pass that was overtaken gets one without writes",
+        "a resync overtaken by writes is repeated without them",
         Cluster(masters=3, writes=8),
         f"{OVERTAKEN} SyncBegin(0,2) SyncFinish(2) Begin(0)",
     ),
     Story(
-        "a session ends that owes a pass without writes",
+        "a session ends before that repeated resync",
         Cluster(masters=3, writes=8, late_finish=True),
         f"{OVERTAKEN} CrashClient(0)",
     ),
@@ -49,38 +49,38 @@ STORIES: Final = (
         "Preempt(1) Promise(1,0) LoseMedia(0) BeginReplacement(0) Deliver(0,1) Promise(1,1)",
     ),
     Story(
-        "a second disk is lost when the first is recorded, and not let in yet",
+        "a second disk is lost before the first replacement is admitted",
         Cluster(masters=5, writes=8, losses=2),
         f"LoseMedia(0) {RECORDED} LoseMedia(4)",
     ),
     Story(
-        "a disk is lost that is out of reach",
+        "an unreachable disk is lost",
         Cluster(masters=3, writes=8, losses=1),
         "Disconnect(0) LoseMedia(0) Begin(0)",
     ),
     Story(
-        "the same while clients write for ever",
+        "a disk is lost during endless writes",
         Cluster(masters=3, endless=True, losses=1),
         "LoseMedia(0) BeginReplacement(0) Deliver(0,1) Deliver(0,2) Flush(1) Flush(2) Acknowledge(0)",
     ),
     Story(
-        "a pass ends in the next session of its client",
+        "a resync ends in its client's next session",
         Cluster(masters=3, writes=8, late_finish=True),
         f"{BACK} CrashClient(0) Elect(0) Promise(0,0) Promise(0,1) Win(0) "
         "Restamp(0,0) Restamp(0,1) Flush(0) Flush(1) Ready(0) SyncFinish(2)",
     ),
     Story(
-        "a pass ends when nobody has a session",
+        "a resync ends while no client has a session",
         Cluster(masters=3, writes=8, late_finish=True),
         f"{BACK} CrashClient(0) SyncFinish(2)",
     ),
     Story(
-        "the target of a pass is full, and somebody makes space",
+        "a resync target is full, then space is freed",
         Cluster(masters=3, writes=8, space=True),
         f"{BACK} NoSpaceForCopy(2) FreeSpace(2) SyncFinish(2)",
     ),
     Story(
-        "the target of a pass is cut off from whoever runs it",
+        "a resync target is cut off from its client",
         Cluster(masters=3, writes=8, partitions=True),
         f"{BACK} Cut(0,2) Heal(0,2) SyncFinish(2)",
     ),

@@ -31,14 +31,14 @@ UNREACHABLE: Final[Mapping[tuple[str, bool], Mapping[str, str]]] = {
 }
 """The unreachable branches of resolve, keyed by a repair and whether it is enabled."""
 
-NOBODY_IS_LATE: Final = "no node is late in a sequential run"
+NO_LATE_NODE: Final = "no node is late in a sequential run"
 UNTOLD: Final = "a trace cannot express that io_getblk failed"
 UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[tuple[str, str, bool], str]]] = {
     (): {
         ("data", "if iocb.error:", True): UNTOLD,
         ("data", "if another is not None:", True): UNTOLD,
         ("data", "if another is not None:", False): UNTOLD,
-        ("lookups", "if is_focus_late:", True): NOBODY_IS_LATE,
+        ("lookups", "if is_focus_late:", True): NO_LATE_NODE,
     },
     (("no_pfs_root", True), ("ranked_soft", True)): {
         ("locking", "if verdict.outcome is not Outcome.OK:", True): "the decision asserts nothing with these repairs",
@@ -52,10 +52,10 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ): "the contract forbids unlocking an unlocked cluster",
     },
     (("believed_writes", True),): {
-        ("modifying", "if not takes_writes(above) or deref(items[i].chain).parent is not above:", True): NOBODY_IS_LATE,
-        ("membership", "return above is not None and above.error == 0", False): NOBODY_IS_LATE,
-        ("topology", "if repaired and not takes_writes(above):", True): NOBODY_IS_LATE,
-        ("topology", "if on.semantics.believed_writes and not takes_writes(above):", True): NOBODY_IS_LATE,
+        ("modifying", "if not takes_writes(above) or deref(items[i].chain).parent is not above:", True): NO_LATE_NODE,
+        ("membership", "return above is not None and above.error == 0", False): NO_LATE_NODE,
+        ("topology", "if repaired and not takes_writes(above):", True): NO_LATE_NODE,
+        ("topology", "if on.semantics.believed_writes and not takes_writes(above):", True): NO_LATE_NODE,
     },
     (("believed_writes", False),): {
         ("accessors", "return [chain for i, chain in cluster.members() if i in slots]", False): "without "
@@ -154,3 +154,7 @@ def described(where: Place, way: bool) -> str:
     """Describe a branch."""
     outcome = "" if where.kind == "case" else f": {'true' if way else 'false'}"
     return f"{where.module}.py:{where.line}:{where.column + 1} {where.kind}{outcome}"
+
+
+# Released name.
+NOBODY_IS_LATE = NO_LATE_NODE

@@ -52,7 +52,7 @@ def run(command: Sequence[str], directory: Path, receipt_file: Path, timeout: fl
 def receipt_of(command: Sequence[str], directory: Path, timeout: float) -> Receipt:
     """Run all vectors of a directory. Protocol errors and the cases not run after them go into the receipt.
 
-    Raise ProtocolError if the implementation does not start, and OSError, msgspec.DecodeError or ValueError for bad files.
+    Raise ProtocolError if the implementation does not start, and OSError or ValueError for bad files.
     """
     text = (directory / FILE).read_bytes()
     made = msgspec.json.decode(text, type=Manifest)

@@ -115,7 +115,7 @@ def limited(seconds: float) -> AbstractContextManager[None]:
 
 
 def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | None]) -> MutationScore:
-    """Run a check on each mutant. It returns the violated properties, or None for a survivor, or raises TimeLimitExceeded."""
+    """Run a check on each mutant. It returns the violated properties, or None for a survivor, or times out."""
     found = MutationScore(len(mutants))
 
     def count(mutant: Mutant) -> None:

@@ -93,7 +93,7 @@ def test_a_test_of_what_is_no_claim_is_refused(tmp_path: Path, monkeypatch: pyte
     (tmp_path / "tests").mkdir()
     (tmp_path / "tests" / "test_new.py").write_text('@pytest.mark.claims("C99")\ndef test_new() -> None: ...\n')
     monkeypatch.setattr(ledger, "ROOT", tmp_path)
-    with pytest.raises(ValueError, match="test_new checks C99, which is no claim"):
+    with pytest.raises(ValueError, match="test_new checks C99, which is not a claim"):
         checks()
 
 
@@ -189,13 +189,13 @@ def test_data_that_a_step_names_is_part_of_what_it_speaks_of() -> None:
 def test_a_check_is_shown_with_the_mutants_that_it_has_noticed() -> None:
     name = "a_slave_is_the_focus_only_where_no_master_will_do"
     has_run("teeth", noticed={name: ["resolve.py:57: `a < b` became `a <= b`"]})
-    assert "  1 mutant noticed (teeth): resolve.py:57: `a < b` became `a <= b`" in run("C36").stdout.splitlines()
+    assert "  1 mutant killed (teeth): resolve.py:57: `a < b` became `a <= b`" in run("C36").stdout.splitlines()
     [claim] = json.loads(run("C36", "--json").stdout)["claims"]
     [check] = [it for it in claim["checks"] if it["name"] == name]
     assert check["mutants"]["teeth"] == ["resolve.py:57: `a < b` became `a <= b`"]
     assert check["mutants"]["findings"] == ["without fresh_focus"]
     has_run("teeth", sources="others", noticed={name: ["a mutant"]})
-    assert "  1 mutant noticed (teeth, stale: other sources): a mutant" in run("C36").stdout.splitlines()
+    assert "  1 mutant killed (teeth, stale: other sources): a mutant" in run("C36").stdout.splitlines()
 
 
 def test_sentences_of_the_protocol_and_repairs_of_operations_have_noticed_what_was_left_out() -> None:
@@ -226,7 +226,7 @@ def test_where_all_has_passed_the_claims_stand_and_say_how() -> None:
         has_run(step)
     assert run().exit_code == Status.AGREE
     told = {it.claim: it.sentence for it in standings()}
-    assert told["C36"] == "broken by the original (F01); repaired proved for all inputs; 3 mutants noticed"
+    assert told["C36"] == "violated by the original (F01); repaired proved for all inputs; 3 mutants killed"
     assert told["C96"] == "explored to bounds and tested"
 
 
@@ -276,7 +276,7 @@ def test_json_says_the_same() -> None:
 def test_what_is_no_claim_is_bad_usage() -> None:
     refused = run("C99")
     assert refused.exit_code == Status.BAD_INPUT
-    assert "no claim is called 'C99', expected C01 to C97" in refused.stderr
+    assert "unknown claim 'C99', expected C01 to C97" in refused.stderr
 
 
 def test_a_run_of_the_tests_keeps_what_came_of_those_that_check_claims(tmp_path: Path) -> None:

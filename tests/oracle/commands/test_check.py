@@ -278,7 +278,7 @@ def test_what_came_from_standard_input_and_cannot_be_shown_again_is_to_be_kept(t
     result = run(*options, stdin=stdin)
     assert result.exit_code == Status.BAD_INPUT
     said = result.stdout.splitlines()[-1]
-    assert said.startswith("What came from standard input is gone; to keep it: ... | tee records.jsonl | ")
+    assert said.startswith("Standard input cannot be replayed; save it with: ... | tee records.jsonl | ")
     assert said.endswith(" check --semantics seed --records 2 -")
     assert judged(*options, stdin=stdin)["reproduce"] is None
     kept = tmp_path / "records.jsonl"
@@ -352,12 +352,12 @@ def test_what_cannot_be_read_on_says_so(tmp_path: Path, monkeypatch: pytest.Monk
     text = bytearray(GOLDEN.read_bytes())
     text[300_000] ^= 255
     damaged.write_bytes(text)
-    assert run(damaged).stderr.endswith("; from here on the file is not judged\n")
+    assert run(damaged).stderr.endswith("; the rest of the file was not checked\n")
     monkeypatch.setattr(reading, "LINE_LIMIT", 100)
     long = tmp_path / "long.jsonl"
     long.write_text("\n".join([golden()[0], " " * 101, golden()[1]]))
     assert judged(long)["agreed"] == 1
-    assert run(long).stderr.endswith("MiB; from here on the file is not judged\n")
+    assert run(long).stderr.endswith("MiB; the rest of the file was not checked\n")
 
 
 def test_machine_code_that_contradicts_cpython_is_an_internal_error(monkeypatch: pytest.MonkeyPatch) -> None:

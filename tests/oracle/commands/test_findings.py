@@ -48,7 +48,7 @@ def test_the_overview_names_every_finding_and_every_property() -> None:
     text = printed()
     for number, finding in FINDINGS.items():
         assert f"{number}  {finding.title}" in text
-        assert f"mended by {finding.repair}" in text
+        assert f"fixed by {finding.repair}" in text
     for prop in PROPERTIES:
         assert f" {prop.name}: " in text
 
@@ -57,7 +57,7 @@ def test_the_overview_names_every_finding_and_every_property() -> None:
 def test_a_finding_shows_the_claim_it_breaks_with_its_lines_and_what_goes_wrong(number: str) -> None:
     finding = FINDINGS[number]
     text = in_one_line(printed(number.lower()))
-    assert f"lines {finding.lines}; mended by the repair {finding.repair}" in text
+    assert f"lines {finding.lines}; fixed by the repair {finding.repair}" in text
     for name in finding.claims:
         assert in_one_line(f"{name} ({CLAIMS[name].lines or 'derived'}): {CLAIMS[name].promise}") in text
     assert in_one_line(finding.story) in text
@@ -80,12 +80,12 @@ def test_the_command_that_a_finding_prints_decides_its_example_again(number: str
 def test_the_original_breaks_a_claim_of_the_finding_and_this_repair_alone_mends_it(number: str) -> None:
     finding = FINDINGS[number]
     text = printed(number)
-    assert f"With all repairs but this one, semantics -{finding.repair}, the decision breaks " in text
+    assert f"With all repairs but this one, semantics -{finding.repair}, resolve violates " in text
     shown = json.loads(printed(number, "--json"))["finding"]["seed_example"]
     if shown is None:
-        assert "No smallest counterexample of the original is mended by this repair alone." in text
+        assert "No smallest counterexample of the original is fixed by this repair alone." in text
         return
-    assert f"The original, semantics seed, breaks {shown['property']}; the smallest example:" in text
+    assert f"The original, semantics seed, violates {shown['property']}; the smallest example:" in text
     prop = next(prop for prop in PROPERTIES if prop.name == shown["property"])
     example = stored_matrix.example_from_json(shown["example"])
     assert not judge(prop, example, SEED).holds
@@ -125,7 +125,7 @@ def test_the_object_for_machines_holds_what_is_printed() -> None:
 def test_no_such_finding_is_bad_usage(number: str) -> None:
     result = run(number)
     assert result.exit_code == Status.BAD_INPUT
-    assert f"no finding is called '{number}', expected F01 to " in result.stderr
+    assert f"unknown finding '{number}', expected F01 to " in result.stderr
     assert ", V01 to V" in result.stderr
 
 
@@ -175,15 +175,15 @@ def test_a_finding_is_found_again_by_its_search(number: str) -> None:
     assert found.pop("number") == number
     assert found == {name: what for name, what in efforts()[number].items() if name != "cpu_seconds"}
     assert printed(number, "--again").splitlines() == [
-        f"{number} is found again: {found['size']}, after a search through {found['seen']}",
-        f"broken: {found['breaks']}",
+        f"{number} is reproduced: {found['size']}, after searching {found['seen']}",
+        f"violated: {found['breaks']}",
     ]
 
 
 def test_finding_again_needs_a_number() -> None:
     result = run("--again")
     assert result.exit_code == Status.BAD_INPUT
-    assert "--again needs the number of a finding, such as F01" in result.stderr
+    assert "--reproduce needs the number of a finding, such as F01" in result.stderr
 
 
 @pytest.mark.parametrize("finding", LITERAL_FINDINGS.values(), ids=lambda finding: finding.title)

@@ -163,9 +163,9 @@ def test_names_select_obligations() -> None:
         (["--solver", "yices"], "'yices' is not one of"),
         (["--timeout", "0"], "0.0 is not in the range"),
         (["--timeout", "soon"], "'soon' is not a valid float"),
-        (["--decision", "other"], "no decision is called 'other'"),
-        (["--teeth", "true"], "--teeth judges all mutants"),
-        (["--teeth", "--list"], "--teeth judges all mutants"),
+        (["--decision", "other"], "unknown decision 'other'"),
+        (["--teeth", "true"], "--mutation tests all mutants"),
+        (["--teeth", "--list"], "--mutation tests all mutants"),
     ],
 )
 def test_bad_usage_is_one_line(arguments: list[str], complaint: str) -> None:
@@ -211,7 +211,7 @@ def test_ctrl_c_loses_neither_the_names_nor_that_nothing_was_asked(monkeypatch: 
     monkeypatch.setattr(proving, "FAMILIES", {"made": stop})
     result = run()
     assert result.exit_code == Status.UNDECIDED
-    assert result.stderr == "hammer2-cluster: stopped: while the sources were lifted; nothing was asked yet\n"
+    assert result.stderr == "hammer2-cluster: stopped: while lifting the sources; nothing was proved yet\n"
 
 
 def test_what_is_outside_the_dialect_is_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -257,7 +257,7 @@ def test_ctrl_c_says_what_was_found_by_then_and_in_a_pipe_there_is_no_progress()
     output, complaint = process.communicate()
     assert first.startswith("proved ")
     assert process.returncode == Status.UNDECIDED
-    assert complaint == "hammer2-cluster: stopped before all was asked\n"
+    assert complaint == "hammer2-cluster: stopped before all obligations were tried\n"
     assert " not asked, " in output.splitlines()[-2]
     assert output.splitlines()[-1].startswith(f"Reproduce with: {program()} prove")
 

@@ -49,16 +49,16 @@ def test_the_example_of_the_manual() -> None:
         "quorum    not reached: 1 for tid 6, 2 needed (3 / 2 + 1), 2 masters present",
         "slot 0    counted   votes for tid 6, which is too few for a quorum (L472)",
         "slot 1    left out  votes for tid 5, behind tid 6 (L422-429)",
-        "slot 2    left out  no quorum of masters says which tid is right (L493)",
+        "slot 2    left out  no quorum of masters establishes a tid (L493)",
         "outcome   ok",
-        "focus     none: no member may be believed",
+        "focus     none: no member can be trusted",
         "error     0",
         "flags     0x4 LOCKED",
         "access    none",
     ]
 
 
-LEFT_FROM_BEFORE = "left from before: only a missing focus is looked for (L477, L498)"
+LEFT_FROM_BEFORE = "kept from before: a focus is chosen only if there is none (L477, L498)"
 FIRST_MASTER = "the first master without error at the quorum's tid (L477-482)"
 FIRST_SLAVE = "the first slave without error at the quorum's tid (L498-502)"
 TWO_OF_THREE = "2 needed (3 / 2 + 1), 3 masters present"
@@ -73,10 +73,10 @@ WRITABLE = "access    readable and writable"
             [
                 "outcome   kkassert:L520",
                 "          the assertion at L520 fails",
-                "focus     slot 0: at that moment",
+                "focus     slot 0: the value when the assertion failed",
             ],
         ),
-        ("--no-pfs master:6", ["slot 0    left out  not looked at: the assertion comes first (L408)"]),
+        ("--no-pfs master:6", ["slot 0    left out  not examined: the assertion comes first (L408)"]),
         ("--no-pfs --semantics repaired 0:6", [
             "focus     slot 0: the super-root (L447)",
             "slot 0    counted   without a PFS a chain is a super-root (repair no_pfs_root)",
@@ -91,18 +91,18 @@ WRITABLE = "access    readable and writable"
         ("--nmasters 1 master:1 slave:2", ["slot 1    left out  at tid 2, ahead of the quorum's tid 1 (L495)"]),
         ("--nmasters 1 master:1/2 slave:1", [
             "slot 0    counted   votes for tid 1, but has error 2 and cannot be the focus (L470-474)",
-            f"focus     slot 1: no master may be believed; {FIRST_SLAVE}",
+            f"focus     slot 1: no master can be trusted; {FIRST_SLAVE}",
         ]),
         ("--nmasters 1 --semantics +sound_votes master:1/2", [
             "slot 0    left out  has error 2, so its vote for tid 1 does not count (repair sound_votes)"
         ]),
         ("--nmasters 3 --semantics repaired master:1 master:1 master:2", [
             "quorum    reached: 2 for tid 1, 2 needed (3 / 2 + 1), 3 masters present",
-            "slot 2    left out  votes for tid 2, ahead of tid 1 (what a majority holds decides: repair majority_tid)",
+            "slot 2    left out  votes for tid 2, ahead of tid 1 (the majority's tid decides: repair majority_tid)",
         ]),
         ("--nmasters 0 suproot:1 suproot:2/1 cache:9", [
             "focus     slot 1: the last of the super-roots (L447)",
-            "slot 2    left out  a node of this type plays no part (L450)",
+            "slot 2    left out  this node type is ignored (L450)",
         ]),
         ("--nmasters 0 --semantics repaired suproot:1 suproot:2/1", [
             "focus     slot 0: the best of the super-roots (repair ranked_roots)",
@@ -114,7 +114,7 @@ WRITABLE = "access    readable and writable"
         ]),
         ("--nmasters 1 --semantics repaired master:1 soft_slave:1", [
             "quorum    reached: 1 for tid 1, 1 needed (1 / 2 + 1), 1 master present",
-            "access    readable: softly, for the focus is no part of a quorum (repair honest_access)",
+            "access    readable: soft access only, because the focus is not part of a quorum (repair honest_access)",
         ]),
         ("--nmasters 2 --semantics repaired master:1 master:2", [
             "quorum    not reached: no tid has enough votes, 2 needed (2 / 2 + 1), 2 masters present",
@@ -126,7 +126,7 @@ WRITABLE = "access    readable and writable"
             f"quorum    not reached: no vote for tid 6, the highest, as slot 0 has an error, {TWO_OF_THREE}",
             "slot 1    left out  votes for tid 5, behind tid 6 (L422-429)",
         ]),
-        ("--nmasters 1 slave:3", ["quorum    not reached: nobody votes, 1 needed (1 / 2 + 1), 0 masters present"]),
+        ("--nmasters 1 slave:3", ["quorum    not reached: no master votes, 1 needed (1 / 2 + 1), 0 masters present"]),
         ("--nmasters 3 --semantics repaired soft_slave:1 soft_slave:2/1", [
             "focus     slot 0: the best of the soft slaves (repair ranked_soft)",
         ]),
@@ -224,7 +224,7 @@ def test_the_focus_is_never_left_out_unless_it_is_from_before(
     explanation = explain(configuration, semantics)
     focus = explanation.verdict.focus
     if explanation.verdict.outcome == Outcome.OK and focus not in (None, FOREIGN):
-        assert explanation.parts[focus].counted or explanation.focus_why.startswith("left from before")
+        assert explanation.parts[focus].counted or explanation.focus_why.startswith("kept from before")
 
 
 @given(configurations(), ANY_SEMANTICS)

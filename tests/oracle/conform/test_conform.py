@@ -44,7 +44,7 @@ from tests.support.paths import PORTS, ROOT
 
 FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
-QUICK = ["--slots", "1", "--lives", "5", "--timeout", "30"]
+QUICK = ["--slots", "1", "--examples", "5", "--timeout", "30"]
 IMPATIENT = ["--timeout", "3"]
 """For those who say nothing. With the others patience costs nothing, and on a busy machine a start takes seconds."""
 
@@ -123,20 +123,20 @@ def test_what_is_undefined_in_the_original_may_be_anything() -> None:
 @pytest.mark.parametrize(
     ("how", "said"),
     [
-        ("exit", "ended: exit status 7"),
-        ("crash", "ended: killed by SIGSEGV"),
-        ("split", "says what is no message"),
-        ("garbled", r"says what is no message: '\x00\xff not a message'"),
-        ("wrong-number", "answers another question: run "),
-        ("earlier-number", "answers another question: run "),
-        ("one-less", "answers with what is no answer: 0 results for 1 questions"),
-        ("a-float", "answers with what is no answer: Expected `int | str | null`, got `float` - at `$.result[0].F`"),
+        ("exit", "exited: exit status 7"),
+        ("crash", "exited: killed by SIGSEGV"),
+        ("split", "sent a malformed message"),
+        ("garbled", r"sent a malformed message: '\x00\xff not a message'"),
+        ("wrong-number", "replied with the wrong run number: run "),
+        ("earlier-number", "replied with the wrong run number: run "),
+        ("one-less", "sent an invalid reply: 0 results for 1 cases"),
+        ("a-float", "sent an invalid reply: Expected `int | str | null`, got `float` - at `$.result[0].F`"),
         (
             "two-answers",
-            "answers with what is no answer: Expected exactly one of `result`, `call`, `skipped` and `error`",
+            "sent an invalid reply: Expected exactly one of `result`, `call`, `skipped` and `error`",
         ),
-        ("key-twice", "says a key twice: 'e' in '{"),
-        ("early", "answers before it is asked: '{"),
+        ("key-twice", "sent a duplicate key: 'e' in '{"),
+        ("early", "replied before the request: '{"),
     ],
 )
 def test_every_misbehaviour_has_a_verdict_of_its_own(how: str, said: str) -> None:
@@ -153,15 +153,15 @@ def test_every_misbehaviour_has_a_verdict_of_its_own(how: str, said: str) -> Non
 @pytest.mark.parametrize(
     ("how", "said"),
     [
-        ("silent", "does not answer: no line within 3 s"),
-        ("slow", "does not come to the end of an answer: no line"),
-        ("drips", "does not come to the end of an answer: no line"),
+        ("silent", "timed out: no line within 3 s"),
+        ("slow", "timed out in the middle of a reply: no line"),
+        ("drips", "timed out in the middle of a reply: no line"),
     ],
 )
 def test_who_says_nothing_is_not_waited_for(monkeypatch: pytest.MonkeyPatch, how: str, said: str) -> None:
     monkeypatch.setattr(examination, "RESTARTS", 1)  # each silence takes its seconds
     report = run_conformance([*FAKE, "repaired", "repaired", how, "210"], Plan(slots=1, lives=0, timeout=3))
-    assert (report.status, report.stopped) == (Status.DIFFER, "it has been started anew 1 times")
+    assert (report.status, report.stopped) == (Status.DIFFER, "the implementation was restarted 1 times")
     assert report.tally.counts[CaseResult.AGREES] > 200
     assert str(report.tally.first[0].reply).startswith(said)
 
@@ -169,16 +169,16 @@ def test_who_says_nothing_is_not_waited_for(monkeypatch: pytest.MonkeyPatch, how
 @pytest.mark.parametrize("twice", ['"protocol":1,"protocol":1', '"protocol":1,"\\u0070rotocol":1'])
 def test_an_introduction_with_a_key_twice_is_none(twice: str) -> None:
     who = f'{{"started":{{{twice},"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}}}'
-    with pytest.raises(ProtocolError, match="says a key twice: 'protocol' in"):
+    with pytest.raises(ProtocolError, match="sent a duplicate key: 'protocol' in"):
         Implementation([sys.executable, "-c", f"print({who!r}); input()"], 30)
 
 
 @pytest.mark.slow
 def test_an_implementation_that_always_fails_is_given_up_and_what_it_did_is_told() -> None:
     found = examined("repaired", "repaired", "exit", "0")
-    assert found["stopped"] == "it has been started anew 20 times"
+    assert found["stopped"] == "the implementation was restarted 20 times"
     assert (found["status"], found["misbehaved"], found["agrees"]) == (Status.DIFFER, 20, 0)
-    assert {it["detail"] for it in found["divergences"]} == {"ended: exit status 7"}
+    assert {it["detail"] for it in found["divergences"]} == {"exited: exit status 7"}
     assert {it["stable"] for it in found["divergences"]} == {None}
 
 
@@ -194,13 +194,13 @@ def test_after_a_breach_everything_is_asked_all_the_same() -> None:
 
 @pytest.mark.slow
 def test_a_breach_that_nobody_is_to_blame_for_alone_is_a_breach() -> None:
-    found = examined("repaired", "repaired", "dies-of-many", options=["--slots", "1", "--lives", "0"])
+    found = examined("repaired", "repaired", "dies-of-many", options=["--slots", "1", "--examples", "0"])
     assert (found["status"], found["stopped"]) == (Status.DIFFER, None)
     assert 0 < found["misbehaved"] < 12
     assert found["agrees"] == found["decisions"] - found["misbehaved"] > 200
     for it in found["divergences"]:
         assert re.fullmatch(
-            r"ended: exit status 7; in a run of 2\d\d questions, none of which does that alone", it["detail"]
+            r"exited: exit status 7; in a batch of 2\d\d cases, none of which fails alone", it["detail"]
         )
         assert it["stable"] is False
 
@@ -210,13 +210,13 @@ def test_a_reason_that_says_nothing_is_none() -> None:
     found = examined("repaired", "repaired", "empty-reason")
     assert found["status"] == Status.DIFFER
     assert found["skipped"] == 0
-    assert found["divergences"][0]["detail"].startswith("answers with what is no answer: Expected `str` matching")
+    assert found["divergences"][0]["detail"].startswith("sent an invalid reply: Expected `str` matching")
 
 
 def test_what_is_said_after_the_last_answer_is_noticed() -> None:
     found = examined("repaired", "repaired", "goes-on")
     assert found["status"] == Status.DIFFER
-    assert found["stopped"] == r"says what is no message: after its last answer: 'one more thing\n'"
+    assert found["stopped"] == r"sent a malformed message: after its last reply: 'one more thing\n'"
 
 
 def test_whoever_answers_what_it_never_reads_is_not_believed() -> None:
@@ -224,12 +224,12 @@ def test_whoever_answers_what_it_never_reads_is_not_believed() -> None:
     said = "\n".join([who, *(f'{{"run":{n},"skipped":"x"}}' for n in range(1, 100)), ""]).encode()
     # one write of less than PIPE_BUF bytes: whoever can read the introduction can read the rest
     port = f"import os, time; os.write(1, {said!r}); time.sleep(60)"
-    words = [str(PROGRAM), "conform", "--lives", "0", "--timeout", "20", "--json", "--", sys.executable, "-c", port]
+    words = [str(PROGRAM), "conform", "--examples", "0", "--timeout", "20", "--json", "--", sys.executable, "-c", port]
     finished = subprocess.run(words, capture_output=True, text=True, check=False, timeout=60)
     found = json.loads(finished.stdout)
     assert (finished.returncode, found["skipped"], found["agrees"]) == (Status.DIFFER, 0, 0)
     assert found["misbehaved"] > 10
-    assert found["divergences"][0]["detail"].startswith('answers before it is asked: \'{"run":1,"skipped"')
+    assert found["divergences"][0]["detail"].startswith('replied before the request: \'{"run":1,"skipped"')
 
 
 def test_the_numbers_of_runs_cannot_be_foretold() -> None:
@@ -251,14 +251,14 @@ def test_one_that_has_ended_is_told_from_one_that_is_silent_whoever_holds_its_pi
     port = "import os, sys, time; os.fork() or time.sleep(60); sys.exit(3)"
     words = [str(PROGRAM), "conform", "--timeout", "2", "--", sys.executable, "-c", port]
     finished = subprocess.run(words, capture_output=True, text=True, check=False, timeout=30)
-    assert finished.stderr.endswith("ended: exit status 3\n")
+    assert finished.stderr.endswith("exited: exit status 3\n")
 
 
 @pytest.mark.parametrize("option", ["--json", "--semantics=seed", "--seed=1", "--html=x"])
 def test_what_says_nothing_of_vectors_is_refused_beside_them(option: str) -> None:
     finished = conform("seed", options=["--vectors", ".", option])
     assert finished.returncode == Status.BAD_INPUT
-    assert "--vectors exclude each other" in finished.stderr
+    assert "does not apply to --vectors" in finished.stderr
 
 
 def test_where_the_original_asserts_failing_is_undefined_too() -> None:
@@ -280,7 +280,7 @@ def test_skipping_and_failing_are_counted_with_their_reasons(how: str, standing:
 
 @pytest.mark.slow
 def test_what_only_random_questions_find_is_shrunk() -> None:
-    found = examined("repaired", "repaired", "high-tids", options=["--seed", "3", "--lives", "300"])
+    found = examined("repaired", "repaired", "high-tids", options=["--seed", "3", "--examples", "300"])
     [divergence] = found["divergences"]
     assert divergence["fields"] == ["error"]
     assert len(divergence["question"]["s"]) == 3
@@ -381,7 +381,7 @@ def test_an_unstable_answer_is_called_so() -> None:
 @pytest.mark.parametrize(("after", "made_smaller"), [("50", True), ("1500", False)])
 def test_what_goes_wrong_only_after_many_other_questions_is_not_stable(after: str, made_smaller: bool) -> None:
     """Neither where making it smaller takes as many, nor where it does not: then it is kept as it was asked."""
-    found = examined("seed", "seed", "tires", after, options=["--lives", "0"])
+    found = examined("seed", "seed", "tires", after, options=["--examples", "0"])
     assert found["divergences"]
     assert not any(it["stable"] for it in found["divergences"])
     assert any(it["question"]["s"] == [] for it in found["divergences"]) == made_smaller
@@ -391,9 +391,9 @@ def test_what_goes_wrong_only_after_many_other_questions_is_not_stable(after: st
 @pytest.mark.parametrize(
     ("fake", "said"),
     [
-        (["seed", "seed", "version"], "speaks another version of the protocol: 2, expected 1"),
-        (["seed", "seed", "mute"], "does not answer: no line within 3 s"),
-        (["seed", "nonsense"], "introduces itself with semantics 'nonsense'"),
+        (["seed", "seed", "version"], "uses another protocol version: 2, expected 1"),
+        (["seed", "seed", "mute"], "timed out: no line within 3 s"),
+        (["seed", "nonsense"], "cannot be tested: semantics 'nonsense'"),
     ],
 )
 def test_who_does_not_introduce_himself_is_not_examined(fake: list[str], said: str) -> None:
@@ -418,13 +418,13 @@ def test_a_command_that_is_not_there_is_one_line() -> None:
 def test_one_that_does_not_stop_has_not_passed() -> None:
     found = examined("seed", "seed", "never-stops", options=IMPATIENT)
     assert found["status"] == Status.DIFFER
-    assert found["stopped"] == "does not answer: told to stop, it runs on after 3 s"
+    assert found["stopped"] == "timed out: still running 3 s after stop"
 
 
 def test_one_that_ends_badly_has_not_passed() -> None:
     found = examined("seed", "seed", "ends-badly")
     assert found["status"] == Status.DIFFER
-    assert found["stopped"] == "ended: told to stop: exit status 3"
+    assert found["stopped"] == "exited: after stop: exit status 3"
 
 
 def test_standard_error_passes_through() -> None:
@@ -436,7 +436,7 @@ def test_a_person_sees_the_slots_and_the_rules_and_can_do_it_again() -> None:
     finished = conform("repaired", "seed")
     text = finished.stdout
     assert "expected focus" in text
-    assert "that is the answer of the repaired decision" in text
+    assert "this matches the repaired decision" in text
     assert f"    $ {program()} resolve --semantics seed " in text
     *_, sentence, last = text.splitlines()
     assert " differed" in sentence
@@ -521,7 +521,7 @@ def test_the_page_shows_messages_that_are_some() -> None:
     page = (ROOT / "docs" / "reference" / "conform.md").read_text()
     schema = json.loads((ROOT / "docs" / "reference" / "conform.schema.json").read_text())
     shown = [line.strip() for line in page.splitlines() if line.startswith('    {"')]
-    assert len(shown) == 25
+    assert len(shown) == 29
     published = jsonschema.Draft202012Validator(schema)
     for line in shown:
         published.validate(json.loads(line))

@@ -16,7 +16,7 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.conform.divergence import read
 from tests.support.paths import PORTS
 
-CONFORM = ["conform", "--slots", "0", "--lives", "0"]
+CONFORM = ["conform", "--slots", "0", "--examples", "0"]
 PORT = ["--", sys.executable, "-S", str(PORTS / "faulty_port.py")]
 
 
@@ -48,7 +48,7 @@ def test_an_argument_that_is_not_utf8_is_stored_and_replayed():
     assert CliRunner().invoke(main, ["replay", str(path)]).exit_code == 1
 
 
-@pytest.mark.parametrize(("fault", "cause"), [("signal", "killed by"), ("floods", "it runs on")])
+@pytest.mark.parametrize(("fault", "cause"), [("signal", "killed by"), ("floods", "still running")])
 def test_a_signal_or_endless_output_is_a_failure(fault, cause):
     result = conform("--timeout", "2", *PORT, fault)
     assert result.exit_code == 1

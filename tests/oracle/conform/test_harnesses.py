@@ -135,12 +135,9 @@ def test_a_cluster_in_c_is_asked_what_it_declares_and_skips_what_it_does_not_do(
     report = run_conformance([program, "one-client"], QUICK._replace(lives=0))
     assert (report.status, report.introduction.capabilities) == (Status.AGREE, [])
     assert report.tally.counts.total() == len(smoke([]))
-    assert (
-        "this port does not do that: remove"
-        in run_conformance([program, "skips"], QUICK._replace(lives=0)).tally.reasons
-    )
+    assert "not supported: remove" in run_conformance([program, "skips"], QUICK._replace(lives=0)).tally.reasons
     who, decided = talked([program], '{"start":{}}', '{"run":1,"resolve":[]}', '{"stop":true}')
-    assert decided == {"run": 1, "skipped": "this harness knows scenarios alone"}
+    assert decided == {"run": 1, "skipped": "this port supports only scenarios"}
     assert who["started"]["language"] == "C"  # type: ignore[index]  # an object
 
 
@@ -168,8 +165,8 @@ def test_all_mistakes_of_the_port_in_c_are_tried() -> None:
 @pytest.mark.parametrize(
     ("how", "said"),
     [
-        ("crash", "ended: killed by SIGSEGV"),
-        ("garbled", "says what is no message: "),
+        ("crash", "exited: killed by SIGSEGV"),
+        ("garbled", "sent a malformed message: "),
     ],
 )
 def test_a_port_in_c_that_breaks_the_protocol_is_told_how(c_port: str, how: str, said: str) -> None:
@@ -183,7 +180,7 @@ def test_a_port_in_c_that_breaks_the_protocol_is_told_how(c_port: str, how: str,
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "said"),
-    [("silent", "does not answer: "), ("slow", "does not come to the end of an answer: ")],
+    [("silent", "timed out: "), ("slow", "timed out in the middle of a reply: ")],
 )
 def test_a_port_in_c_that_says_nothing_is_told_how(
     c_port: str, monkeypatch: pytest.MonkeyPatch, how: str, said: str
@@ -207,7 +204,7 @@ def test_a_port_in_c_that_speaks_another_version_is_not_examined(c_port: str) ->
         [PROGRAM, "conform", "--", c_port, "version"], capture_output=True, text=True, check=False
     )
     assert finished.returncode == Status.BAD_INPUT
-    assert finished.stderr.endswith("speaks another version of the protocol: 2, expected 1\n")
+    assert finished.stderr.endswith("uses another protocol version: 2, expected 1\n")
 
 
 def test_a_port_in_c_that_aborts_where_the_original_asserts_is_spared_that(c_port: str) -> None:
@@ -275,7 +272,7 @@ def test_the_last_of_equal_members_as_the_focus_is_found(
 @pytest.mark.parametrize("language", FILES)
 def test_the_command_writes_the_file_that_is_tested(language: str, tmp_path: Path) -> None:
     said = subprocess.run([PROGRAM, "harness", language], capture_output=True, text=True, check=True, cwd=tmp_path)
-    assert said.stdout == f"{FILES[language]}: its first lines tell how to use it\n"
+    assert said.stdout == f"wrote {FILES[language]}; its opening comment explains how to use it\n"
     assert (tmp_path / FILES[language]).read_text() == (DIRECTORY / FILES[language]).read_text()
 
 
@@ -296,7 +293,7 @@ def test_numbers_of_64_bits_and_what_is_unknown_pass_through_every_harness(c_por
     for command in ([c_port], perl_port, [*PYTHON_PORT, "seed"]):
         decided, skipped = talked(command, run, other, '{"stop":true}')
         assert decided == {"run": 2**53, "result": [{"o": "ok", "F": "foreign", "e": 0, "g": 0xFFFFC0FF | 0x2000}]}
-        assert skipped == {"run": 7, "skipped": "this harness knows resolve alone"}
+        assert skipped == {"run": 7, "skipped": "this port supports only resolve"}
 
 
 # ---- what is missing

@@ -159,7 +159,9 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
 def test_after_a_wrong_call_the_operation_may_come_to_its_end() -> None:
     report = examined("repaired", "repaired", "wrong-argument")
     assert list(report.tally.like) == [NOBODY]
-    assert any(it.endswith("that differ are neither the original's nor repaired ones") for it in lines(report, []))
+    assert any(
+        it.endswith("differing answers match neither the original nor the repaired code") for it in lines(report, [])
+    )
     assert not report.stopped  # as it would be if it had to be started anew each time
     assert report.tally.counts[CaseResult.DIFFERS] > 10
 
@@ -169,7 +171,7 @@ def test_one_that_lies_about_what_it_has_mended_is_found() -> None:
     assert report.status == Status.DIFFER
     assert report.tally.counts[CaseResult.DIFFERS] > 0
     assert dict(report.tally.like) == {"the original": report.tally.counts[CaseResult.DIFFERS]}
-    assert "    that is what the original would say" in list(drawn(first(report), report.semantics))
+    assert "    this matches the original" in list(drawn(first(report), report.semantics))
     [record, *_] = records(report, PORT, "conform ...")
     assert isinstance(record, OperationDivergence)
     assert record.like == ["the original"]
@@ -179,9 +181,9 @@ def test_one_that_lies_about_what_it_has_mended_is_found() -> None:
 @pytest.mark.parametrize(
     ("how", "said"),
     [
-        ("silent", "does not answer: no line within 2 s"),
-        ("decisions", "answers with what is no answer: decisions, expected how it ended"),
-        ("no-call", "answers with what is no answer: Invalid value 'chain_eat'"),
+        ("silent", "timed out: no line within 2 s"),
+        ("decisions", "sent an invalid reply: a list of decisions, expected the result of an operation"),
+        ("no-call", "sent an invalid reply: Invalid value 'chain_eat'"),
     ],
 )
 def test_what_breaks_the_protocol_is_told_from_what_differs(
@@ -284,7 +286,7 @@ def test_what_is_mended_is_inferred_from_operations() -> None:
     assert (report.status, report.described, report.unexplained) == (Status.AGREE, "-fresh_focus,-moved_parent", 0)
     assert report.untold == ()
     assert list(report.tally.campaigns)[1:3] == ["operations that tell repairs apart", "operations on good days"]
-    assert "its answers are those of -fresh_focus,-moved_parent" in list(lines(report, []))
+    assert "its answers match -fresh_focus,-moved_parent" in list(lines(report, []))
 
 
 @pytest.mark.slow
@@ -367,12 +369,12 @@ def test_the_operation_resolve_is_asked_as_the_decision_is() -> None:
 
 
 def test_the_command_line_draws_the_call(tmp_path: Path) -> None:
-    words = ["conform", "--programs", "3", "--lives", "0", "--", *PORT, "repaired", "repaired", "wrong-argument"]
+    words = ["conform", "--programs", "3", "--examples", "0", "--", *PORT, "repaired", "repaired", "wrong-argument"]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert finished.returncode == Status.DIFFER
     assert '    > calls[0]: {"f":"chain_lock"' in finished.stdout
     assert "    calls[0].how: expected 3, got 2" in finished.stdout
-    assert "    promised: C30: lock: references and locks the cluster" in finished.stdout
+    assert "    claim: C30: lock: references and locks the cluster" in finished.stdout
 
 
 @pytest.mark.parametrize(

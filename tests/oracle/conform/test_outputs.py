@@ -81,8 +81,8 @@ def test_what_is_skipped_is_skipped_with_its_reason(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_what_stopped_it_is_an_error(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "repaired", "repaired", "exit", "0")
-    assert [it.get("message") for it in suite.iter("error")] == ["it has been started anew 20 times"]
-    assert {it.get("message") for it in suite.iter("failure")} >= {"ended: exit status 7"}
+    assert [it.get("message") for it in suite.iter("error")] == ["the implementation was restarted 20 times"]
+    assert {it.get("message") for it in suite.iter("failure")} >= {"exited: exit status 7"}
 
 
 def test_whatever_an_implementation_says_is_xml_and_no_markup(tmp_path: Path) -> None:
@@ -126,18 +126,18 @@ def test_a_picture_has_a_column_for_each_node_and_shows_what_differs() -> None:
 
 
 def test_all_is_written_by_one_command(tmp_path: Path) -> None:
-    words = ["conform", "--slots", "1", "--lives", "0", "--junit", "j.xml", "--html", "p.html", "--", *FAKE, "seed"]
+    words = ["conform", "--slots", "1", "--examples", "0", "--junit", "j.xml", "--html", "p.html", "--", *FAKE, "seed"]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, check=False)
     assert finished.returncode == Status.AGREE
     assert {path.name for path in tmp_path.iterdir()} == {"j.xml", "p.html"}
 
 
 def test_a_page_that_cannot_be_written_is_one_line_and_loses_nothing(tmp_path: Path) -> None:
-    words = ["conform", "--slots", "0", "--lives", "0", "--html", "no/p.html", "--", *FAKE, "seed"]
+    words = ["conform", "--slots", "0", "--examples", "0", "--html", "no/p.html", "--", *FAKE, "seed"]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert finished.returncode == Status.BAD_INPUT
     assert " agreed" in finished.stdout
-    assert finished.stderr.endswith("hammer2-cluster: could not be written: no/p.html: No such file or directory\n")
+    assert finished.stderr.endswith("hammer2-cluster: cannot write no/p.html: No such file or directory\n")
 
 
 EIGHT = Configuration(

@@ -26,7 +26,7 @@ from tests.support.paths import PORTS, ROOT
 
 FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
-QUICK = ["--slots", "1", "--lives", "0", "--timeout", "30"]
+QUICK = ["--slots", "1", "--examples", "0", "--timeout", "30"]
 
 
 @pytest.fixture(autouse=True)
@@ -110,13 +110,13 @@ def test_what_broke_the_protocol_is_asked_again_too() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "then"),
-    [("exit", "was given up before it was asked this again"), ("tires", "went wrong only now and then")],
+    [("exit", "was never repeated"), ("tires", "failed intermittently")],
 )
 def test_what_may_go_wrong_only_now_and_then_is_not_called_fixed(how: str, then: str) -> None:
     files = run_conformance("seed", "seed", how, "50")
     found = replayed(files[0])
     assert (found["status"], found["open"]) == (Status.UNDECIDED, 1)
-    assert found["divergences"][0]["why"] == f"it {then}, and did not go wrong in 20 tries"
+    assert found["divergences"][0]["why"] == f"it {then}, and passed 20 tries"
 
 
 def test_what_goes_wrong_now_and_then_is_asked_until_it_does() -> None:
@@ -128,14 +128,14 @@ def test_what_goes_wrong_now_and_then_is_asked_until_it_does() -> None:
 def test_what_is_skipped_now_is_not_called_fixed() -> None:
     file, *_ = run_conformance("repaired", "seed")
     found = replayed(file, "seed", "seed", "skip-all")
-    assert (found["status"], found["divergences"][0]["why"]) == (Status.UNDECIDED, "it skips this: not written yet")
+    assert (found["status"], found["divergences"][0]["why"]) == (Status.UNDECIDED, "skipped: not written yet")
 
 
 @pytest.mark.parametrize(
     ("text", "said"),
     [
         ("", "is empty, expected at least one record"),
-        ("{}", "is no divergence: Object missing required field `part`"),
+        ("{}", "is not a divergence: Object missing required field `part`"),
     ],
 )
 def test_what_is_no_divergence_is_one_line(text: str, said: str) -> None:
@@ -150,13 +150,13 @@ def test_what_is_no_divergence_is_one_line(text: str, said: str) -> None:
 def test_semantics_that_do_not_exist_are_no_divergence() -> None:
     file, *_ = run_conformance("repaired", "seed")
     file.write_text(file.read_text().replace('"semantics": "seed",\n "impl', '"semantics": "mended",\n "impl'))
-    assert "is no divergence: semantics 'mended'" in called("replay", str(file)).stderr
+    assert "is not a divergence: semantics 'mended'" in called("replay", str(file)).stderr
 
 
 def test_a_directory_without_any_is_one_line() -> None:
     finished = called("replay", ".")
     assert finished.exit_code == Status.BAD_INPUT
-    assert finished.stderr == "hammer2-cluster: .: holds no divergence: expected files named *.divergence.json\n"
+    assert finished.stderr == "hammer2-cluster: .: contains no divergences: expected files named *.divergence.json\n"
 
 
 def test_a_directory_that_cannot_be_written_loses_nothing_of_the_report() -> None:
@@ -164,7 +164,7 @@ def test_a_directory_that_cannot_be_written_loses_nothing_of_the_report() -> Non
     finished = called("conform", *QUICK, "--save", "file/below", "--json", "--", *FAKE, "repaired", "seed")
     assert finished.exit_code == Status.BAD_INPUT
     assert len(json.loads(finished.stdout)["divergences"]) == 7
-    assert finished.stderr.splitlines()[-1].startswith("hammer2-cluster: could not be written: file")
+    assert finished.stderr.splitlines()[-1].startswith("hammer2-cluster: cannot write file")
 
 
 MASTER, ERRORED = Slot(True, PfsType.MASTER, 7, 0), Slot(True, PfsType.MASTER, 7, 1)
@@ -175,7 +175,7 @@ def test_the_sentence_that_an_answer_breaks_is_named() -> None:
     right = resolve(*configuration, REPAIRED)
     said = list(rules(configuration, REPAIRED, ["focus"], right._replace(focus=0)))
     assert said[0].startswith("why focus: slot 1, the first master without error")
-    assert "broken: No errored master is selected. (C35, L470-474)" in said
+    assert "violated: No errored master is selected. (C35, L470-474)" in said
     assert not broken(configuration, right, right)
 
 

@@ -155,10 +155,10 @@ def test_random_programs_find_it_too(how: str) -> None:
 @pytest.mark.parametrize(
     ("how", "said"),
     [
-        ("silent", "does not answer: no line within 2 s"),
-        ("dies", "ended: exit status 3"),
-        ("wrong-count", "answers with what is no answer: the status of 0 nodes, expected 1"),
-        ("wrong-ending", "answers with what is no answer: done, expected acknowledged or refused or unknown"),
+        ("silent", "timed out: no line within 2 s"),
+        ("dies", "exited: exit status 3"),
+        ("wrong-count", "sent an invalid reply: the status of 0 nodes, expected 1"),
+        ("wrong-ending", "sent an invalid reply: done, expected acknowledged or refused or unknown"),
     ],
 )
 def test_what_breaks_the_protocol_is_told_from_what_differs(how: str, said: str) -> None:
@@ -314,7 +314,8 @@ def test_of_several_doubtful_changes_some_may_be_seen_in_their_order() -> None:
         ((put("1"), get(None)), "a_hard_read_returns_everything_acknowledged"),
         ((put("1"), put("2"), get("1")), "a_hard_read_returns_everything_acknowledged"),
         ((put("1"), quietly(Crash(0)), get(None)), "every_majority_of_intact_media_yields_what_was_acknowledged"),
-        ((put("1"), (Remove("a"), StepResult("acknowledged")), get("1")), "a_hard_read_returns_everything_acknowledged"),
+        ((put("1"), (Remove("a"), StepResult("acknowledged")), get("1")),
+         "a_hard_read_returns_everything_acknowledged"),
         ((put("1"), get("2")), "a_mixture_of_versions_never_looks_synchronized"),
         ((quietly(Fail(0)), quietly(Fail(1)), put("1", "refused"), quietly(Reconnect(0)), get("1")), "C33"),
         ((quietly(Fail(0)), quietly(Fail(1)), put("1")), "C34"),
@@ -444,9 +445,9 @@ def test_a_step_that_is_not_answered_is_drawn_too() -> None:
     [divergence, *_] = records(examined("dies"), PORT, "conform ...")
     assert isinstance(divergence, ScenarioDivergence)
     assert picture(divergence, "").steps[-1].name == "put a 'a1'"
-    assert picture(divergence, "").what == "ended: exit status 3"
-    assert "another way" not in picture(structs.replace(divergence, stable=None), "").what
-    assert "another way" in picture(structs.replace(divergence, stable=False), "").what
+    assert picture(divergence, "").what == "exited: exit status 3"
+    assert "result changed" not in picture(structs.replace(divergence, stable=None), "").what
+    assert "result changed" in picture(structs.replace(divergence, stable=False), "").what
 
 
 def test_all_that_is_said_has_the_published_form() -> None:
@@ -506,14 +507,12 @@ def test_every_scenario_that_tells_has_its_own_story_and_ends_with_a_look() -> N
 
 
 def test_the_command_line_draws_nodes_as_columns_and_steps_as_rows(tmp_path: Path) -> None:
-    words = ["conform", "--lives", "0", "--", *PORT, "forgets"]
+    words = ["conform", "--examples", "0", "--", *PORT, "forgets"]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert finished.returncode == Exit.DIFFER
     assert "                  node 0        node 1        node 2\n" in finished.stdout
     assert "    > status      synchronized  synchronized  synchronized\n" in finished.stdout
-    assert (
-        "    expected node 2 not synchronized: it is away, and missed a change, got synchronized\n" in finished.stdout
-    )
+    assert "    expected node 2 not synchronized: it is down and missed a change, got synchronized\n" in finished.stdout
 
 
 def test_in_the_page_only_what_differs_is_red() -> None:
@@ -540,7 +539,7 @@ def test_a_picture_shows_who_is_there() -> None:
     program = Program(THREE, (Fail(0), Crash(1, "flush"), Reconnect(0), Get("a")))
     drawing = [*rows(program, (StepResult("done"), StepResult("done"), StepResult("done"), StepResult("read", "1")))]
     assert [row.cells for row in drawing] == [
-        ["away", "", ""], ["away", "leaving", ""], ["there", "leaving", ""], ["", "leaving", ""],
+        ["down", "", ""], ["down", "failing", ""], ["up", "failing", ""], ["", "failing", ""],
     ]  # fmt: skip
     assert [row.result for row in drawing] == ["", "", "", "'1'"]
 

@@ -50,7 +50,7 @@ def run(*words):
 
 
 def conform(*options, port=("./port",)):
-    result = run("conform", "--json", "--slots", "1", "--lives", "20", *options, "--", *port)
+    result = run("conform", "--json", "--slots", "1", "--examples", "20", *options, "--", *port)
     assert result.stderr == ""
     report = json.loads(result.stdout)
     assert report["status"] == result.exit_code

@@ -59,7 +59,9 @@ def small_history(seed):
 
 def cross_check(seed):
     history = small_history(seed)
-    operations, verdict = history.by_key().get("k0", []), check_history(history)
+    # Not History.by_key(), which is under test too.
+    operations = [it for it in history.operations if it.outcome != "fail" and (it.f, it.outcome) != ("read", "info")]
+    verdict = check_history(history)
     assert verdict.linearizable == bool(brute_force(operations)), seed
     if verdict.linearizable:
         plan = Plan(operations)

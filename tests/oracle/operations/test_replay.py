@@ -218,9 +218,9 @@ def test_a_record_outside_the_format_is_refused_with_its_path(
 @pytest.mark.parametrize(
     ("path", "value", "message"),
     [
-        (("world", "chains", 0, "parent"), 99, r"99 is not there, expected 0..5 - at `\$.world.chains\[0\].parent`"),
+        (("world", "chains", 0, "parent"), 99, r"99 does not exist, expected 0..5 - at `\$.world.chains\[0\].parent`"),
         (("world", "chains", 0, "data"), [[7, 0]], r"sum to 1024..1048576, got 7 - at `\$.world.chains\[0\].data`"),
-        (("steps", 0, "args", "cluster"), 77, r"77 is not there, expected 0..2 - at `\$.steps\[0\].args.cluster`"),
+        (("steps", 0, "args", "cluster"), 77, r"77 does not exist, expected 0..2 - at `\$.steps\[0\].args.cluster`"),
     ],
 )
 def test_a_record_that_contradicts_itself_is_refused_with_its_field(

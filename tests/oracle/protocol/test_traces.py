@@ -221,7 +221,7 @@ def test_too_many_states_are_undecided_and_it_is_said_how_far_it_came(
     result = check(tmp_path, trace, ProtocolTrace("fine", SMALL, BEGUN))
     assert result.exit_code == Status.UNDECIDED
     assert "mine: undecided at step 5: more than 10,000 states are possible; 5 events before it agreed" in result.stdout
-    assert "2 records: 1 agreed, 0 diverged, 1 not judged" in result.stdout
+    assert "2 records: 1 agreed, 0 diverged, 1 not checked" in result.stdout
     said = json.loads(check(tmp_path, trace, options=("--json",)).stdout)
     assert (said["skipped"], said["undecided"][0]["step"]) == (1, 5)
 
@@ -272,12 +272,12 @@ def test_ten_times_the_events_take_ten_times_the_time_and_no_more_memory() -> No
         (
             {"cluster": {"masters": 3, "without": ["luck"]}},
             None,
-            "expected in without names of ingredients, not 'luck'",
+            "expected names of protocol mechanisms in `without`, not 'luck'",
         ),
         (
             {"cluster": {"masters": 3, "views": [[0, 3]]}},
             None,
-            "expected in views a list of nodes below 3 for each client",
+            "expected `views` to list nodes below 3 for each client",
         ),
         ({"cluster": {"masters": 3, "free_epochs": True}}, None, "expected rank_tids with free_epochs"),
     ],
@@ -341,7 +341,7 @@ def test_an_open_trace_has_no_form_in_the_open_format() -> None:
         ('{"#meta": {"setup": {}}, "vars": [], "states": []}', "expected at least one state"),
         (
             '{"#meta": {"setup": {"masters": 3, "views": [7], "session_reads": true}}, "states": [{}]}',
-            "expected the protocol as it is, not with session_reads",
+            "expected the standard protocol, without the alternative session_reads",
         ),
     ],
 )

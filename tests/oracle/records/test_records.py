@@ -97,13 +97,13 @@ NO_RECORDS: dict[str, tuple[bytes, str | None, str]] = {
     "an unknown outcome": (changed(o="okay"), "o", 'got "okay"'),
     "a negative focus": (changed(F=-1), "F", ">= 0, got -1"),
     "a cluster error of 33 bits": (changed(e=-(2**31) - 1), "e", "got -2147483649"),
-    "an unknown key": (changed(x=1), "x", "is no field of the resolve vector"),
+    "an unknown key": (changed(x=1), "x", "is not a field of the resolve vector"),
     "a missing key": (json.dumps({key: GOOD[key] for key in GOOD if key != "g"}).encode(), "g", "is missing"),
-    "a key twice": (json.dumps(GOOD).encode().replace(b'"m": 2', b'"m": 2, "m": 2'), "m", "is there twice"),
+    "a key twice": (json.dumps(GOOD).encode().replace(b'"m": 2', b'"m": 2, "m": 2'), "m", "occurs twice"),
     "a key twice, once in disguise": (
         json.dumps(GOOD).encode().replace(b'"m": 2', rb'"m": 2, "\u006d": 2'),
         "m",
-        "is there twice",
+        "occurs twice",
     ),
     "no number": (json.dumps(GOOD).encode().replace(b'"m": 2', b'"m": NaN'), None, "is not JSON"),
     "half an object": (json.dumps(GOOD).encode()[:-5], None, "is not JSON: it ends too early"),
@@ -228,7 +228,7 @@ def test_a_line_of_two_gigabytes_takes_little_memory(tmp_path: Path) -> None:
     assert len(records) == 1
     assert (unreadable.line, unreadable.reason) == (
         2,
-        "the line is longer than 64 MiB; from here on the file is not judged",
+        "the line is longer than 64 MiB; the rest of the file was not checked",
     )
     assert peak < 2 * LINE_LIMIT
 
@@ -295,7 +295,7 @@ def test_no_key_anywhere_in_a_record_may_come_twice(tmp_path: Path, file: str) -
     records, unreadable = read(path)
     assert records == []
     assert len(unreadable) == 150
-    assert {place.reason for place in unreadable} == {"is there twice"}
+    assert {place.reason for place in unreadable} == {"occurs twice"}
 
 
 def test_quotation_marks_in_disguise_do_not_hide_a_key_that_comes_twice(tmp_path: Path) -> None:
@@ -306,7 +306,7 @@ def test_quotation_marks_in_disguise_do_not_hide_a_key_that_comes_twice(tmp_path
     path.write_bytes(disguised + re.sub(rb'("nmasters":\d+)', rb"\1,\1", disguised, count=1))
     records, (unreadable,) = read(path)
     assert len(records) == 1
-    assert (unreadable.line, unreadable.field, unreadable.reason) == (2, "nmasters", "is there twice")
+    assert (unreadable.line, unreadable.field, unreadable.reason) == (2, "nmasters", "occurs twice")
 
 
 def test_kinds_are_told_apart_line_by_line(tmp_path: Path) -> None:

@@ -116,7 +116,7 @@ def test_tids_that_are_renumbered_have_a_row_of_their_own_and_no_step_seems_to_l
 def test_what_two_sentences_break_by_the_same_steps_is_drawn_once_and_says_what_each_of_them_expected() -> None:
     printed = explored("protocol", "--without", "flush-before-ack", "--keep-going", "--depth", "5")
     assert printed.exit_code == 1
-    title = f"broken after 4 steps: {MEDIA}; {READ}"
+    title = f"violated after 4 steps: {MEDIA}; {READ}"
     assert printed.stdout.count("│ at first") == printed.stdout.count(title) == 1
     assert "expected: An acknowledged write survives as long as a majority" in printed.stdout
     assert "expected: Whatever a quorum would answer now has everything known" in printed.stdout

@@ -93,7 +93,7 @@ def test_the_command_writes_it_beside_the_vectors(tmp_path: Path, monkeypatch: p
     monkeypatch.setattr(strength_protocol, "mutants", protocol_mutants)
     monkeypatch.setattr(strength_operations, "mutants", list)
     said = CliRunner().invoke(
-        vectors, ["--out", str(tmp_path), "--strength", "--itf", "--least", "1"], standalone_mode=False
+        vectors, ["--out", str(tmp_path), "--mutation", "--itf", "--least", "1"], standalone_mode=False
     )
     assert said.return_value == Status.DIFFER  # nothing of the decisions is killed
     assert "strength.json: decisions: 0 of 1 mutants of the specification killed, 1 survive" in said.stdout
@@ -166,4 +166,4 @@ def test_most_mutants_of_the_operations_are_killed_by_their_traces(
 def test_help_does_not_load_what_it_does_not_need() -> None:
     program = Path(sys.executable).with_name("hammer2-cluster")
     said = subprocess.run([program, "vectors", "--help"], capture_output=True, text=True, check=True)
-    assert "--strength" in said.stdout
+    assert "--mutation" in said.stdout

@@ -294,7 +294,7 @@ def test_check_judges_a_whole_set_and_leaves_a_receipt(directory: Path, tmp_path
     (copy / FILES[4]).write_text("{}\n")
     done = called("check", "--vectors", copy, "--receipt", receipt)
     assert done.exit_code == Status.BAD_INPUT
-    assert "protocol-accept.jsonl is not the file that the manifest speaks of" in done.stderr
+    assert "protocol-accept.jsonl does not match the hash in the manifest; regenerate the vectors" in done.stderr
 
 
 def test_what_check_cannot_decide_of_a_set_is_skipped_with_that_reason(
@@ -323,7 +323,10 @@ def test_a_right_implementation_gets_a_receipt_that_agrees(directory: Path, tmp_
         counts = re.findall(r": ([\d,]+) right, 0 wrong(.*)", finished.stdout)
         assert len(counts) == len(FILES)
         skipped = [reason for _, reason in counts if reason]
-        for why in (f"it does not claim to do {part}", "a protocol trace cannot be asked: it is for who checks traces"):
+        for why in (
+            f"the implementation does not offer {part}",
+            "a protocol trace is for trace checkers, not for ports",
+        ):
             assert sum(reason.endswith(f"skipped: {why}") for reason in skipped) == 2
         assert len(skipped) == 4
         assert checked(tmp_path / "receipt.jsonl")["agreed"] == 1
@@ -339,12 +342,12 @@ def test_a_wrong_implementation_accepts_what_is_wrong_and_not_what_is_right(dire
     assert "executed.traces-accept.jsonl.wrong" in [it["field"] for it in found]
     finished = ran(directory, tmp_path, str(PORTS / "port.py"), "repaired")
     assert finished.exit_code == Status.DIFFER
-    assert finished.stderr.endswith("claims to be repaired, and is asked vectors of seed\n")
+    assert finished.stderr.endswith("claims to be repaired, but the vectors are for seed\n")
     assert not re.search("resolve-reject.jsonl: [0-9,]+ right, 0 wrong", finished.stdout)
     why = "undefined in the original, and done otherwise"
     assert re.search(f"^resolve-accept.jsonl: .* wrong, [0-9,]+ skipped: {why}$", finished.stdout, re.MULTILINE)
     assert re.search(r"^    resolve-accept.jsonl:\d+: .*error: recorded 0, got 3", finished.stdout, re.MULTILINE)
-    assert re.search(r"^    resolve-reject.jsonl:\d+: it agrees, and should not$", finished.stdout, re.MULTILINE)
+    assert re.search(r"^    resolve-reject.jsonl:\d+: accepted, but must be rejected$", finished.stdout, re.MULTILINE)
 
 
 def test_a_tid_that_is_taken_for_signed_is_told(directory: Path) -> None:
@@ -361,8 +364,8 @@ def test_a_tid_that_is_taken_for_signed_is_told(directory: Path) -> None:
 @pytest.mark.parametrize(
     ("how", "after", "breach"),
     [
-        ("exit", "300", "ended: exit status 7"),
-        ("ends-badly", "0", "ended: told to stop: exit status 3"),
+        ("exit", "300", "exited: exit status 7"),
+        ("ends-badly", "0", "exited: after stop: exit status 3"),
         ("fail-always", "0", "out of memory"),
     ],
 )
@@ -388,7 +391,9 @@ def test_files_that_are_not_the_manifests_are_not_asked(directory: Path, tmp_pat
     (copy / FILES[0]).write_text(text.replace('"e":0', '"e":1', 1))
     finished = ran(copy, tmp_path, str(PORTS / "port.py"), "seed")
     assert finished.exit_code == Status.BAD_INPUT
-    assert finished.stderr.endswith("resolve-accept.jsonl is not the file that the manifest speaks of\n")
+    assert finished.stderr.endswith(
+        "resolve-accept.jsonl does not match the hash in the manifest; regenerate the vectors\n"
+    )
     assert not (tmp_path / "receipt.jsonl").exists()
 
 
