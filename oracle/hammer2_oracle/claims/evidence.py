@@ -23,6 +23,8 @@ LAST: Final = paths.cache_home().absolute() / "evidence" if paths.INSTALLED else
 KEPT: Final = paths.DATA.relative_to(ROOT) / "evidence"
 DYNAMIC: Final = frozenset({"import_module", "walk_packages"})
 """Functions that load modules which no import statement names."""
+FACADE, API = "hammer2_cluster", "hammer2_cluster.api."
+"""The package loads its API on first use, so only modules that import names from the package depend on the API."""
 NOTICED: Final = re.compile(r" *(?:noticed|killed|detected) by ([^:]+): (.+)")
 """Matches the output line in which a step names the checks that killed a mutant."""
 
@@ -132,9 +134,15 @@ def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax
         if name not in modules:
             continue
         syntax = found[modules[name]] = syntax_of(modules[name].read_bytes())
-        waiting |= {dotted for dotted, _ in syntax.imports}
+        imported = {dotted for dotted, _ in syntax.imports}
+        if name == FACADE:
+            waiting |= {it for it in imported if not it.startswith(API)}
+            continue
+        if any(it == FACADE or (it.rpartition(".")[0] == FACADE and it not in modules) for it in imported):
+            imported |= {it for it in modules if it.startswith(API)}
+        waiting |= imported
         if syntax.names & DYNAMIC and name != "hammer2_cluster._compat":  # aliases are resolved above
-            prefixes = tuple(text for text in syntax.strings if text.startswith("hammer2_"))
+            prefixes = tuple(text.partition(":")[0] for text in syntax.strings if text.startswith("hammer2_"))
             loadable = {it for it in modules if it.startswith(prefixes)}
             if not loadable:
                 return None

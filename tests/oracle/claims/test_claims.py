@@ -258,7 +258,7 @@ def test_a_claim_is_shown_with_all_that_checks_it() -> None:
     assert shown.exit_code == Status.UNDECIDED
     lines = shown.stdout.splitlines()
     assert lines[0] == (
-        "C36 (lines 477-482, 498-502): A master is preferred over a slave as focus, in whatever order they stand."
+        "C36 (lines 477-482, 498-502): A master is preferred over a slave as focus, whatever their slot order."
     )
     assert "proved for all inputs: a_slave_is_the_focus_only_where_no_master_will_do" in lines
     assert "  properties: not run" in lines

@@ -61,4 +61,13 @@ def test_modules_that_are_loaded_by_name_are_inputs():
     inputs = evidence.files_of(("hammer2-cluster", "check", "data/golden/traces-public.jsonl.xz"))
     assert ROOT / "impl/hammer2_cluster/operations/topology.py" in inputs
     assert ROOT / "data/golden/traces-public.jsonl.xz" in inputs
+    assert ROOT / "oracle/hammer2_oracle/vote/kind.py" in inputs
     assert ROOT / "tests/conftest.py" not in inputs
+
+
+@pytest.mark.parametrize("statement", ["import hammer2_cluster", "from hammer2_cluster import create"])
+def test_the_lazy_api_is_an_input_only_of_its_users(copy, statement):
+    api = copy / "impl/hammer2_cluster/api/opening.py"
+    assert api not in evidence.files_of(MATRIX)
+    edit(copy / "proofs/hammer2_proofs/decision/stored_matrix.py", "\nimport ", f"\n{statement}\nimport ")
+    assert api in evidence.files_of(MATRIX)

@@ -372,7 +372,7 @@ def test_a_tid_that_is_taken_for_signed_is_told(directory: Path) -> None:
 def test_what_breaks_the_protocol_is_in_the_receipt(
     directory: Path, tmp_path: Path, how: str, after: str, breach: str
 ) -> None:
-    fake = str(PORTS.with_name("fake_implementation.py"))
+    fake = str(PORTS / "fake_implementation.py")
     finished = ran(directory, tmp_path, fake, "seed", "seed", how, after)
     assert finished.exit_code == Status.DIFFER
     receipt = msgspec.json.decode((tmp_path / "receipt.jsonl").read_bytes(), type=Receipt)
