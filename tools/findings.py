@@ -48,7 +48,7 @@ same in a terminal. `make regenerate` writes these pages. Current HAMMER2 has [i
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
 The [glossary](../../glossary.md) explains HAMMER2's terms. The last two columns give the size of the counterexample,
-and the time that `findings --again` takes to find it.
+and the time that `findings --reproduce` takes to find it.
 
 | finding | defect | claims | steps or slots | CPU-seconds |
 | --- | --- | --- | --- | --- |"""
@@ -130,7 +130,7 @@ def effort(number: str, how: str, *search: str) -> Iterator[str]:
     yield "\n## Reproduce\n"
     shows = " The second command runs the search directly." if search else ""
     yield from [*wrapped(f"{how} That takes {kept['cpu_seconds']:.1f} CPU-seconds ({kept['seen']}).{shows}"), ""]
-    yield from block([f"$ {NAME} findings {number} --again", *(f"$ {command}" for command in search)])
+    yield from block([f"$ {NAME} findings {number} --reproduce", *(f"$ {command}" for command in search)])
 
 
 # ---------------------------------------------------------------- which properties need a repair
@@ -334,7 +334,7 @@ def overview() -> str:
 
 def measured(number: str) -> dict[str, Any]:
     """Run the command on a finding's page, and return its result and CPU time."""
-    command = [str(Path(sys.executable).with_name(NAME)), "findings", number, "--again", "--json"]
+    command = [str(Path(sys.executable).with_name(NAME)), "findings", number, "--reproduce", "--json"]
     before = getrusage(RUSAGE_CHILDREN)
     found: dict[str, Any] = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)["again"]
     after = getrusage(RUSAGE_CHILDREN)

@@ -31,7 +31,7 @@ def test_every_page_has_all_parts() -> None:
         assert "Repair" in found, number
         assert ("Affected properties" in found) == (not number.startswith("V")), "a V is such a property"
         assert found[-1] == "Reproduce", number
-        assert f"$ hammer2-cluster findings {number} --again\n" in text
+        assert f"$ hammer2-cluster findings {number} --reproduce\n" in text
 
 
 def test_every_invariant_that_the_original_breaks_is_told_in_words() -> None:
@@ -92,7 +92,7 @@ def test_another_example_than_the_stored_one_is_not_passed_over(monkeypatch: pyt
     other = stored[0]._replace(example=stored[-1].example)
     assert other != stored[0]
     monkeypatch.setattr(findings_report, "broken_without", lambda *_: [other])
-    with pytest.raises(click.ClickException, match="is another one"):
+    with pytest.raises(click.ClickException, match="differs from the stored one"):
         find_again("F05")
 
 
