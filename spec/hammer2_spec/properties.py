@@ -232,7 +232,7 @@ def hard_access_needs_a_majority_of_sound_masters_at_one_tid(configuration: Conf
 
 
 def a_plain_majority(configuration: Configuration, verdict: Verdict) -> bool:
-    """A view through masters and slaves, in which a majority of masters agrees."""
+    """The view has only masters and slaves as candidates for the focus, and a majority of masters agrees."""
     return plain(configuration) and a_majority_agrees(configuration)
 
 
@@ -452,7 +452,7 @@ def writing_hard_is_for_a_sound_master_or_super_root(configuration: Configuratio
 
 @claim("C33", lines="344-345, 543-551")
 def where_there_is_no_focus_the_error_says_so(configuration: Configuration, verdict: Verdict) -> bool:
-    """Where no member may be believed, the error is INCOMPLETE."""
+    """If no member can be trusted, the error is INCOMPLETE."""
     return verdict.focus is not None or verdict.error == Error.INCOMPLETE
 
 
@@ -494,7 +494,7 @@ def two_views_that_may_both_write_share_a_sound_master(
 
 
 def the_same_moment(first: Configuration, verdict: Verdict, other: Configuration, case: int) -> Configuration:
-    """The same PFS at the same moment: other members present, with the tids and errors that they have."""
+    """Return another view of the PFS at the same moment: other members are present, with unchanged tids and errors."""
     return Configuration(
         tuple(
             Slot(there.present, here.type, here.tid, here.error)
@@ -507,7 +507,7 @@ def the_same_moment(first: Configuration, verdict: Verdict, other: Configuration
 
 
 def hard_focus(configuration: Configuration, verdict: Verdict) -> set[int]:
-    """The focus, where it is a master or a slave."""
+    """Return the focus if it is a master or a slave."""
     return {
         i for i in having(configuration, PfsType.MASTER) | having(configuration, PfsType.SLAVE) if verdict.focus == i
     }
@@ -524,7 +524,7 @@ def two_views_of_one_moment_focus_one_tid(
 
 
 def with_a_member_added(first: Configuration, other: Configuration, case: int, pfs_type: int) -> Configuration:
-    """Slot ``case`` gets a member of this type, with the other configuration's tid and error."""
+    """Fill slot ``case`` with a member of this type, which has the other configuration's tid and error."""
     return Configuration(
         tuple(
             Slot(True, pfs_type, other.slots[i].tid, other.slots[i].error) if i == case else first.slots[i]
@@ -537,17 +537,17 @@ def with_a_member_added(first: Configuration, other: Configuration, case: int, p
 
 
 def with_a_master_added(first: Configuration, verdict: Verdict, other: Configuration, case: int) -> Configuration:
-    """Slot ``case`` gets a master."""
+    """Fill slot ``case`` with a master."""
     return with_a_member_added(first, other, case, PfsType.MASTER)
 
 
 def with_a_slave_added(first: Configuration, verdict: Verdict, other: Configuration, case: int) -> Configuration:
-    """Slot ``case`` gets a slave."""
+    """Fill slot ``case`` with a slave."""
     return with_a_member_added(first, other, case, PfsType.SLAVE)
 
 
 def a_member_came(first: Configuration, verdict: Verdict, second: Configuration, then: Verdict) -> bool:
-    """A slot that was empty is taken, and there are at most pfs_nmasters masters all the same."""
+    """An empty slot is filled, and there are still at most pfs_nmasters masters."""
     return (
         verdict.outcome == Outcome.OK
         and no_more_masters_than_promised(second)
@@ -557,7 +557,7 @@ def a_member_came(first: Configuration, verdict: Verdict, second: Configuration,
 
 
 def nothing_is_taken_away(verdict: Verdict, then: Verdict) -> bool:
-    """What could be done can still be done."""
+    """Return whether the second verdict grants all the access that the first does."""
     return then.outcome == Outcome.OK and access_of(verdict) & ~access_of(then) == 0
 
 
@@ -567,7 +567,7 @@ def nothing_is_taken_away(verdict: Verdict, then: Verdict) -> bool:
 def an_added_master_takes_nothing_away(
     first: Configuration, verdict: Verdict, second: Configuration, then: Verdict
 ) -> bool:
-    """A master that joins a view, whatever its tid and even if it is broken, takes away nothing that could be done."""
+    """A master that joins a view never reduces its access, whatever its tid or error."""
     return nothing_is_taken_away(verdict, then)
 
 
@@ -575,12 +575,12 @@ def an_added_master_takes_nothing_away(
 def an_added_slave_takes_nothing_away(
     first: Configuration, verdict: Verdict, second: Configuration, then: Verdict
 ) -> bool:
-    """A slave that joins a view, whatever its tid and even if it is broken, takes away nothing that could be done."""
+    """A slave that joins a view never reduces its access, whatever its tid or error."""
     return nothing_is_taken_away(verdict, then)
 
 
 def exchanged(i: int, case: int, count: int) -> int:
-    """Where slot i goes when slots ``case`` and ``case + 1`` change places."""
+    """Return the new index of slot i after slots ``case`` and ``case + 1`` are swapped."""
     if case + 1 >= count:
         return i
     if i == case:
@@ -591,7 +591,7 @@ def exchanged(i: int, case: int, count: int) -> int:
 
 
 def with_neighbours_exchanged(first: Configuration, verdict: Verdict, other: Configuration, case: int) -> Configuration:
-    """Slots ``case`` and ``case + 1`` change places, and the prior focus goes with them."""
+    """Swap slots ``case`` and ``case + 1``, and move the previous focus with them."""
     count = len(first.slots)
     prior = first.prior
     if prior is not None:
@@ -607,7 +607,7 @@ def any_two(first: Configuration, verdict: Verdict, second: Configuration, then:
 
 
 def focused(configuration: Configuration, verdict: Verdict) -> Slot:
-    """The member in focus; ABSENT for none and for a chain that is no member."""
+    """Return the focused member, or ABSENT if there is none or it is foreign."""
     if verdict.focus is None or verdict.focus < 0:
         return ABSENT
     slot = configuration.slots[verdict.focus]
@@ -625,9 +625,9 @@ def focused(configuration: Configuration, verdict: Verdict) -> Slot:
 def the_order_of_slots_decides_only_between_equals(
     first: Configuration, verdict: Verdict, second: Configuration, then: Verdict
 ) -> bool:
-    """Two neighbours that change places change at most which of several equal members is the focus.
+    """Swapping two neighbours changes at most which of several equal members is the focus.
 
-    Every other order is reached by such exchanges, so that it changes no more than that either.
+    Such swaps generate every order, so the same holds for any reordering.
     """
     return (
         verdict.outcome == then.outcome
@@ -638,12 +638,12 @@ def the_order_of_slots_decides_only_between_equals(
 
 
 def with_another_past(first: Configuration, verdict: Verdict, other: Configuration, case: int) -> Configuration:
-    """The same members, but another focus and other flags from before."""
+    """Return the same members with another previous focus and other previous flags."""
     return Configuration(first.slots, first.pfs_nmasters, other.prior, other.flags)
 
 
 def a_past_of_these_members(first: Configuration, verdict: Verdict, second: Configuration, then: Verdict) -> bool:
-    """A focus from before is a member that is present, or foreign."""
+    """The previous focus is a present member, or foreign."""
     return (
         second.prior is None
         or second.prior < 0
@@ -653,7 +653,7 @@ def a_past_of_these_members(first: Configuration, verdict: Verdict, second: Conf
 
 @pair_claim("C42", lines="379-554", second=with_another_past, given=a_past_of_these_members)
 def the_past_plays_no_part(first: Configuration, verdict: Verdict, second: Configuration, then: Verdict) -> bool:
-    """Resolve is a function of the members: neither the focus nor the six flags from before decide anything."""
+    """Resolve is a function of the members: the previous focus and the six previous flags have no effect."""
     return (
         verdict.outcome == then.outcome
         and verdict.focus == then.focus

@@ -158,14 +158,14 @@ class Setup(NamedTuple):
         faults: how many faults, or UNLIMITED.
         fault_epochs: how many different epochs faults may bring about.
         losses: how many times a master's media may be lost.
-        endless: clients go on writing for ever, without new content.
+        endless: clients go on writing forever, without new content.
         reader: a reader collects its answers one by one.
         rank_tids: states whose tids are in the same order count as one.
         partitions: links between clients and nodes may be cut, and heal.
         free_epochs: a client may choose any epoch higher than those it sees, not just the next.
         late_finish: a pass goes on when its session has ended, and may end after it.
         space: nodes may run out of space, and free some.
-        stay_away: a disconnected node may stay away for ever.
+        stay_away: a disconnected node may stay away forever.
         history: remember that there was no quorum at some time.
         faithful_clients: no session ends without need.
         steady_nodes: no node goes away, or crashes.
