@@ -1,11 +1,8 @@
-"""The explorer beside SPIN, rumur and TLC, on the calibration model: 3 masters, 1 slave, tids up to 5.
+"""Compare the explorer with SPIN, rumur and TLC on the calibration model: 3 masters, 1 slave, tids up to 5.
 
-Counts must agree exactly before any figure counts. CPU-seconds are those of the whole process; compilation, theirs and
-ours, is done before. The others do not check the invariant; the explorer does, and keeps what traces need.
-
-TLC runs if $TLA2TOOLS names the archive tla2tools.jar, and takes some minutes:
-
-    TLA2TOOLS=tla2tools.jar .venv/bin/python -m bench exploration
+A figure is reported only if the counts agree exactly. CPU time is that of the whole process, without compilation. Only
+the explorer checks the invariant and keeps parents for traces. TLC runs if $TLA2TOOLS names tla2tools.jar, and takes
+some minutes.
 """
 
 import json
@@ -37,7 +34,7 @@ EXPLORE = (Path(sys.executable).with_name("hammer2-cluster"), "explore", "calibr
 
 
 class Run(NamedTuple):
-    """One process: what it printed, its CPU-seconds, wall-clock seconds and peak memory in MiB."""
+    """The output, CPU time, wall time and peak memory in MiB of one process."""
 
     output: str
     cpu_seconds: float
@@ -51,11 +48,11 @@ class Run(NamedTuple):
 
 
 class CountsDiffer(Exception):
-    """A model checker counted otherwise: its time means nothing."""
+    """Raised when a model checker reports other counts, which invalidates its time."""
 
 
 def run(command: Sequence[str | os.PathLike[str]], directory: Path) -> Run:
-    """Run a command and measure it alone, not what ran before it."""
+    """Run and measure a command, from a fresh parent so that earlier children do not count."""
     program = (
         "import json,os,resource,subprocess,sys,time\n"
         "t=time.monotonic()\n"
@@ -74,11 +71,7 @@ def run(command: Sequence[str | os.PathLike[str]], directory: Path) -> Run:
 
 
 def demand(name: str, counted: tuple[int, int], expected: tuple[int, int]) -> None:
-    """The counts of a model checker must be these.
-
-    Raises:
-        CountsDiffer: they are others.
-    """
+    """Raise CountsDiffer unless a model checker's counts are as expected."""
     if counted != expected:
         raise CountsDiffer(f"{name} counts {counted[0]:,} states and {counted[1]:,} transitions, not {expected}")
 
@@ -113,10 +106,10 @@ def rumur(directory: Path) -> Run:
 
 def tlc(directory: Path, jar: Path) -> Run:
     """Run TLC's search on one core; it counts the initial state as a transition."""
-    for name in ("quorum.tla", "quorum.cfg"):  # TLC looks for its bounds where it runs, whatever path it is given
+    for name in ("quorum.tla", "quorum.cfg"):  # TLC reads its configuration from its working directory
         shutil.copy(PEERS / name, directory)
     options = ("-workers", "1", "-deadlock", "-metadir", directory / "tlc", "-config", "quorum.cfg")
-    # One thread for the work and for the garbage: states per CPU-second are what is compared.
+    # A serial garbage collector, because states per CPU-second are compared.
     done = run(["java", "-XX:+UseSerialGC", "-cp", jar.resolve(), "tlc2.TLC", *options, "quorum.tla"], directory)
     found = re.search(r"^(\d+) states generated, (\d+) distinct states found", done.output, re.MULTILINE)
     demand("TLC", (int(found[2]), int(found[1])) if found else (-1, -1), (STATES, TRANSITIONS + 1))
@@ -124,7 +117,7 @@ def tlc(directory: Path, jar: Path) -> Run:
 
 
 def ours(*options: str, expected: tuple[int, int] = (STATES, TRANSITIONS)) -> Run:
-    """The explorer, its kernels compiled already."""
+    """Run the explorer with its kernels already compiled."""
     run([*EXPLORE, *options], ROOT)
     done = run([*EXPLORE, *options], ROOT)
     result = json.loads(done.output)
@@ -133,7 +126,7 @@ def ours(*options: str, expected: tuple[int, int] = (STATES, TRANSITIONS)) -> Ru
 
 
 def figures() -> list[Figure]:
-    """Measure; what is not installed is left out, and said."""
+    """Measure all figures, and name the peers that are not installed."""
     own = ours()
     small = run([*EXPLORE, "--masters", "2", "--slaves", "1", "--tids", "1"], ROOT)
     small = run([*EXPLORE, "--masters", "2", "--slaves", "1", "--tids", "1"], ROOT)
@@ -168,7 +161,7 @@ def scaling(own: Run) -> Iterator[Figure]:
 
 
 def installed(*programs: str) -> bool:
-    """Whether all of these are there; if not, say so and how to get them."""
+    """Return whether all programs are installed, and say how to get the missing ones."""
     missing = [program for program in programs if not shutil.which(program)]
     if missing:
         print(f"not compared with {programs[0]}: apt-get install {' '.join(missing)}", file=sys.stderr)
@@ -176,7 +169,7 @@ def installed(*programs: str) -> bool:
 
 
 def beside_spin(own: Run, directory: Path) -> Iterator[Figure]:
-    """How many times faster than SPIN, and how much smaller."""
+    """Compare speed and memory with SPIN."""
     if installed("spin", "gcc"):
         depth_first, breadth_first = spin(directory, "dfs"), spin(directory, "bfs", "-DBFS")
         memory = own.mebibytes / breadth_first.mebibytes
@@ -186,13 +179,13 @@ def beside_spin(own: Run, directory: Path) -> Iterator[Figure]:
 
 
 def beside_rumur(own: Run, directory: Path) -> Iterator[Figure]:
-    """How many times faster than rumur."""
+    """Compare speed with rumur."""
     if installed("rumur", "gcc"):
         yield Figure("explore beside rumur, rate", own.rate / rumur(directory).rate, "times", at_least=10)
 
 
 def beside_tlc(own: Run, directory: Path) -> Iterator[Figure]:
-    """How many times faster than TLC, if $TLA2TOOLS says where it is."""
+    """Compare speed with TLC, if $TLA2TOOLS is set."""
     jar = os.environ.get("TLA2TOOLS")
     if not jar:
         print(f"not compared with TLC: {TLC_WANTED}", file=sys.stderr)

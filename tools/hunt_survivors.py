@@ -1,11 +1,9 @@
-"""Plants again, one at a time, each mutant that the tests did not notice once, and hunts for it in the running code.
+"""Inject each mutant that survived the tests, one at a time, and search for it in the running code.
 
-    python tools/hunt_survivors.py [FUNCTION]... [--seconds N] [--days N] [--seed S]
-
-`mutate_store.py --keep` adds them to data/survivors.json. Small bounds are explored first, then runs are drawn at
-random, then Hypothesis looks for a bad day; code that loops is found, too. One that cannot show has a reason there,
-which is no proof; one whose text has changed is gone, and to be taken from the list. The exit status is 1 for such a
-one, if one is neither found nor explained, and if one is found though it was explained.
+`mutate_store.py --keep` adds survivors to data/survivors.json. The search explores small scenarios, then random walks,
+then runs of the state machine; an endless loop counts as found. An equivalent mutant has a reason in the file, which is
+an argument and not a proof. The exit status is 1 if a mutant is neither found nor explained, is found despite its
+reason, or no longer matches the source.
 """
 
 import importlib
@@ -29,41 +27,41 @@ from hammer2_proofs.operations.probes import replace
 from hammer2_proofs.schedules.scenarios import EVERY, SHORT, STANDARD
 from hammer2_proofs.schedules.search import search
 from hammer2_proofs.schedules.walks import drawn_for, walk
+from hammer2_proofs.stateful.machine import ClusterMachine
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.isolation import apart
 from hammer2_proofs.support.options import seed_option
 
-ROOT: Final = Path(__file__).parents[1]
 SCENARIOS: Final = (*STANDARD, *SHORT, EVERY["a-record-fails"])
 STEPS: Final = 60
-"""Of a day."""
+"""Steps per run of the state machine."""
 MOST_SECONDS: Final = 3600
-"""CPU time for one survivor, should it never end."""
+"""The limit of CPU time per mutant."""
 LOOP_SECONDS = 20.0
-"""CPU time between two steps of a run, or for a day, which takes less than a second."""
+"""CPU time for one step of a schedule, or one run of the state machine, after which the code is taken to loop."""
 
 
 def still_going(*_: object) -> None:
-    """Put off the moment at which a hunt takes the code to be in a loop. Outside of a hunt it does nothing."""
+    """Restart the timer that detects endless loops, if it is running."""
     restart_cpu_limit()
 
 
 class Hunt(NamedTuple):
-    """What came of it."""
+    """The result of the search for one mutant."""
 
     by: str
-    """What has found it, or nothing."""
+    """The method that found it; empty if none did."""
     what: str
     schedules: int
-    """Runs and days, of all that was tried."""
+    """Runs of all methods."""
     seconds: float
     """CPU time."""
 
 
 def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
-    """Let this process run with a mutant, until something breaks.
+    """Inject a mutant into this process, and search until a check fails.
 
-    seconds: CPU time for each scenario, and for the walks. first: the first seed.
+    ``seconds`` is the CPU time for each scenario and for the walks. ``first`` is the first seed.
     """
     replace(importlib.import_module(mutant.module), vars(load(mutant)), outermost(mutant.function))
     began, schedules = time.process_time(), 0
@@ -81,7 +79,7 @@ def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
 
 
 def attempts(seconds: float, days: int, first: int) -> Iterator[tuple[str, str, int]]:
-    """Each with what breaks, or nothing, and how many schedules that took."""
+    """Yield each method's name, its failure or the empty string, and its number of runs."""
     for scenario in SCENARIOS:
         found = search(scenario, seconds=seconds, note=still_going)
         wrong = found.counterexample
@@ -91,7 +89,7 @@ def attempts(seconds: float, days: int, first: int) -> Iterator[tuple[str, str, 
 
 
 def bad_walk(seconds: float, first: int) -> tuple[str, int]:
-    """What a random run breaks, or nothing, and how many there were."""
+    """Return the first failure of random walks or the empty string, and the number of walks."""
     count = 0
     for scenario, turns in drawn_for(seconds, first):
         count += 1
@@ -101,29 +99,27 @@ def bad_walk(seconds: float, first: int) -> tuple[str, int]:
 
 
 def bad_day(days: int, first: int) -> tuple[str, int]:
-    """What goes wrong on one of so many random days, or nothing, and how many there were."""
-    sys.path.append(str(ROOT))
+    """Return the first failure of the state machine or the empty string, and the number of runs."""
     begun = 0
 
-    def day() -> Any:  # noqa: ANN401 - a machine of the tests
+    def day() -> ClusterMachine:
         nonlocal begun
         begun += 1
         still_going()
-        return machine()
+        return ClusterMachine()
 
-    machine = importlib.import_module("tests.stateful.test_cluster_machine").Days
     limits = settings(
         max_examples=days,
         stateful_step_count=STEPS,
         phases=[Phase.generate],
         database=None,
         deadline=None,
-        suppress_health_check=[*HealthCheck],  # a day that takes long to draw is no bad day
+        suppress_health_check=[*HealthCheck],  # slow generation is no failure
     )
     seeded: Any = seed(first)(day)
     try:
         run_state_machine_as_test(seeded, settings=limits)
-    except Exception as error:  # noqa: BLE001 - whatever a wrong version raises
+    except Exception as error:  # noqa: BLE001 - a mutant may raise anything
         return f"{type(error).__name__}: {error}".splitlines()[0], begun
     return "", begun
 
@@ -135,7 +131,7 @@ def bad_day(days: int, first: int) -> tuple[str, int]:
 @seed_option(0, "first")
 @click.option("--file", type=click.Path(path_type=Path), default=KEPT, help="Where the survivors are.")
 def main(functions: Sequence[str], seconds: float, days: int, first: int, file: Path) -> None:
-    """Hunt for all, or for those in some functions."""
+    """Search for all survivors, or for those in the named functions."""
     survivors = {place: reason for place, reason in kept(file).items() if not functions or place.function in functions}
     mutants, verdicts = made_again(survivors), Counter[str]()
 
@@ -157,7 +153,7 @@ def main(functions: Sequence[str], seconds: float, days: int, first: int, file: 
 
 
 def verdict_on(found: Hunt, reason: str) -> str:
-    """found, explained, open: neither of them, or refuted: both."""
+    """Return "found", "explained", "open" (neither) or "refuted" (both)."""
     if found.by:
         return "refuted" if reason else "found"
     return "explained" if reason else "open"

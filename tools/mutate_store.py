@@ -1,14 +1,12 @@
-"""Mechanical mutants of the store and the devices, and which of them the store's tests notice.
+"""Mutation testing of the store and the devices against their tests.
 
 Usage: mutate_store.py [--sample N] [--seed N] [--nearest] [--keep] [--of PART | MODULE...]
 
-With --of failures: of what handles failures and resynchronizes, and the tests of that; --of front-end: likewise.
+--of failures selects failure handling and resync with their tests; --of front-end selects the runners.
 
-Each mutant runs in a process of its own, which takes it for the original and runs the tests until the first one fails,
-the quickest first: how long each takes is measured without any mutant.
-Each is listed with its place, what was done to it, and the test that noticed it, or that none did; one whose tests do
-not end in time counts as noticed.
-The exit status is 1 if too few are noticed, 2 if the tests fail without any mutant, 3 if it was stopped.
+Each mutant is imported in a process of its own, which runs the tests, fastest first, until one fails. The report lists
+its location, its change and the test that killed it. A timeout counts as a kill. The exit status is 1 if the score is
+too low, 2 if the tests fail without a mutant, and 3 if the run was stopped.
 """
 # ruff: noqa: S311 - the sample is seeded, not secret
 
@@ -43,7 +41,7 @@ NEAREST = {
     "parts": ("cluster/store/test_parts.py", "cluster/store/test_media_layout.py"),
     "chains": ("cluster/core/test_chain_layer.py", "stateful/test_stored_beside_model.py"),
     "failures": (
-        "stateful/test_cluster_machine.py",
+        "proofs/stateful/test_random_runs.py",
         "cluster/replication/test_tree_diff.py",
         "cluster/replication/test_failures.py",
         "cluster/store/test_write_digest.py",
@@ -79,7 +77,7 @@ NEAREST = {
         "cluster/filesystem/test_crash.py",
     ),
 }
-"""Which tests look at what, the quick ones first."""
+"""The tests of each part, fastest first."""
 PARTS = ("block_table", "blockref", "check_codes", "freemap", "inode_data", "layout", "locks", "volume_header")
 FILES = ("directory", "file_data", "filesystem", "fsck", "local", "making", "members", "pfs")
 FAILURES = (
@@ -105,25 +103,19 @@ FRONT_END = (
     "core.waiting",
 )
 PARTS_OF_THEIR_OWN = {"failures": FAILURES, "front-end": FRONT_END}
-"""Each has its own tests, and no others."""
-LONG = (
-    "tests/cluster/test_service.py::test_a_hostile_day_ends_with_equal_nodes_and_everything_acknowledged",
-    *(
-        f"tests/stateful/test_cluster_machine.py::test_days_end_well_and_take_the_actions_of_the_protocol[{digit}"
-        for digit in range(1, 10)
-    ),
-)
-"""How tests begin that take their time whatever they test: a hostile day, and all parts of the random ones but 0."""
+"""Parts that run only their own tests."""
+LONG = ("tests/cluster/test_service.py::test_a_hostile_day_ends_with_equal_nodes_and_everything_acknowledged",)
+"""Prefixes of the tests that are too long to run for each mutant."""
 CPU_SECONDS, TIMES = 20, 10
-"""What one test may take: so much, and so many times what it takes of the original; one that takes longer loops."""
+"""A test is taken to loop after this many CPU seconds, plus this multiple of its time without a mutant."""
 TEST_SECONDS, PART_TEST_SECONDS = 900, 120
-"""The same in real time, for it may wait for what no longer happens."""
+"""Wall-clock limits, for deadlocks."""
 FLOOR = 0.9
 OURS = ("hammer2_", "tests")
 
 
 def modules() -> list[str]:
-    """What can be mutated: every module of the store and the devices."""
+    """Return the modules of the store and the devices."""
     paths = sorted(
         [
             *CLUSTER.glob("store/*.py"),
@@ -136,7 +128,7 @@ def modules() -> list[str]:
 
 
 class Mutated(MetaPathFinder, Loader):
-    """Imports one module from the text of a mutant."""
+    """Imports one module from a mutant's source."""
 
     def __init__(self, mutant: Mutant) -> None:
         self._mutant = mutant
@@ -150,19 +142,19 @@ class Mutated(MetaPathFinder, Loader):
 
 
 def all_mutants(names: Sequence[str]) -> list[Mutant]:
-    """In the order of the modules and their texts."""
+    """Return the mutants of these modules, in source order."""
     vars(chain)["Volume"] = Volume  # imported there for type checkers only; the mutator looks annotations up
     return [mutant for name in names for mutant in mutate(importlib.import_module(name)).mutants]
 
 
 def unchanged(name: str) -> Mutant:
-    """Not a mutant of a module: the tests must pass, or they would notice anything."""
+    """Return a module without a change. The tests must pass on it, or they would kill every mutant."""
     text = Path(str(importlib.import_module(name).__file__)).read_text(encoding="utf-8")
     return Mutant("unchanged", "", 0, "", "", name, text)
 
 
 def sampled(mutants: Sequence[Mutant], count: int, chance: random.Random) -> Sequence[Mutant]:
-    """So many, or all for 0; at most one of those that do the same kind of thing to the same line."""
+    """Sample ``count`` mutants, or all for 0, with at most one per operator and line."""
     if not count:
         return mutants
     alike: dict[tuple[str, int, str], list[Mutant]] = {}
@@ -173,7 +165,7 @@ def sampled(mutants: Sequence[Mutant], count: int, chance: random.Random) -> Seq
 
 
 def tests_for(module: str, most: int) -> list[str]:
-    """The tests of so many groups, the nearest ones first."""
+    """Return the tests of up to ``most`` groups, nearest first."""
     *_, package, name = module.split(".")
     if part := part_of(module):
         return [f"tests/{name}" for name in NEAREST[part]]
@@ -184,23 +176,23 @@ def tests_for(module: str, most: int) -> list[str]:
 
 
 def part_of(module: str) -> str:
-    """The part that has tests of its own to which a module belongs, or nothing."""
+    """Return the key of PARTS_OF_THEIR_OWN that a module belongs to, or the empty string."""
     name = module.removeprefix("hammer2_cluster.")
     return next((part for part, names in PARTS_OF_THEIR_OWN.items() if name in names), "")
 
 
 class Quickest:
-    """Runs the quick tests first, as they were measured in a process that ran them all, and says which one runs."""
+    """A pytest plugin that orders tests by their measured time, and reports the running one."""
 
     def __init__(self, seconds: dict[str, float], measured: Path | None, running: int) -> None:
-        """measured: where to write what they take, if anywhere. running: a file for their names, one in a line."""
+        """Write test times to ``measured``, if given, and test names to the descriptor ``running``."""
         self._seconds, self._measured, self._running = seconds, measured, running
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:  # noqa: D102 - pytest's
         items.sort(key=lambda item: self._seconds.get(item.nodeid, 0.0))
 
     def pytest_runtest_logstart(self, nodeid: str) -> None:
-        """Say which test begins, and end it all if it does not end in time."""
+        """Report the test that starts, and restart its time limit."""
         os.write(self._running, f"{nodeid}\n".encode())
         restart_cpu_limit(TIMES * self._seconds.get(nodeid, 0.0))
 
@@ -214,12 +206,12 @@ class Quickest:
 
 
 def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
-    """In a process that will end: whether a test fails."""
+    """Run the tests on a mutant, in a disposable process. Return whether one fails."""
     for name in [name for name in sys.modules if name.startswith(OURS)]:
         del sys.modules[name]
     sys.meta_path.insert(0, Mutated(mutant))
     vars(importlib.import_module("hammer2_oracle.claims.ledger"))["digest"] = (
-        str  # what becomes of a mutant is no evidence
+        str  # a mutant's results are no evidence for claims
     )
     timeout = PART_TEST_SECONDS if part_of(mutant.module) else TEST_SECONDS
     plain = ["-p", "no:xdist", "-p", "no:cacheprovider", "--assert=plain"]
@@ -228,16 +220,16 @@ def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
 
 
 def function_of(test: str) -> str:
-    """Pytest's name of a test, without its file and its parameters."""
+    """Strip the file and parameters from a pytest node id."""
     return test.partition("::")[2].partition("[")[0]
 
 
 def judge(
     mutant: Mutant, tests: Sequence[str], seconds: dict[str, float] | None = None, measured: Path | None = None
 ) -> str:
-    """The test that notices it, or nothing, found out in a process of its own.
+    """Return the test that kills a mutant, or the empty string.
 
-    tests: files, or pytest's names of single ones. seconds, measured: as for Quickest.
+    ``tests`` are files or node ids. For ``seconds`` and ``measured``, see Quickest.
     """
     with tempfile.TemporaryFile("r") as running:
         child = os.fork()
@@ -254,19 +246,21 @@ def judge(
             os.killpg(child, signal.SIGKILL)
             raise
         running.seek(0)
-        *_, last = ["::the tests cannot even be read", *running]
+        *_, last = ["::collection of the tests failed", *running]
     return function_of(last.strip()) if status else ""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """The exit status."""
+    """Run the mutants, and return the exit status."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else "")
     parser.add_argument("modules", nargs="*", default=modules(), metavar="MODULE")
-    parser.add_argument("--sample", type=int, default=0, help="so many mutants; 0 for all")
+    parser.add_argument("--sample", type=int, default=0, help="number of mutants; 0 for all")
     parser.add_argument("--seed", type=int, default=20150330)
-    parser.add_argument("--nearest", action="store_true", help="only the tests that are nearest to what is mutated")
-    parser.add_argument("--of", choices=PARTS_OF_THEIR_OWN, default="store", help="another part than the store")
-    parser.add_argument("--keep", action="store_true", help="add survivors to those that hunt_survivors.py plants")
+    parser.add_argument("--nearest", action="store_true", help="run only the tests nearest to the mutated module")
+    parser.add_argument("--of", choices=PARTS_OF_THEIR_OWN, default="store", help="the part to mutate")
+    parser.add_argument(
+        "--keep", action="store_true", help="add survivors to those that hunt_survivors.py searches for"
+    )
     options = parser.parse_args(arguments)
     if options.of in PARTS_OF_THEIR_OWN:
         options.modules = [f"hammer2_cluster.{name}" for name in PARTS_OF_THEIR_OWN[options.of]]
@@ -275,7 +269,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     with tempfile.TemporaryDirectory() as directory:
         measured = Path(directory) / "seconds.json"
         if failing := judge(unchanged(options.modules[0]), tests_for(options.modules[0], most), measured=measured):
-            print(f"mutate_store: {failing} fails without any mutant: nothing can be told", file=sys.stderr)
+            print(f"mutate_store: {failing} fails without any mutant; fix it first", file=sys.stderr)
             return 2
         seconds = json.loads(measured.read_text(encoding="utf-8"))
     chosen = sampled(mutants, options.sample, random.Random(options.seed))

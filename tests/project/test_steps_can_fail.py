@@ -116,6 +116,13 @@ PLANTS = {
         ),
         "Reproduce with: ",
     ),
+    "state-machine": Plant(
+        "impl/hammer2_cluster/store/promises.py",
+        "epoch.to_bytes",
+        "(0).to_bytes",
+        ["-m", "hammer2_proofs.stateful", "--depth", "1", "--runs", "0"],
+        "Reproduce with:",
+    ),
     "findings": Plant(
         "impl/hammer2_cluster/operations/locking.py",
         "if on.semantics.cleared_access:",
@@ -145,7 +152,7 @@ TAKES_LONG = (
 
 
 def test_there_is_a_mistake_for_every_step() -> None:
-    assert list(PLANTS) == [step.name for step in STEPS]
+    assert list(PLANTS) == [*(step.name for step in STEPS), "tested-claims"]
 
 
 @pytest.fixture(scope="module")

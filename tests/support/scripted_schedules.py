@@ -1,7 +1,7 @@
-"""Runs that chance takes long to find, told in a few lines: each shows what a repair of the protocol is for.
+"""Scripted schedules that random search is slow to find. Each shows why a protocol mechanism is needed.
 
-A line says who goes on, the first of them that can, and until when. Who is named as the moves are, with * for anything.
-Until when is an action of the protocol with its indices, as "Promise 1 0", or a move that is made as soon as it can be.
+A line lists moves by priority, with * as a wildcard, then "until" and a condition: a protocol action with its indices,
+such as "Promise 1 0", or a move that is made as soon as it is possible.
 """
 
 from collections.abc import Sequence
@@ -16,16 +16,13 @@ from hammer2_proofs.schedules.world import Move, Scenario, World
 
 
 class Story(NamedTuple):
-    """One run, in which something breaks without a repair."""
+    """A script that violates a property without one mechanism."""
 
     scenario: Scenario
     lines: tuple[str, ...]
 
     def told(self, *, without: str = "") -> Counterexample | None:
-        """What the run breaks. It ends plainly, also from a line on that cannot come true.
-
-        without: the repair that is switched off.
-        """
+        """Run the script without a mechanism, finish with default moves, and return the violation, if any."""
 
         def go_on(world: World) -> None:
             for line in self.lines:
@@ -40,7 +37,7 @@ class Story(NamedTuple):
 
 
 def _comes_true(world: World, line: str) -> bool:
-    """Go on as a line says; False where none of those can whom it names."""
+    """Run one line. Return False if none of its moves is possible before its condition holds."""
     who, _, end = line.partition("until ")
     made, taken = len(world.moves_made), len(world.control.actions)
     while not _has_come(end, world.moves_made[made:], world.control.actions[taken:]):
@@ -55,7 +52,7 @@ def _comes_true(world: World, line: str) -> bool:
 
 
 def _has_come(end: str, moves: Sequence[Move], actions: Sequence[tuple[str, tuple[int, ...]]]) -> bool:
-    """Whether a move, or an action, is among these; of an action the first indices count that are given."""
+    """Return whether a move or action has occurred. An action matches by a prefix of its indices."""
     name, *given = end.split()
     indices = tuple(map(int, given))
     return end in map(str, moves) or any((name, indices) == (it, of[: len(indices)]) for it, of in actions)
@@ -77,15 +74,15 @@ STORIES: Final = {
             "0 1 2 until write-error:0",
             "1 2 until Acknowledge",  # nodes 1 and 2 have the write
             "until new-medium:1",
-            "client:sync1 0 1 until Win 1",  # the other client hears of it from nobody
+            "client:sync1 0 1 until Win 1",  # the other client does not learn of it
         ),
     ),
     "refuse_lower_epochs": Story(
         Scenario(
             "a-pass-of-an-old-session",
             (WW, ("read",)),
-            2,
-            ("cancel", "late"),
+            3,
+            ("cancel", "late", "gone"),
             watched=True,
             in_flight=True,
             pausing=True,
@@ -96,14 +93,16 @@ STORIES: Final = {
             "answer:* 0 1 2 until Flush 0",
             "until cancel:0",  # node 0 alone has the write, which may yet appear
             "answer:* 1 2 client:sync1 client:sync2 until Reconnect 2",
+            "answer:* until gone:1",  # so that node 1 forgets the unfinished write
+            "answer:* until back:1",
             "until client:1",
             "answer:* 0 1 2 until Flush 0",  # the reader brings that version into its session
             "until client:0",
             "answer:* 1 2 client:sync2 client:sync1 until late:0",
-            "client:0 answer:*/0 2 1 until Win 0",  # the writer, with the one before it, promised by nodes 1 and 2
+            "client:0 answer:*/0 2 1 until Win 0",  # the writer recovers the older one, promised by nodes 1 and 2
             "answer:*/0 answer:*/sync* 1 until Flush 1",
-            "answer:*/sync* 0 until SyncBegin 1 2",  # what node 2 should refuse: from node 0, for the reader
-            "answer:*/sync* 2 0 until SyncFinish 2",
+            "answer:*/sync* 0 until SyncBegin 1 2",  # node 2 should refuse this resync for the reader
+            "answer:*/sync* 2 0 1 until SyncFinish 2",
             "client:1 answer:*/1 0 1 2 until Read",
         ),
     ),
@@ -123,14 +122,14 @@ STORIES: Final = {
             "answer:* client:1 1 until Promise 1 1",  # node 0 was not asked, node 2 has yet to answer
             "until back:0",
             "answer:* client:sync0 0 1 until SyncFinish 0",
-            "until new-medium:1",  # what it promised is forgotten, but not by the client
+            "until new-medium:1",  # the node forgets its promise, the client does not
             "answer:* client:sync1 1 0 until SyncFinish 1",
             "answer:* 1 0 until late:2",
             "client:0 2 answer:*/0 until Begin 0",
             "answer:*/0 0 1 until Acknowledge 0",  # by nodes that have promised nothing
             "2 answer:*/sync* client:sync* until Reconnect 2",
-            "answer:*/1 client:1 0 1 2 until Flush 2",  # the other client's, of the version before
+            "answer:*/1 client:1 0 1 2 until Flush 2",  # the other client's, on the older version
         ),
     ),
 }
-"""By the repair."""
+"""By the name of the mechanism."""

@@ -1,4 +1,4 @@
-"""hammer2-cluster explore: every reachable state of a model, up to its bounds."""
+"""``hammer2-cluster explore``: model-check a model within its bounds."""
 
 import json
 import sys
@@ -33,10 +33,10 @@ DEFAULT_MEMORY_MIB = 8192
 
 
 class Bounded(click.Option):
-    """A bound. What it bounds, and in which range, the models know: they are asked when help is wanted."""
+    """An option for a bound. Its help comes from the models, which are imported only on demand."""
 
     def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
-        """The line of the help."""
+        """Return the option's line of help."""
         from hammer2_proofs.protocol.models import MODELS
 
         told: dict[str, list[str]] = {}
@@ -49,7 +49,7 @@ class Bounded(click.Option):
 
 
 def bounds(command: Callable[..., None]) -> Callable[..., None]:
-    """The options that bound a model; each model says which of them it takes, and in which range."""
+    """Add an option for each bound of any model."""
     for name in reversed(BOUNDS):
         command = click.option(f"--{name.replace('_', '-')}", name, cls=Bounded, type=int, default=None)(command)
     return command
@@ -58,13 +58,13 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
 @click.command()
 @click.argument("model", default="protocol")
 @bounds
-@click.option("--bug", is_flag=True, help="Plant the calibration model's mistake.")
-@click.option("--without", multiple=True, metavar="NAME", help="Take an ingredient of the protocol away.")
+@click.option("--bug", is_flag=True, help="Inject a bug into the calibration model.")
+@click.option("--without", multiple=True, metavar="NAME", help="Disable a protocol mechanism.")
 @click.option(
-    "--semantics", metavar="TEXT", help="The ingredients of seed or repaired, + and - some: seed,+promise or -restamp."
+    "--semantics", metavar="TEXT", help="Mechanisms: seed (the 2015 design) or repaired, with changes: seed,+promise."
 )
 @click.option("--with", "plus", multiple=True, metavar="NAME", help="Turn a switch of the model on.")
-@click.option("--symmetry", is_flag=True, help="Count states that differ by a permutation of like nodes as one.")
+@click.option("--symmetry", is_flag=True, help="Identify states that differ by a permutation of nodes.")
 @click.option("--workers", type=worker_count, default="1", metavar="N|auto", show_default=True, help="Threads.")
 @scheduler_option
 @click.option("--depth", type=click.IntRange(0), default=None, help="Stop at this depth.")
@@ -73,19 +73,19 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
     type=click.IntRange(1),
     default=DEFAULT_MEMORY_MIB,
     show_default=True,
-    help="Stop when the states and their table fill so many MiB; the interpreter, some 100 MiB, comes on top, and so "
-    "does the graph of --progress-property. With --scheduler the limit is per worker.",
+    help="Stop when the states and their table fill this many MiB. The interpreter (about 100 MiB) and "
+    "the graph of --progress-property need more. With --scheduler the limit is per worker.",
 )
-@click.option("--keep-going", is_flag=True, help="Look for every broken sentence, not only those of the first level.")
-@click.option("--progress-property", "live", is_flag=True, help="Check progress as well: it is slower.")
+@click.option("--keep-going", is_flag=True, help="Continue beyond the depth of the first violation.")
+@click.option("--progress-property", "live", is_flag=True, help="Also check liveness, which is slower.")
 @click.option("--itf", type=click.Path(dir_okay=False, path_type=Path), help="Write the counterexample as ITF.")
 @json_option
 @click.option("--list", "listing", is_flag=True, help="List the models, their bounds and switches.")
 def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own dictionary
     """Explore every reachable state of MODEL, breadth first, up to its bounds.
 
-    Exit status 0: everything holds. 1: something is broken, or never happens. 2: bad usage. 3: undecided, a limit was
-    reached.
+    The exit status is 0 if everything holds, 1 on a violation or an action that never occurs, 2 on bad usage, and 3 if
+    a limit was reached.
     """
     if options["listing"]:
         exploration_report.listing()
@@ -107,7 +107,7 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
     from hammer2_proofs.protocol.models import build, switches_of
 
     if options["itf"] and not options["itf"].absolute().parent.is_dir():
-        raise click.UsageError(f"{options['itf']}: there is no such directory")  # not after an hour's search
+        raise click.UsageError(f"{options['itf']}: there is no such directory")  # fail before a long search
     switches = {*options["plus"], *(f"without-{name.replace('-', '_')}" for name in options["without"])}
     if options["bug"]:
         switches.add("bug")
@@ -170,7 +170,7 @@ def _status(broken: dict[str, "Trace"], result: dict[str, Any]) -> Status:
 
 
 def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":
-    """Where there is none, and why it is not judged, if so."""
+    """Return the liveness violations, and the reason if liveness was not checked."""
     from hammer2_proofs.explorer.progress import check
 
     if not asked:
@@ -184,7 +184,7 @@ def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":
 
 
 def _progress_can_be_checked(model: Model[Any, Any], options: dict[str, Any]) -> None:
-    """Raises ValueError where it would say nothing of the model."""
+    """Raise ValueError if a liveness check would be meaningless with these options."""
     from hammer2_spec.protocol.state import UNLIMITED
 
     if model.goal is None:

@@ -20,13 +20,13 @@ from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINIS
 from hammer2_proofs.support import paths
 
 REPLAYED: Final = "An example that had failed was drawn again."
-"""As tests/conftest.py says it."""
-BAD_USAGE, NOTHING_COLLECTED = 4, 5  # of pytest's exit statuses; the first also for a test that is not there
+"""Printed by tests/conftest.py."""
+BAD_USAGE, NOTHING_COLLECTED = 4, 5  # pytest's exit statuses; the first also covers a missing test
 GRACE_SECONDS = 8
-"""What tests get to come to an end. Who stops a job in CI often waits for ten seconds, and then kills."""
+"""Time for tests to stop. CI systems often kill a job ten seconds after asking it to stop."""
 
 INTERRUPTED: Final = re.compile(r"!+ KeyboardInterrupt !+|\S+:\d+: KeyboardInterrupt|\(to show a full traceback .*")
-"""What pytest says of itself when the time is up."""
+"""Lines that pytest prints when it is interrupted."""
 
 
 def command_for(seed: int, arguments: Sequence[str]) -> list[str]:
@@ -36,18 +36,18 @@ def command_for(seed: int, arguments: Sequence[str]) -> list[str]:
 
 
 class Ending(NamedTuple):
-    """How tests ended."""
+    """The result of one pytest run."""
 
     status: int | None
-    """Of pytest; none where the time was up."""
+    """The exit status; None if the time ran out."""
     failing: list[str]
-    """Commands that repeat what failed."""
+    """Commands that reproduce the failures."""
     replayed: bool
-    """Whether an example that had failed before was drawn again."""
+    """Whether a saved failing example was replayed."""
 
 
 def run(command: Sequence[str], campaign: Campaign, seconds: float) -> Ending:
-    """Run tests, for so many seconds at the most, and count them. Raises KeyboardInterrupt when stopped by a signal."""
+    """Run tests for at most so many seconds, and count them. Raise KeyboardInterrupt on a signal."""
     with tempfile.TemporaryDirectory() as directory:
         report, found = Path(directory) / "round.xml", Path(directory) / "found"
         found.touch()
@@ -61,7 +61,7 @@ def run(command: Sequence[str], campaign: Campaign, seconds: float) -> Ending:
                 _end(process)
                 try:
                     campaign.failing += _reproducing(_follow(process, found))
-                except KeyboardInterrupt:  # whoever asks twice is in a hurry
+                except KeyboardInterrupt:  # a second signal kills at once
                     _send(process, signal.SIGKILL)
                 raise
             finally:
@@ -76,7 +76,7 @@ def run(command: Sequence[str], campaign: Campaign, seconds: float) -> Ending:
 
 
 def _follow(process: subprocess.Popen[str], found: Path) -> list[str]:
-    """Print what tests print, to their end, and return its lines, and those of what they had no time to report."""
+    """Print pytest's output. Return its lines, and the failures that it had no time to report."""
     lines = []
     for line in process.stdout or ():
         lines.append(line.rstrip())
@@ -91,7 +91,7 @@ def _reproducing(lines: Sequence[str]) -> list[str]:
 
 
 def _end(process: subprocess.Popen[str]) -> None:
-    """Let tests come to an end, and all that they have started; after a while without asking."""
+    """Interrupt the tests and their children, and kill them after the grace period."""
     _send(process, signal.SIGINT)
     killer = threading.Timer(GRACE_SECONDS, _send, [process, signal.SIGKILL])
     killer.daemon = True

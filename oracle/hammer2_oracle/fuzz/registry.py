@@ -6,4 +6,5 @@ MACHINES: Final = {
     "vote": "hammer2_proofs.vote.machine:VoteMachine",
     "resolve": "hammer2_oracle.fuzz.resolve_machine:ResolveMachine",
     "operations": "hammer2_proofs.operations.machine:OperationsMachine",
+    "cluster": "hammer2_proofs.stateful.machine:ClusterMachine",
 }

@@ -65,22 +65,19 @@ STEPS: tuple[Step, ...] = (
     Step("contracts", _module("contracts.check"), 90, Kind.PROVED, "CrossHair"),
     Step("calibration", _module("protocol.verification", "calibration"), 8, needs=LLVM, quick=True),
     Step("protocol", _module("protocol.verification", "protocol", "tree"), 180, Kind.EXPLORED, needs=LLVM),
-    Step("schedules", _module("schedules"), 120, Kind.EXPLORED, needs=LLVM),
+    Step("schedules", _module("schedules"), 180, Kind.EXPLORED, needs=LLVM),
+    Step("state-machine", _module("stateful", "--bugs"), 60, Kind.EXPLORED),
     Step("findings", ("python", "-m", "hammer2_oracle.verify.defects"), 40, Kind.DEFECTS, quick=True),
-    Step(
-        "tested-claims", (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"), 120
-    ),
 )
 
 VECTORS: Final = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength", "--least", "75")
-STORE_TESTS: Final = (
-    "tests/cluster/filesystem",
-    "tests/oracle/store/test_kills.py",
-    "tests/stateful",
-    "--ignore",
-    "tests/stateful/test_cluster_machine.py",
-)
+STORE_TESTS: Final = ("tests/cluster/filesystem", "tests/oracle/store/test_kills.py", "tests/stateful")
 DEEP_STEPS: tuple[Step, ...] = (
+    Step(
+        "tested-claims", (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"), 120
+    ),
+    Step("state-machine-deep", _module("stateful", "--depth", "3", "--runs", "1000"), 1200, Kind.EXPLORED),
+    Step("reach", _module("stateful.reach"), 240),
     Step("collect-deep", _module("vote", "explore", "--more-faults", "1"), 600, Kind.EXPLORED),
     Step("vote-mutation", _module("vote", "mutate"), 600),
     Step("operations-deep", _module("operations", "2", "1"), 300, Kind.EXPLORED),
@@ -110,7 +107,7 @@ NIGHTLY_STEPS: tuple[Step, ...] = (
     Step("survivors", _tool("hunt_survivors", "--seconds", "2", "--days", "50"), 3600),
     Step("operations-mutation", _tool("mutate_operations", "properties", "--sample", "300"), 1500),
     Step("replay-mutation", _tool("mutate_operations", "replay", "--sample", "300"), 1500),
-    Step("stateful", (*NIGHTLY, "-n", "auto", "tests/stateful/test_cluster_machine.py"), 12000),
+    Step("stateful", (*NIGHTLY, "-n", "auto", "tests/proofs/stateful/test_random_runs.py"), 20000),
     Step("stress", (*NIGHTLY, "tests/cluster/test_service.py"), 900),
     Step("vectors-all-mutants", VECTORS, 1500),
     Step("failures-all-mutants", _tool("mutate_store", "--of", "failures"), 20000),

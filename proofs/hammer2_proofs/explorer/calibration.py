@@ -1,7 +1,6 @@
-"""The calibration model: a small quorum cluster whose state counts several other model checkers agree on.
+"""The calibration model: a small quorum cluster whose state counts SPIN, rumur and TLC confirm.
 
-docs/reference/calibration-model.md describes it. It is simpler than the protocol and has one use: to check and to time
-the explorer.
+It is simpler than the protocol, and only serves to test and time the explorer. See docs/reference/calibration-model.md.
 """
 
 from enum import IntEnum
@@ -11,7 +10,7 @@ from hammer2_spec.transition_system import Action, Model, replaced
 
 
 class Status(IntEnum):
-    """What is to be seen of a node."""
+    """The status of a node."""
 
     UP = 0
     ERROR = 1
@@ -19,7 +18,7 @@ class Status(IntEnum):
 
 
 class Setup(NamedTuple):
-    """The bounds: so many masters and slaves, the highest tid; and the planted bug, commits without a majority."""
+    """The numbers of masters and slaves, the highest tid, and whether commits need no majority (an injected bug)."""
 
     masters: int
     slaves: int
@@ -28,7 +27,7 @@ class Setup(NamedTuple):
 
 
 class Node(NamedTuple):
-    """A node. ``written``: it has the write in flight (masters only)."""
+    """A node. A master is ``written`` when it has the write in flight."""
 
     tid: int = 0
     status: Status = Status.UP
@@ -39,7 +38,7 @@ class Node(NamedTuple):
 
 
 class State(NamedTuple):
-    """The nodes, masters first; the client's lock and write in flight (0: none); what is committed."""
+    """The nodes, masters first; the client's lock and write in flight (0 for none); the committed tid."""
 
     nodes: tuple[Node, ...]
     locked: bool = False
@@ -48,37 +47,37 @@ class State(NamedTuple):
 
 
 def majority(m: Setup) -> int:
-    """More than half of the masters."""
+    """Return the smallest majority of the masters."""
     return m.masters // 2 + 1
 
 
 def needed(m: Setup) -> int:
-    """How many masters must have a write before it is committed."""
+    """Return the number of masters that a commit needs."""
     if m.bug:
         return 1
     return majority(m)
 
 
 def highest(m: Setup, s: State) -> int:
-    """The highest tid of a present master."""
+    """Return the highest tid of a master that is present."""
     return max((node.tid for i, node in enumerate(s.nodes) if i < m.masters and node.status != Status.GONE), default=0)
 
 
 def quorum(m: Setup, s: State) -> bool:
-    """Whether a majority of the masters is present at the highest tid."""
+    """Return whether a majority of the masters is present at the highest tid."""
     tid = highest(m, s)
     votes = sum(1 for i, n in enumerate(s.nodes) if i < m.masters and n.status != Status.GONE and n.tid == tid)
     return votes >= majority(m)
 
 
 def focus(m: Setup, s: State) -> bool:
-    """Whether a node is there to read from."""
+    """Return whether there is a node to read from."""
     tid = highest(m, s)
     return any(node.status == Status.UP and node.tid == tid for node in s.nodes)
 
 
 def can_be_written(s: State, node: Node) -> bool:
-    """Whether a master would take the write in flight."""
+    """Return whether a master would accept the write in flight."""
     return (
         node.status == Status.UP
         and not node.write_disabled
@@ -89,26 +88,26 @@ def can_be_written(s: State, node: Node) -> bool:
 
 
 def written(m: Setup, s: State) -> int:
-    """How many masters have the write in flight."""
+    """Count the masters that have the write in flight."""
     return sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.written)
 
 
 def lock(m: Setup, s: State) -> State | None:
-    """The client locks the cluster."""
+    """Lock the cluster."""
     if s.locked or not quorum(m, s):
         return None
     return s._replace(locked=True)
 
 
 def begin(m: Setup, s: State) -> State | None:
-    """The client begins a write."""
+    """Begin a write."""
     if not s.locked or s.in_flight > 0 or s.committed >= m.tids:
         return None
     return s._replace(in_flight=s.committed + 1)
 
 
 def modify_node(_m: Setup, s: State, i: int) -> State | None:
-    """A master takes the write."""
+    """Apply the write on a master."""
     node = s.nodes[i]
     if not s.locked or s.in_flight == 0 or not can_be_written(s, node):
         return None
@@ -116,7 +115,7 @@ def modify_node(_m: Setup, s: State, i: int) -> State | None:
 
 
 def modify_fail(_m: Setup, s: State, i: int) -> State | None:
-    """A master fails to take the write."""
+    """Fail the write on a master."""
     node = s.nodes[i]
     if not s.locked or s.in_flight == 0 or not can_be_written(s, node):
         return None
@@ -124,14 +123,14 @@ def modify_fail(_m: Setup, s: State, i: int) -> State | None:
 
 
 def commit(m: Setup, s: State) -> State | None:
-    """Enough masters have the write."""
+    """Commit the write once enough masters have it."""
     if s.in_flight == 0 or written(m, s) < needed(m):
         return None
     return s._replace(committed=s.in_flight, in_flight=0, nodes=tuple(node._replace(written=False) for node in s.nodes))
 
 
 def failed(node: Node) -> Node:
-    """A written master after an abort: it keeps the tid."""
+    """Return a master's state after an abort. It keeps the new tid."""
     if not node.written:
         return node
     if node.status == Status.GONE:
@@ -140,7 +139,7 @@ def failed(node: Node) -> Node:
 
 
 def abort(m: Setup, s: State) -> State | None:
-    """Too few masters can still take the write."""
+    """Abort the write once too few masters can accept it."""
     if s.in_flight == 0:
         return None
     can = sum(1 for i, node in enumerate(s.nodes) if i < m.masters and can_be_written(s, node))
@@ -150,14 +149,14 @@ def abort(m: Setup, s: State) -> State | None:
 
 
 def unlock(_m: Setup, s: State) -> State | None:
-    """The client unlocks the cluster."""
+    """Unlock the cluster."""
     if not s.locked or s.in_flight > 0:
         return None
     return s._replace(locked=False)
 
 
 def disconnect(_m: Setup, s: State, i: int) -> State | None:
-    """A node goes away."""
+    """Disconnect a node."""
     node = s.nodes[i]
     if node.status == Status.GONE:
         return None
@@ -166,7 +165,7 @@ def disconnect(_m: Setup, s: State, i: int) -> State | None:
 
 
 def reconnect(_m: Setup, s: State, i: int) -> State | None:
-    """A node comes back."""
+    """Reconnect a node."""
     node = s.nodes[i]
     if node.status != Status.GONE:
         return None
@@ -174,7 +173,7 @@ def reconnect(_m: Setup, s: State, i: int) -> State | None:
 
 
 def sync_begin(m: Setup, s: State, i: int) -> State | None:
-    """A node that is behind starts to be resynchronized to what is committed."""
+    """Begin to resynchronize a lagging node to the committed tid."""
     node = s.nodes[i]
     if node.status == Status.GONE or node.syncing:
         return None
@@ -185,7 +184,7 @@ def sync_begin(m: Setup, s: State, i: int) -> State | None:
 
 
 def sync_finish(_m: Setup, s: State, i: int) -> State | None:
-    """A resynchronization ends; it counts if nothing was committed or begun meanwhile."""
+    """End a resync. It succeeds if no write was begun or committed meanwhile."""
     node = s.nodes[i]
     if not node.syncing:
         return None
@@ -195,7 +194,7 @@ def sync_finish(_m: Setup, s: State, i: int) -> State | None:
 
 
 def a_quorum_of_an_unlocked_cluster_has_what_is_committed(m: Setup, s: State) -> bool:
-    """While nobody has locked the cluster or writes, its quorum, if there is one, is at the tid committed, or later."""
+    """A quorum of an idle, unlocked cluster is at the committed tid or later."""
     return s.in_flight > 0 or s.locked or highest(m, s) >= s.committed or not quorum(m, s)
 
 
@@ -215,7 +214,7 @@ def two_resynchronizations_at_once(_m: Setup, s: State) -> bool:
 
 
 def model(masters: int = 3, slaves: int = 1, tids: int = 5, *, bug: bool = False) -> Model[Setup, State]:
-    """The calibration model.
+    """Build the calibration model.
 
     Args:
         masters: at least 1.

@@ -1,4 +1,4 @@
-"""A small compiler for kernels: from text in their language to LLVM's intermediate language."""
+"""Compile kernel source to LLVM IR."""
 
 import ast
 import re
@@ -10,10 +10,10 @@ from hammer2_proofs.explorer.machine_code.statements import Function
 
 @lru_cache(maxsize=1)
 def compiled(text: str) -> str:
-    """The intermediate language of all functions in a text; each calls only those before it.
+    """Return the LLVM IR of all functions in a source. Each may call only earlier ones.
 
     Raises:
-        NotCompiled: the text is outside the language.
+        NotCompiled: the source is outside the language.
     """
     signatures: dict[str, Signature] = {}
     globals_: set[str] = set()
@@ -31,7 +31,7 @@ def compiled(text: str) -> str:
 
 
 def entries(text: str) -> dict[str, Signature]:
-    """What Python may call, by name; of a text that is in the language, so that only these heads are read."""
+    """Return the signatures of the entry points of a valid source, parsing only their headers."""
     heads = re.findall(r"^@entry\n(def .*?:)$", text, re.MULTILINE | re.DOTALL)
     return {
         node.name: signature_of(node)

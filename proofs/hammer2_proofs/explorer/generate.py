@@ -1,8 +1,7 @@
-"""The text of a model's kernels: unpack, act, check, normalize, pack, and the table of known states.
+"""Generate the source of a model's kernels: unpack, act, check, normalize, pack and insert.
 
-Everything that the machine code depends on is in the text, and machine code is kept under a hash of its text, so that
-it can never answer for another model. Sizes, bounds and switches are numbers in the text: what they rule out costs
-nothing, to compile or to run.
+Machine code is cached under the hash of this source, which contains everything that the code depends on. Sizes, bounds
+and switches are constants in it, so disabled code costs nothing to compile or run.
 """
 
 import ast
@@ -24,22 +23,22 @@ FIRST = 0xD6E8FEB86659FD93
 SECOND = 0xC2B2AE3D27D4EB4F
 WORD = 2**64 - 1
 SIGNS = 0x8000_8000_8000_8000
-"""The highest bits of four values in a word."""
+"""The sign bits of the four 16-bit values in a word."""
 
-# What a worker writes down while it expands: one vector, because each argument of a kernel costs time.
+# The layout of a worker's log. It is one vector because each argument of a kernel costs time.
 LOG_OVERFLOW, LOG_CULPRIT, LOG_OUTSIDE = 0, 1, 2
-"""The state and the action that made a field leave its range; how many successors were beyond the bounds."""
+"""The state and action of a field overflow; the number of successors beyond the bounds."""
 LOG_STEPS = 3
-"""For each step invariant the first state from which a step breaks it."""
+"""For each step invariant, the first state from which a step violates it."""
 LOG_ROWS = 35
-"""For each successor the action and the index in its fair domain."""
+"""For each successor, the action and its index in the fair domain."""
 MOST_STEP_INVARIANTS = LOG_ROWS - LOG_STEPS
 
 ACT_PARAMETERS = "m: ints, s: values, w: values, rows: words, log: ints, symmetry: int, me: int"
 
 
 def mix(words: tuple[int, ...]) -> int:
-    """The 64-bit hash of a packed state; the generated kernels compute the same."""
+    """Hash a packed state to 64 bits, as the kernels do."""
     h = SEED
     for word in words:
         h = (h ^ word) * FIRST & WORD
@@ -49,7 +48,7 @@ def mix(words: tuple[int, ...]) -> int:
 
 
 def contribution(h: int) -> int:
-    """What a state with this hash adds to the hash of a set of states."""
+    """Return the term that a state with this hash adds to the hash of the state set."""
     z = (h ^ SEED) * FIRST & WORD
     return z ^ z >> 31
 
@@ -70,21 +69,21 @@ def recent_size(layout: Layout) -> int:
 
 
 def parts_of(key: Key) -> Iterator[tuple[int, int, int]]:
-    """The parts of a key, each from four neighbouring values: which four, the mask of its bits there, its first bit."""
+    """Yield the parts of a key per group of four values: the group, the mask of its bits, and its first bit."""
     for four, group in groupby(key.fields, lambda field: field.slot // 4):
         fields = list(group)
         yield four, sum(2**field.bits - 1 << 16 * (field.slot % 4) for field in fields), fields[0].shift
 
 
 def pack_text(layout: Layout, alike: tuple[tuple[int, ...], ...]) -> str:
-    """Pack a flat vector, four values at a time, into words; like keys put in order if asked to.
+    """Return the kernel that packs a flat vector, four values at a time, and sorts symmetric keys on request.
 
-    False if a field is out of range.
+    That kernel returns False if a field is out of range.
     """
     lines = ["def pack(s: words, symmetry: int, out: words, at: int) -> bool:", f"    good = u64({SIGNS})"]
     highs = [field.high for key in layout.keys for field in key.fields]
     for four in range(-(-layout.slots // 4)):
-        # Of each value within its limit the highest bit stays when it is taken from the limit with that bit added.
+        # Subtracting a value from its limit plus the sign bit keeps that bit exactly if the value is in range.
         limits = SIGNS + sum(high << 16 * place for place, high in enumerate(highs[4 * four : 4 * four + 4]))
         lines.append(f"    x{four} = s[{four}]")
         lines.append(f"    good &= ({limits} - x{four}) & ~x{four}")
@@ -111,7 +110,7 @@ def pack_text(layout: Layout, alike: tuple[tuple[int, ...], ...]) -> str:
 
 
 def unpack_text(layout: Layout) -> str:
-    """Unpack words into a flat vector, four values at a time."""
+    """Return the kernel that unpacks words into a flat vector, four values at a time."""
     lines = ["def unpack(store: words, at: int, s: words):"]
     lines.extend(f"    w{word} = store[at + {word}]" for word in range(layout.words))
     fours: list[list[str]] = [[] for _ in range(-(-layout.slots // 4))]
@@ -128,7 +127,7 @@ def unpack_text(layout: Layout) -> str:
 
 
 def hash_text(words: int) -> str:
-    """The hash of a packed state, as in ``mix``."""
+    """Return the kernel that computes ``mix``."""
     lines = ["def mix(store: words, at: int) -> u64:", f"    h = u64({SEED})"]
     for word in range(words):
         lines.append(f"    h = (h ^ store[at + {word}]) * {FIRST}")
@@ -226,12 +225,12 @@ def choose(number: int):
 
 
 class Kernels:
-    """The generated text of one model.
+    """The generated kernels of one model.
 
     Args:
         model: the model.
-        variants: for functions that actions run, other texts of them by number: mutants. What the machine's
-            ``choose`` is told last is the one that runs. The sentences are never touched.
+        variants: mutants of the functions that actions call, by number. The machine's ``choose`` selects the one that
+            runs. Invariants are never mutated.
     """
 
     def __init__(
@@ -266,11 +265,11 @@ class Kernels:
 
     @property
     def functions(self) -> Sequence[Callable[..., object]]:
-        """The functions that the actions run."""
+        """The functions that the actions call."""
         return self._steps.functions
 
     def load(self, *, keep: bool = True) -> "Machine":
-        """The machine code, from the disk if it has been there before; without ``keep`` it is never put there."""
+        """Return the optimised machine code. Without ``keep``, the disk cache is not used."""
         from hammer2_proofs.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
 
         with self._loading:
@@ -278,7 +277,7 @@ class Kernels:
         return self._machine
 
     def begin(self) -> "Machine":
-        """What is there, else machine code that is made sooner and runs slower: enough for the first states."""
+        """Return the optimised code if it exists, else unoptimised code, which compiles faster."""
         from hammer2_proofs.explorer.machine import Machine, place  # noqa: PLC0415 - llvmlite is optional
 
         if self._machine is not None or place(self.text).exists():
@@ -302,7 +301,7 @@ class Kernels:
         return [self._act(number, action) for number, action in enumerate(self._model.actions)]
 
     def _act(self, number: int, action: Action[Any, Any]) -> str:
-        """A function that takes an action with every index and leaves each successor in a vector of its own."""
+        """Return the kernel that applies an action at every index, and writes each successor to its own vector."""
         step = self._steps.function(action.step).name
         lines = ["@apart", f"def act{number}({ACT_PARAMETERS}, n: int) -> int:"]
         pad, after = "    ", f"w[n * {vector_size(self.layout)}:]"
@@ -328,7 +327,7 @@ class Kernels:
         return "\n".join([*lines, "    return n"])
 
     def _judge(self) -> str:
-        """The function that looks at one state."""
+        """Return the kernel that checks the invariants and witnesses of one state."""
         lines = ["def judge(m: ints, s: values, broken: ints, reached: ints, me: int):"]
         for array, sentences, negation in (
             ("broken", self._model.invariants, "not "),
@@ -393,7 +392,7 @@ def expand(m: ints, store: words, first: int, last: int, stride: int, worker: in
     return last'''
 
     def _edges(self) -> str:
-        """The graph of the fault-free actions, for progress: for each state its successors and what leads to them."""
+        """Return the kernel that records the graph of fault-free actions, for the liveness check."""
         words = self.layout.words
         goal = "False" if self._model.goal is None else f"{self._sentences.function(self._model.goal).name}(m, s)"
         return f'''@entry

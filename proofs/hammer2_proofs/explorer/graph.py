@@ -1,6 +1,6 @@
-"""Graph kernels for progress: backward reachability, strongly connected components, fairness of cycles.
+"""Graph kernels for liveness: backward reachability, strongly connected components and fair cycles.
 
-A graph is (starts, targets): the edges of a state are those from its start up to the next one's.
+A graph is in compressed sparse row form: the edges of state s are ``targets[starts[s]:starts[s + 1]]``.
 """
 
 from collections import deque
@@ -126,16 +126,16 @@ def fairness(starts: ints, targets: links, labels: marks, component: links, stat
 
 Array = npt.NDArray[Any]
 LABELS = 64
-"""Labels of edges are below this; what is not subject to fairness has a higher number."""
+"""Labels of fair actions are below this number, all others above."""
 
 
 class Graph:
-    """The graph kernels over one graph.
+    """Runs the kernels on one graph.
 
     Args:
-        starts: the first edge of each state, and the end of the last one's.
-        targets: where each edge leads.
-        goals: 1 for each state that is a goal.
+        starts: the first edge of each state, then the number of edges.
+        targets: the target of each edge.
+        goals: 1 for each goal state.
     """
 
     def __init__(self, starts: Array, targets: Array, goals: Array) -> None:
@@ -146,7 +146,7 @@ class Graph:
         self._machine = Machine(TEXT)
 
     def reaching(self) -> Array:
-        """1 for each state that has a way to a goal."""
+        """Return 1 for each state that can reach a goal."""
         begins, at = np.zeros(self.states + 1, dtype=np.int64), np.empty(self.states, dtype=np.int64)
         sources = np.empty(int(self.starts[self.states]), dtype=np.uint32)
         self._machine.reverse(self.starts, self.targets, self.states, begins, at, sources)
@@ -155,13 +155,13 @@ class Graph:
         return good
 
     def resting(self, labels: Array) -> Array:
-        """The states off the goals in which nothing has to happen: no edge that leaves them has a label below 64."""
+        """Return the non-goal states in which no fair action is enabled."""
         rests = np.zeros(self.states, dtype=np.uint8)
         self._machine.resting(self.starts, labels, self.goals, self.states, rests)
         return np.flatnonzero(rests)
 
     def components(self) -> tuple[Array, int]:
-        """The strongly connected component of each state off the goals, numbered from 1 (0: a goal); how many."""
+        """Return each state's strongly connected component, numbered from 1 (0 for a goal), and their count."""
         number, low, component = (np.zeros(self.states, dtype=np.uint32) for _ in range(3))
         waiting, path = (np.empty(self.states, dtype=np.uint32) for _ in range(2))
         at = np.empty(self.states, dtype=np.int64)
@@ -171,16 +171,16 @@ class Graph:
         return component, many
 
     def fair_cycles(self, labels: Array, component: Array, many: int) -> Array:
-        """The components with a fair cycle: one in which no label (below 64) is always possible and never taken."""
+        """Return the components with a fair cycle: no fair action is always enabled and never taken."""
         always = np.full(many + 1, 2**64 - 1, dtype=np.uint64)
         inside, cyclic = np.zeros(many + 1, dtype=np.uint64), np.zeros(many + 1, dtype=np.uint8)
         self._machine.fairness(self.starts, self.targets, labels, component, self.states, always, inside, cyclic)
         return np.flatnonzero((cyclic != 0) & (always & ~inside == 0))
 
     def fair_cycle(self, labels: Array, component: Array, start: int) -> list[int]:
-        """A short fair cycle through a state of a component that has one: the states after it, and it once more.
+        """Return a short fair cycle through a state, which is its last element.
 
-        Every label that is possible at the start is taken on the way, or a state is passed where it is not possible.
+        Every fair action that is enabled at the start is taken on the way, or disabled somewhere.
         """
         owed = self._possible(labels, start)
         way = [start]
@@ -203,7 +203,7 @@ class Graph:
     def _leg(
         self, labels: Array, component: Array, start: int, owed: frozenset[int], end: int | None
     ) -> list[tuple[int, int, int]]:
-        """The fewest edges inside a component up to one that pays something owed, or up to a state."""
+        """Return the shortest path within a component that satisfies an owed label, or reaches ``end``."""
         before: dict[int, tuple[int, int, int]] = {}
         waiting = deque([start])
         while waiting:

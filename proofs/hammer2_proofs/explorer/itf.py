@@ -25,7 +25,7 @@ def value(thing: object, exact: int = EXACT) -> object:
 
 
 def export(model: Model[Any, Any], invariant: str, trace: Trace, cycle: Trace | None = None) -> dict[str, object]:
-    """One counterexample as an ITF object; one that ends in a cycle names in ``loop`` the state that comes again."""
+    """Return a counterexample as an ITF object. For a lasso, ``loop`` is the index of the repeated state."""
     names = list(type(trace.initial)._fields)
     steps = [*trace.steps, *(cycle.steps[:-1] if cycle else ())]
     states = [{"#meta": {"index": 0}, "action": "init", **_state(trace.initial)}]

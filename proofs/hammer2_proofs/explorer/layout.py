@@ -1,7 +1,7 @@
-"""Where each field of a state lies: in a flat vector of integers, and in the bits of a few 64-bit words.
+"""Map the fields of a state to a flat vector of integers, and to the bits of a few 64-bit words.
 
-A record (a node, a client) is packed into one key of at most 63 bits, so that like records are put in order by
-comparing keys. The keys lie one behind the other in the words, across their boundaries where it so happens.
+A record (a node or a client) is packed into one key of at most 63 bits, so symmetry reduction only sorts keys. The keys
+are stored consecutively, and may cross word boundaries.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,18 +13,18 @@ from hammer2_spec.transition_system import Model
 
 KEY_BITS = 63
 MOST = 2**15 - 2
-"""What a field may hold at most: kernels keep larger numbers as 2**15 - 1, out of every range."""
+"""The largest value of any field. Kernels saturate at 2**15 - 1, which is outside every range."""
 WORD_BITS = 64
 WORD_MASK = 2**WORD_BITS - 1
 
 
 class FieldOverflow(Exception):
-    """A field took a value outside its declared range; nothing was wrapped or lost, the exploration is void."""
+    """Raised when a field leaves its declared range. The exploration is then invalid."""
 
 
 @dataclass(frozen=True)
 class Field:
-    """One scalar field: its place in the flat vector, its largest value, its first bit in its key."""
+    """A scalar field: its index in the flat vector, its largest value, and its first bit in its key."""
 
     name: str
     slot: int
@@ -33,13 +33,13 @@ class Field:
 
     @property
     def bits(self) -> int:
-        """How many bits hold 0 up to the largest value."""
+        """The width of the field."""
         return self.high.bit_length()
 
 
 @dataclass(frozen=True)
 class Key:
-    """One record, or all scalars of the state together: its fields and its first bit in the words."""
+    """One record, or all top-level scalars: the fields, and their first bit in the words."""
 
     name: str
     fields: tuple[Field, ...]
@@ -52,12 +52,12 @@ class Key:
 
 
 def is_flag(annotation: object) -> bool:
-    """Whether a field's annotation says that it is true or false."""
+    """Return whether a field is annotated as bool."""
     return annotation is bool
 
 
 def record_of(annotation: object) -> type | None:
-    """The record class of an annotation ``tuple[Record, ...]``, if it is one."""
+    """Return the record class of an annotation ``tuple[Record, ...]``, or None."""
     if get_origin(annotation) is tuple:
         inner = get_args(annotation)[0]
         if isinstance(inner, type) and hasattr(inner, "_fields"):
@@ -66,13 +66,13 @@ def record_of(annotation: object) -> type | None:
 
 
 def fields_of(record: type) -> tuple[str, ...]:
-    """The fields' names of a record class, which is a NamedTuple."""
-    fields: tuple[str, ...] = record._fields  # type: ignore[attr-defined]  # no type says so
+    """Return the field names of a NamedTuple class."""
+    fields: tuple[str, ...] = record._fields  # type: ignore[attr-defined]  # a NamedTuple
     return fields
 
 
 def largest(name: str, annotation: object, ranges: Mapping[str, int]) -> int:
-    """The largest value of a field: as declared; else 1 for a bool, the highest member of an enumeration."""
+    """Return the largest value of a field: declared, 1 for a bool, or the highest member of an enumeration."""
     if is_flag(annotation):
         return ranges.get(name, 1)
     if isinstance(annotation, type) and issubclass(annotation, IntEnum):
@@ -83,11 +83,7 @@ def largest(name: str, annotation: object, ranges: Mapping[str, int]) -> int:
 
 
 class Layout:
-    """The fields of one model, numbered and packed.
-
-    Args:
-        model: the model; its first initial state shows the state's class.
-    """
+    """The numbering and packing of a model's fields, derived from the class of its first initial state."""
 
     def __init__(self, model: Model[Any, Any]) -> None:
         self.state_class: type = type(model.initial[0])
@@ -145,7 +141,7 @@ class Layout:
         self.keys.append(key)
 
     def path(self, slot: int) -> str:
-        """The name of the field in this place of the flat vector."""
+        """Return the name of the field at an index of the flat vector."""
         for key in self.keys:
             for field in key.fields:
                 if field.slot == slot:
@@ -153,7 +149,7 @@ class Layout:
         raise IndexError(slot)
 
     def flatten(self, state: Any) -> list[int]:  # noqa: ANN401  # a state of any model
-        """The state as a flat vector."""
+        """Convert a state to a flat vector."""
         flat = [0] * self.slots
         for name, indices in self.tuples.items():
             for index, record in zip(indices, getattr(state, name), strict=True):
@@ -164,7 +160,7 @@ class Layout:
         return flat
 
     def build(self, flat: Sequence[int]) -> Any:  # noqa: ANN401  # a state of any model
-        """The state from its flat vector."""
+        """Convert a flat vector to a state."""
         values: dict[str, object] = {}
         for name, indices in self.tuples.items():
             values[name] = tuple(self._record(self.records[name], self.keys[index], flat) for index in indices)
@@ -182,7 +178,7 @@ class Layout:
         return number if enumeration is None else enumeration(number)
 
     def pack(self, state: Any, alike: Sequence[Sequence[int]] = ()) -> tuple[int, ...]:  # noqa: ANN401  # a state of any model
-        """The state in words; like records (indices of keys) in ascending order if groups of them are given.
+        """Pack a state into words, sorting the keys of each group in ``alike``.
 
         Raises:
             FieldOverflow: a field is outside its range.
@@ -204,7 +200,7 @@ class Layout:
         return tuple(whole >> (WORD_BITS * i) & WORD_MASK for i in range(self.words))
 
     def unpack(self, words: Sequence[int]) -> Any:  # noqa: ANN401  # a state of any model
-        """The state in these words."""
+        """Unpack a state from words."""
         whole = sum(int(word) << (WORD_BITS * i) for i, word in enumerate(words))
         flat = [0] * self.slots
         for key in self.keys:
@@ -214,7 +210,7 @@ class Layout:
 
 
 def alike_keys(model: Model[Any, Any], layout: Layout) -> tuple[tuple[int, ...], ...]:
-    """The groups of like records, as indices of keys."""
+    """Return the groups of interchangeable records, as indices of keys."""
     if not model.symmetric:
         return ()
     keys = layout.tuples[model.symmetric]

@@ -1,4 +1,4 @@
-"""Machine code of kernels: made by LLVM once, kept on disk, found again by every later start."""
+"""Compile kernels to machine code with LLVM, cache the code on disk, and load it."""
 
 import ctypes
 import hashlib
@@ -22,13 +22,13 @@ from hammer2_proofs.explorer.machine_code import emitting, expressions, language
 from hammer2_proofs.support.paths import cache_home
 
 KEPT_DAYS = 30
-"""Machine code that has not been used for so long is removed when other code is made."""
+"""Cached code that has been unused for this long is deleted when new code is stored."""
 SPEED_LEVEL = 1
-"""Level 2 takes a third longer to make code that is no faster; level 0 a fifth, and the code is seven times slower."""
+"""Level 2 compiles a third longer for no gain. Level 0 takes a fifth of the time, and runs seven times slower."""
 
 
 def cache_directory() -> Path:
-    """Where machine code is kept: $HAMMER2_CACHE, or the user's cache directory."""
+    """Return the directory of cached machine code."""
     return cache_home() / "explorer"
 
 
@@ -43,7 +43,7 @@ def _target(level: int) -> Any:  # noqa: ANN401  # llvmlite has no types
 
 @cache
 def _stamp() -> str:
-    """What else the machine code depends on: the compilers and the processor."""
+    """Return the other inputs of the machine code: the compilers and the processor."""
     own = "".join(
         Path(str(module.__file__)).read_text(encoding="utf-8")
         for module in (language, emitting, expressions, statements, compiler, sys.modules[__name__])
@@ -52,10 +52,10 @@ def _stamp() -> str:
 
 
 def made(text: str, level: int = SPEED_LEVEL) -> bytes:
-    """The object file of a text.
+    """Compile a source to an object file.
 
     Raises:
-        NotCompiled: the text is outside the language.
+        NotCompiled: the source is outside the language.
     """
     target = _target(level)
     module = llvm.parse_assembly(compiler.compiled(text))
@@ -70,22 +70,22 @@ def made(text: str, level: int = SPEED_LEVEL) -> bytes:
 
 
 def _split(kept_bytes: bytes) -> tuple[bytes, bytes]:
-    """The checksum that is kept before the code, and the code."""
+    """Split a cache file into its checksum and code."""
     size = hashlib.sha256().digest_size
     return kept_bytes[:size], kept_bytes[size:]
 
 
 def place(text: str, level: int = SPEED_LEVEL) -> Path:
-    """Where the object file of a text is kept."""
+    """Return the cache path for a source."""
     return cache_directory() / (hashlib.sha256(f"{_stamp()}{level}{text}".encode()).hexdigest()[:32] + ".o")
 
 
 def kept(text: str, level: int = SPEED_LEVEL) -> bytes:
-    """The object file of a text, from the disk if it has been there before."""
+    """Return the object file of a source, from the cache if possible."""
     path = place(text, level)
     with suppress(OSError):
         checksum, code = _split(path.read_bytes())
-        if checksum == hashlib.sha256(code).digest():  # code that was cut short would take the process with it
+        if checksum == hashlib.sha256(code).digest():  # truncated code would crash the process
             os.utime(path)
             return code
     code = made(text, level)
@@ -101,19 +101,19 @@ def _store(path: Path, code: bytes) -> None:
     for other in directory.glob("*.o"):
         if other.stat().st_mtime < old:
             other.unlink(missing_ok=True)
-    # Two starts at once each write a file of their own; the rename decides, and both have the same content.
+    # Concurrent processes write identical content to separate files, and rename atomically.
     with tempfile.NamedTemporaryFile(dir=directory, suffix=".new", delete=False) as file:
         file.write(hashlib.sha256(code).digest() + code)
     Path(file.name).replace(path)
 
 
 def _given(argument: object) -> object:
-    """An argument as the machine takes it."""
+    """Convert an argument for a call of machine code."""
     return argument.ctypes.data if isinstance(argument, np.ndarray) else argument
 
 
 class Machine(SimpleNamespace):
-    """Loaded machine code: each entry of the text is a function here. Calls leave the interpreter's lock alone."""
+    """Loaded machine code, with an attribute for each entry point. Calls release the GIL."""
 
     def __init__(self, text: str, *, keep: bool = True, level: int = SPEED_LEVEL) -> None:
         super().__init__()
@@ -131,13 +131,13 @@ class Machine(SimpleNamespace):
         function = ctypes.CFUNCTYPE(result, *types)(engine.get_function_address(name))
 
         def call(*arguments: object, _engine: object = engine) -> int:
-            # The default keeps the code in memory as long as somebody can call it.
+            # The default argument keeps the code in memory while the function is reachable.
             return function(*map(_given, arguments))  # type: ignore[no-any-return]  # ctypes has no types
 
         return call
 
 
 def _fresh_target() -> Any:  # noqa: ANN401  # llvmlite has no types
-    """A target of its own for each engine, which takes it over."""
+    """Return a new target machine, because each engine takes ownership of its own."""
     _target(SPEED_LEVEL)
     return llvm.Target.from_default_triple().create_target_machine(jit=True)

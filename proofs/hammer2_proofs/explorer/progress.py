@@ -1,9 +1,8 @@
-"""Progress: once faults stop, the goal can be reached from every state, and no fair behaviour avoids it for ever.
+"""Check liveness: once faults stop, every state can reach the goal, and no fair behaviour avoids it forever.
 
-A behaviour is fair if a fair action that stays possible is taken at last, for each index of its fair domain by itself.
-Any other, such as the choice to begin a write, may be left undone for ever: a state that only such actions leave is an
-end. Of cycles it is enough to look at whole components: if an action is possible all along a part of one and never
-taken there, it need not be so in the whole; the whole is the cycle that gives every action its best chance.
+Fairness is weak: a fair action that stays enabled is eventually taken, separately for each index of its fair domain.
+Other actions, such as starting a write, may never be taken, so a state that only they leave is a dead end. It suffices
+to check whole strongly connected components: if a component has a fair cycle, the cycle through all its edges is fair.
 """
 
 from collections.abc import Iterator
@@ -25,7 +24,7 @@ EDGES_PER_STATE = 8
 
 
 class Failure(NamedTuple):
-    """States without progress, by their numbers: how many, the nearest, and the cycle from there, if there is one."""
+    """A liveness violation: the number of its states, the nearest one, and the cycle from there, if any."""
 
     what: str
     states: int
@@ -35,10 +34,9 @@ class Failure(NamedTuple):
 
 @dataclass(frozen=True)
 class Stuck:
-    """States without progress: what is wrong with them, how many they are, the way to the nearest.
+    """A liveness violation, with the trace to its nearest state.
 
-    ``cycle`` is what can recur there for ever, and is fair to every action: its last state is its first. None where
-    nothing needs to recur.
+    ``cycle`` is a fair cycle from there, whose last state is its first, or None if the violation needs none.
     """
 
     what: str
@@ -47,18 +45,18 @@ class Stuck:
     cycle: Trace | None = None
 
     def as_object(self) -> dict[str, Any]:
-        """For JSON."""
+        """Return the violation as a JSON object."""
         cycle = steps_of(self.cycle) if self.cycle else []
         return {"what": self.what, "states": self.states, **violation(self.what, self.trace), "cycle": cycle}
 
 
 def check(found: Found) -> list[Stuck]:
-    """Check progress towards the model's goal in what a complete search has found.
+    """Check progress toward the model's goal on the result of a complete search.
 
-    With symmetry fairness cannot be told node by node; then cycles are not checked.
+    Cycles are not checked under symmetry reduction, which hides the fairness of individual nodes.
 
     Raises:
-        ValueError: the search is not complete, left successors out, used two workers, or the model has no goal.
+        ValueError: the search is incomplete, omitted successors or used several workers, or the model has no goal.
     """
     if not found.complete or found.workers != 1 or found.model.goal is None:
         raise ValueError("progress needs a model with a goal, completely searched by one worker")
@@ -77,7 +75,7 @@ def _followed(found: Found, failure: Failure) -> Stuck:
 
 
 def failures(found: Found) -> Iterator[Failure]:
-    """What is wrong, with how many states, and the first of them."""
+    """Yield each kind of liveness violation."""
     if found.model.goal is None:
         raise ValueError(f"{found.model.name} has no goal")
     goal = sentence(found.model.goal)
@@ -101,9 +99,9 @@ def failures(found: Found) -> Iterator[Failure]:
 
 
 def edges(found: Found) -> tuple[Any, Any, Any, Any]:
-    """The fault-free edges: first edge of each state, targets, labels for fairness; and which states are goals.
+    """Return the fault-free graph (starts, targets, fairness labels) and the goal states.
 
-    An edge to a state that the search did not visit (one beyond the bounds) is left out.
+    Edges to states beyond the bounds are omitted.
     """
     label_of = []
     next_label = 0

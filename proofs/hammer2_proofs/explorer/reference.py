@@ -1,4 +1,4 @@
-"""The dumb twin of the compiled search: plain Python, sets and dictionaries, for small bounds."""
+"""A naive reference for the compiled search, in plain Python, for small bounds."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -14,7 +14,7 @@ WORD = 2**64
 
 @dataclass
 class Reference:
-    """What the twin found; the names are those of ``search.Found``."""
+    """The result of the reference search. The fields correspond to those of ``search.Found``."""
 
     states: int = 0
     transitions: int = 0
@@ -29,12 +29,12 @@ class Reference:
 def explore(
     model: Model[Any, Any], *, symmetry: bool = False, depth: int | None = None, at_most: int = 100_000
 ) -> Reference:
-    """Visit every reachable state; ``broken`` and ``reached`` give the depth at which a sentence shows first.
+    """Visit every reachable state. ``broken`` and ``reached`` give the depth of each first violation and witness.
 
     Args:
         model: the model, with its bounds.
-        symmetry: whether states that differ by a permutation of like nodes count as one.
-        depth: the deepest level to expand, None for all.
+        symmetry: whether to identify states that differ by a permutation of interchangeable nodes.
+        depth: the deepest level to expand; None for all.
         at_most: the most states to visit.
 
     Raises:

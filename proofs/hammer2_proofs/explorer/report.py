@@ -1,4 +1,4 @@
-"""What a search found, for machines: one object, the same for every model."""
+"""The result of a search as JSON, in one format for all models."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from hammer2_spec.transition_system import sentence
 
 
 def traces(found: Found) -> dict[str, Trace]:
-    """The shortest counterexample of each broken sentence."""
+    """Return the shortest counterexample of each violated invariant."""
     result = {name: trace_to(found, state) for name, state in found.broken.items()}
     for step in found.model.step_invariants:
         name = sentence(step.holds)
@@ -19,9 +19,9 @@ def traces(found: Found) -> dict[str, Trace]:
 
 
 def as_object(found: Found, broken: dict[str, Trace]) -> dict[str, Any]:
-    """The result as one JSON object.
+    """Return the result as a JSON object.
 
-    ``witnesses`` gives the number of steps of the shortest way to each, null if there is none.
+    ``witnesses`` gives the length of the shortest trace to each witness, or null.
     """
     return {
         "model": found.model.name,
@@ -51,14 +51,14 @@ def as_object(found: Found, broken: dict[str, Trace]) -> dict[str, Any]:
 
 
 def violation(invariant: str, trace: Trace) -> dict[str, Any]:
-    """One counterexample: the initial state, then for each step the action, its indices and what it changed."""
+    """Return a counterexample as JSON: the initial state and the steps."""
     return {"invariant": invariant, "initial": value(trace.initial), "steps": steps_of(trace)}
 
 
 def steps_of(trace: Trace) -> list[dict[str, Any]]:
-    """The steps of a trace for JSON: the action, its indices and what it changed.
+    """Return each step's action, indices and changes.
 
-    ``renumbered`` is what changed afterwards because another state stands for the one that the action made.
+    ``renumbered`` holds the further changes made by normalizing the state.
     """
     steps = []
     before = trace.initial

@@ -32,7 +32,7 @@ MEBIBYTE = 2**20
 BUFFER = 2**14
 """Successors per round of a single worker. Several workers use larger rounds, because they wait for each other."""
 FEW = 20_000
-"""States that are visited before fast machine code has been made."""
+"""States that are explored with unoptimised code, which compiles faster."""
 WORD = 2**64
 INDEX_LIMIT = int(FULLEST * 2**32)
 """States per worker: a table entry has 32 bits."""
@@ -42,7 +42,7 @@ MOST_WORKERS = 256
 
 @dataclass(frozen=True)
 class Progress:
-    """How far the search is."""
+    """The progress of a search."""
 
     states: int
     transitions: int
@@ -59,9 +59,9 @@ class Progress:
 
 @dataclass
 class Found:
-    """What a search found: counts, and the first state at which each sentence shows.
+    """The result of a search: counts, and the first state of each violation and witness.
 
-    ``states`` are numbered: index * workers + worker. ``stopped`` says why the search is not complete, "" if it is.
+    A state's number is index * workers + worker. ``stopped`` says why the search is incomplete, or is empty.
     """
 
     model: Model[Any, Any]
@@ -77,7 +77,7 @@ class Found:
     transitions: int = 0
     depth: int = 0
     frontier: int = 0
-    """States that were found and not expanded: 0 in a complete search."""
+    """States that were found but not expanded; 0 in a complete search."""
     outside: int = 0
     hash: int = 0
     seconds: float = 0.0
@@ -97,7 +97,7 @@ class Found:
 
     @property
     def never(self) -> list[str]:
-        """Actions that were never enabled, witnesses that were never reached; only a complete search can say so."""
+        """The actions that were never enabled and the witnesses never reached. Empty for an incomplete search."""
         if not self.complete:
             return []
         return [name for name, count in self.actions.items() if count == 0] + [
@@ -105,12 +105,12 @@ class Found:
         ]
 
     def words(self, state: int) -> tuple[int, ...]:
-        """The packed form of a numbered state."""
+        """Return the packed form of a numbered state."""
         index, worker = divmod(state, self.workers)
         return deref(self.group).row(worker, index)[0]
 
     def parent(self, state: int) -> int:
-        """The state from which a numbered state was first reached, -1 for an initial one."""
+        """Return the state from which a state was first reached, or -1 for an initial state."""
         index, worker = divmod(state, self.workers)
         return deref(self.group).row(worker, index)[1]
 
@@ -138,18 +138,18 @@ def search(  # noqa: PLR0913 - keyword options
 
     Args:
         model: the model, with its bounds.
-        symmetry: whether states that differ by a permutation of like nodes count as one.
+        symmetry: whether to identify states that differ by a permutation of interchangeable nodes.
         workers: the number of partitions, each with a thread.
-        memory: bytes for states, links and table; when they are used up the search ends undecided.
-        depth: the deepest level to expand, None for all.
+        memory: bytes for states, parents and hash table. When they run out, the search ends undecided.
+        depth: the deepest level to expand; None for all.
         progress: called about ten times a second.
-        kernels: kernels made before, for a mutant.
-        keep_going: whether to go on beyond the depth at which an invariant is first broken.
-        few: from so many states on it pays to make fast machine code.
-        remote: starts the partitions elsewhere instead.
+        kernels: prebuilt kernels, for a mutant.
+        keep_going: whether to continue beyond the depth of the first violation.
+        few: the number of states after which optimised code is compiled.
+        remote: starts the partitions on other machines.
 
     Raises:
-        ValueError: so much memory cannot be had, or workers is not positive.
+        ValueError: the memory cannot be allocated, or workers is not positive.
         FieldOverflow: a field left its declared range.
         NotInDialect: the model cannot be compiled.
     """
@@ -165,7 +165,7 @@ def search(  # noqa: PLR0913 - keyword options
     try:
         found.group = remote(plan) if remote else Threads(plan, kernels)
     except MemoryError:
-        raise ValueError(f"{memory // MEBIBYTE} MiB cannot be had here: give a smaller limit of memory") from None
+        raise ValueError(f"{memory // MEBIBYTE} MiB cannot be allocated; give a smaller memory limit") from None
     if isinstance(found.group, Threads):
         found.pools = [it.pool for it in found.group.partitions]
     run = _Run(found, progress)
@@ -230,7 +230,7 @@ class _Run:
 
 
 def _overflow(found: Found, worker: int, note: Notes) -> str:
-    """Find again, in plain Python, which field left its range."""
+    """Identify the field that left its range, by repeating the action in plain Python."""
     state = found.layout.unpack(found.words(int(note.log[LOG_OVERFLOW])))
     action: Action[Any, Any] = found.model.actions[int(note.log[LOG_CULPRIT])]
     for after in successors(found.model, action, state):
@@ -242,7 +242,7 @@ def _overflow(found: Found, worker: int, note: Notes) -> str:
 
 
 def indices(model: Model[Any, Any], over: Sequence[str]) -> list[tuple[int, ...]]:
-    """All index tuples of an action, the last one running fastest."""
+    """Return all index tuples of an action, with the last index varying fastest."""
     result: list[tuple[int, ...]] = [()]
     for domain in over:
         result = [(*index, i) for index in result for i in range(model.sizes[domain])]
@@ -250,7 +250,7 @@ def indices(model: Model[Any, Any], over: Sequence[str]) -> list[tuple[int, ...]
 
 
 def successors(model: Model[Any, Any], action: Action[Any, Any], state: Any) -> list[Any]:  # noqa: ANN401  # a state of any model
-    """The states after one action, normalized; those outside the bounds left out."""
+    """Return the normalized successors under one action that are within the bounds."""
     result = []
     for index in indices(model, action.over):
         after = action.step(model.setup, state, *index)
@@ -272,7 +272,7 @@ def _conclude(found: Found, tallies: Sequence[Tally], began: float) -> None:
         found.actions[action.name] = sum(int(note.counts[number]) for note in notes)
 
     def first(arrays: list[Numbers], number: int) -> int | None:
-        """The nearest of the states that the workers noted."""
+        """Return the shallowest of the states that the workers recorded."""
         states = [int(array[number]) for array in arrays if array[number] >= 0]
         return min(states, key=lambda state: (_distance(found, state), state), default=None)
 

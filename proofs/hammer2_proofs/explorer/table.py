@@ -1,4 +1,4 @@
-"""Counterexamples for people: tables, a record of the state in each column, a step in each row."""
+"""Format a counterexample as a table, with a column per record and a row per step."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -8,22 +8,22 @@ from hammer2_proofs.explorer.trace import Trace, changes, fields, member, shown
 from hammer2_spec.transition_system import Model
 
 RENUMBERED = "tids renumbered"
-"""The row of what changes because states whose tids are in the same order count as one."""
+"""The label of the row for the changes made by normalizing tids."""
 
 VERSIONS = ("durable", "volatile", "snapshot", "read")
-"""Of these the tid and the content belong together; of a client they do not while it elects."""
+"""Fields whose tid and content are shown together. A client's are unrelated during an election."""
 
 ALWAYS = ("durable tid", "volatile tid")
-"""What the last row shows even where it is the first version."""
+"""Fields that the last row shows even when they are zero."""
 
 
 def columns(trace: Trace) -> list[str]:
-    """The heads of a table: the number, the action, each record by its name, and one for the rest."""
+    """Return the column headings: number, action, each record, and the other fields."""
     return ["", "action", *(_head(record) for record in _records(trace))]
 
 
 def rows(model: Model[Any, Any], trace: Trace) -> Iterator[list[str]]:
-    """The rows of a table: the first shows all that differs from zero, the others what a step changes."""
+    """Yield a row with the initial non-zero fields, then a row with each step's changes."""
     records = _records(trace)
     start = {path: value for path, value in fields(trace.initial).items() if value}
     yield ["0", "at first", *_cells(model, records, start, trace.initial)]
@@ -37,7 +37,7 @@ def rows(model: Model[Any, Any], trace: Trace) -> Iterator[list[str]]:
 
 
 def whole(model: Model[Any, Any], trace: Trace) -> list[str]:
-    """The row of the last state as a whole: what differs from zero, or did at first, and what is where."""
+    """Return a row for the last state: the fields that are or were non-zero, and each node's versions."""
     last = trace.steps[-1].state if trace.steps else trace.initial
     first = fields(trace.initial)
     seen = {path: value for path, value in fields(last).items() if value or first[path] or _name(path) in ALWAYS}
@@ -70,7 +70,7 @@ def _cells(model: Model[Any, Any], records: list[str], values: Mapping[str, obje
 
 
 def _told(model: Model[Any, Any], path: str, state: Mapping[str, object]) -> str:
-    """A field as a person reads it; a tid and the content under it are told together."""
+    """Format a field. A tid is shown together with its content."""
     record, name = path.rpartition(".")[::2]
     version, part = name.rpartition("_")[::2]
     if version in VERSIONS and part in ("tid", "content"):

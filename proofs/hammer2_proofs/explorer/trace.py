@@ -1,7 +1,7 @@
-"""Counterexamples: the way from an initial state to a numbered one, taken again by plain Python.
+"""Reconstruct the trace from an initial state to a numbered state, in plain Python.
 
-The search keeps one parent per state and no action. The way is found again by running the model's own functions,
-which is also a check of the compiled kernels: a step that Python cannot take is an error, not a counterexample.
+The search stores one parent per state and no action, so the model's own functions are run to find each step. This also
+checks the compiled kernels: a step that Python cannot take is an internal error, not a counterexample.
 """
 
 import re
@@ -14,15 +14,14 @@ from hammer2_spec.transition_system import Model, StepInvariant
 
 
 class TwinsDisagree(Exception):
-    """Compiled code took a step that plain Python does not take: a fault of the explorer."""
+    """Raised when compiled code took a step that plain Python cannot take: a bug in the explorer."""
 
 
 @dataclass(frozen=True)
 class Step:
-    """One action: its name, its indices with their domains, and the state after it.
+    """An action, its indices with their domains, and the next state.
 
-    Where states that differ in nothing that matters count as one, ``made`` is what the action made, and ``state`` the
-    one that stands for it.
+    If normalization changed that state, ``made`` is the action's own result and ``state`` the normalized one.
     """
 
     action: str
@@ -32,12 +31,12 @@ class Step:
 
     @property
     def title(self) -> str:
-        """The action as formats have it: ModifyNode(0)."""
+        """The action as stored in files: ModifyNode(0)."""
         return f"{self.action}({', '.join(str(i) for _, i in self.index)})" if self.index else self.action
 
     @property
     def told(self) -> str:
-        """The action as a person reads it: Deliver(client 0, node 1)."""
+        """The action as shown to users: Deliver(client 0, node 1)."""
         return titled(self.action, self.index)
 
 
@@ -50,21 +49,21 @@ class Trace:
 
 
 ONE_OF = {"masters": "node", "soft": "soft master", "masks": "set of leaves"}
-"""What a member of a domain is called, if not by the domain's name without its s. Masters are the first nodes."""
+"""Irregular names for one member of a domain. Masters are the first nodes."""
 
 
 def member(domain: str, index: int) -> str:
-    """A member of a domain, or a record of a state: node 1."""
+    """Name a member of a domain or a record of a state, such as "node 1"."""
     return f"{ONE_OF.get(domain, domain.removesuffix('s'))} {index}"
 
 
 def titled(action: str, index: Sequence[tuple[str, int]]) -> str:
-    """An action as a person reads it."""
+    """Format an action for users."""
     return f"{action}({', '.join(member(domain, i) for domain, i in index)})" if index else action
 
 
 def trace_to(found: Found, state: int) -> Trace:
-    """The steps from an initial state to a numbered one: as few as possible.
+    """Return a shortest trace to a numbered state.
 
     Raises:
         TwinsDisagree: plain Python cannot take one of the steps.
@@ -87,7 +86,7 @@ def follow(
     *,
     faults: bool = True,
 ) -> tuple[Step, ...]:
-    """The steps from a state along packed ones; faults may be among them or have stopped.
+    """Return the steps from a state through these packed states, with or without faults.
 
     Raises:
         TwinsDisagree: plain Python cannot take one of the steps.
@@ -101,17 +100,17 @@ def follow(
         taken = next(((step, after) for step, after in within if layout.pack(after, alike) == target), None)
         if taken is None:
             raise TwinsDisagree(f"no action leads from {current} to {layout.unpack(target)}")
-        # With symmetry the kept state is a permutation of this one; a person follows the nodes themselves.
+        # Under symmetry the stored state is a permutation of this one. Keep the nodes' identities for the reader.
         step, current = taken
         steps.append(Step(step.action, step.index, current, step.state if step.state != current else None))
     return tuple(steps)
 
 
 def trace_of_step(found: Found, state: int, broken: StepInvariant[Any, Any]) -> Trace:
-    """The steps to a numbered state and the one step from there, maybe beyond the bounds, that breaks a step invariant.
+    """Return the trace to a state, extended by the step that violates a step invariant, even beyond the bounds.
 
     Raises:
-        TwinsDisagree: plain Python cannot take one of the steps, or none breaks it.
+        TwinsDisagree: plain Python cannot take one of the steps, or finds no violation.
     """
     trace = trace_to(found, state)
     last = trace.steps[-1].state if trace.steps else trace.initial
@@ -138,7 +137,7 @@ def _possible(model: Model[Any, Any], state: Any, *, faults: bool = True) -> lis
 
 
 def fields(state: Any) -> dict[str, object]:  # noqa: ANN401  # a state of any model
-    """Every field of a state by its path: ``nodes[0].tid``."""
+    """Return every field of a state by its path, such as ``nodes[0].tid``."""
     result: dict[str, object] = {}
     for name, value in zip(state._fields, state, strict=True):
         if isinstance(value, tuple):
@@ -151,13 +150,13 @@ def fields(state: Any) -> dict[str, object]:  # noqa: ANN401  # a state of any m
 
 
 def changes(before: Any, after: Any) -> dict[str, tuple[object, object]]:  # noqa: ANN401  # states of any model
-    """The fields that differ, with their values before and after."""
+    """Return the fields that differ, with their old and new values."""
     old, new = fields(before), fields(after)
     return {path: (old[path], new[path]) for path in old if old[path] != new[path]}
 
 
 def shown(model: Model[Any, Any], path: str, value: object) -> str:
-    """The value of a field as a person writes it."""
+    """Format the value of a field."""
     write = model.shown.get(re.sub(r"\[\d+\]", "", path))
     if write is not None and isinstance(value, int):
         return write(model.setup, value)

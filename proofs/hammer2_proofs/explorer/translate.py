@@ -1,12 +1,12 @@
-"""From the dialect of the models to the text of kernels.
+"""Translate models, written in a dialect of Python, into kernel source.
 
-A state becomes one flat vector of integers, a record one local variable per field. What is outside the dialect raises
-NotInDialect with the file and line; nothing is approximated. Signatures, expressions, loops, changes of the state and
-statements are a file each in ``dialect``; each builds on those before it.
+A state becomes a flat vector of integers, and a record one local variable per field. Anything outside the dialect
+raises NotInDialect with its file and line; nothing is approximated. The modules in ``dialect`` build on each other:
+signatures, expressions, loops, updates, statements.
 
 The dialect: ints, bools, NamedTuples, module constants and enumerations; if, match on constants, for over range, over
 the records of a state or an enumerate of them, continue, break, return; any, all, sum, max, min over one generator;
-``record._replace``, ``state._replace``, ``replaced``; calls of other functions of the dialect, which are annotated.
+``record._replace``, ``state._replace``, ``replaced``; calls of other annotated functions of the dialect.
 """
 
 import ast
@@ -22,15 +22,15 @@ from hammer2_proofs.explorer.layout import Layout
 from hammer2_spec.transition_system import Model
 
 CHOICE = "CHOICE"
-"""The global of kernels with variants of functions that says which variant runs."""
+"""The global variable that selects the running variant of a function."""
 
 
 def with_variants(tree: ast.FunctionDef, variants: Mapping[int, ast.FunctionDef]) -> ast.FunctionDef:
-    """A function that does what one of its variants does if CHOICE is that one's number."""
+    """Return a function that runs the variant whose number is in CHOICE."""
     choices: list[ast.stmt] = []
     for number, variant in variants.items():
         chosen = ast.Compare(ast.Name(CHOICE, ast.Load()), [ast.Eq()], [ast.Constant(number)])
-        # One that reaches its end gives None, as in Python; it must not go on in the text of another.
+        # A variant that falls off its end returns None, as in Python, instead of running the next one.
         end = [] if ends(variant.body) else [ast.Return(ast.Constant(None))]
         choices.append(ast.If(chosen, [*variant.body, *end], []))
     if not choices:
@@ -40,7 +40,7 @@ def with_variants(tree: ast.FunctionDef, variants: Mapping[int, ast.FunctionDef]
 
 
 def ends(body: list[ast.stmt]) -> bool:
-    """Whether statements surely end in a return."""
+    """Return whether statements always end in a return."""
     match body[-1:]:
         case [ast.Return()]:
             return True
@@ -50,13 +50,13 @@ def ends(body: list[ast.stmt]) -> bool:
 
 
 class Translator(Statements):
-    """Translates the functions of one model, each once, in the order in which they are needed.
+    """Translates the functions of one model on demand, each once.
 
     Args:
         model: the model.
-        layout: where the fields of its states lie.
-        prefix: what the names in the text begin with.
-        variants: for a function other texts of it, by number: the global CHOICE in the kernels says which one runs.
+        layout: the layout of its states.
+        prefix: the prefix of generated names.
+        variants: alternative definitions of functions by number, selected at run time by CHOICE.
     """
 
     def __init__(
@@ -69,16 +69,16 @@ class Translator(Statements):
         super().__init__(model, layout, prefix, frozenset({CHOICE} if variants else ()))
         self.variants = variants or {}
         self.texts: list[str] = []
-        """The functions so far, each after those that it calls."""
+        """The translated functions, callees first."""
         self._done: dict[Callable[..., object], Translated] = {}
 
     @property
     def functions(self) -> list[Callable[..., object]]:
-        """What was translated so far."""
+        """The functions translated so far."""
         return list(self._done)
 
     def function(self, function: Callable[..., object]) -> Translated:
-        """The translation of a function; what it calls comes before it."""
+        """Translate a function, after the functions that it calls."""
         if function in self._done:
             return self._done[function]
         source, line = inspect.getsourcelines(function)
@@ -91,7 +91,7 @@ class Translator(Statements):
         return self.parsed(function, with_variants(tree, self.variants.get(function, {})), path, line)
 
     def parsed(self, function: Callable[..., object], tree: ast.FunctionDef, path: str, line: int) -> Translated:
-        """The translation of a function whose text is already a tree."""
+        """Translate a function that is already parsed."""
         hints = get_type_hints(function)
         constants = inspect.getclosurevars(function)
         if constants.nonlocals:

@@ -1,8 +1,7 @@
-"""The protocol's matrix: each ingredient taken away, in each situation; and what breaks in the seed as it is.
+"""Ablations of the protocol: disable each mechanism in each situation, and record what breaks.
 
-python -m hammer2_proofs.protocol.ablations            replays what is stored: seconds
-python -m hammer2_proofs.protocol.ablations --again    explores everything anew and compares: some minutes
-python -m hammer2_proofs.protocol.ablations --write    explores everything anew and stores it
+The violations of the original design are recorded too. Without options, the stored counterexamples are replayed, in
+seconds. --again explores everything and compares, in some minutes; --write stores the new results.
 """
 
 import json
@@ -33,12 +32,12 @@ from hammer2_proofs.protocol.models import INGREDIENTS_OF, switches_of
 from hammer2_spec.protocol.state import UNLIMITED
 
 SEED_STEPS: Final = 10
-"""How far the seed is explored: it breaks sooner."""
+"""The depth to which the original design is explored. Its violations are shallower."""
 
 
 @dataclass(frozen=True)
 class Situation:
-    """Bounds within which ingredients are taken away one by one."""
+    """Bounds within which mechanisms are disabled one at a time."""
 
     name: str
     model: str
@@ -47,7 +46,7 @@ class Situation:
     live: bool = False
     symmetry: bool = True
     only: frozenset[str] = frozenset()
-    """The ingredients that are taken away here; all of the model's if empty."""
+    """The mechanisms to disable here; empty for all."""
 
 
 ONE_CLIENT = Situation("one client", "protocol", {"writes": 2, "elections": 2, "faults": UNLIMITED})
@@ -113,7 +112,7 @@ BY_NAME: Final = {situation.name: situation for situation in SITUATIONS}
 
 
 class Attempt(NamedTuple):
-    """What is taken away, where, and which other answers (``ALTERNATIVES``) are given instead."""
+    """The disabled mechanisms, the situation, and the ``ALTERNATIVES`` that are enabled instead."""
 
     situation: str
     without: tuple[str, ...]
@@ -128,7 +127,7 @@ TOGETHER: Final = (
     *(Attempt(where, DISABLING) for where in BOTH),
     Attempt("the tree", ("mark_leaf", "stamp_last")),
     *(Attempt("one client", ("check_predecessor", name)) for name in ("wait_for_all", *DISABLING)),
-    # What the original's setting, one front end, can do without, the more of it the fewer kinds of failures there are.
+    # With a single front end, as in the original, fewer kinds of failure need fewer mechanisms.
     Attempt(
         "only I/O errors",
         (*FOR_RIVALS, "restamp", "never_lower", "epoch_in_tid", "record_replacement", *DISABLING),
@@ -141,7 +140,7 @@ TOGETHER: Final = (
     Attempt("nodes go away as well", (*FOR_RIVALS, "record_replacement", *DISABLING)),
     Attempt("one client", (*FOR_RIVALS, "record_replacement", *DISABLING), ("admit_between_writes",)),
 )
-"""Ingredients that are taken away together."""
+"""Mechanisms that are disabled together."""
 OTHER_ANSWERS: Final = (
     ("volatile_is_evidence", ("settle_at_promise",)),
     ("record_replacement", ("admit_between_writes",)),
@@ -155,7 +154,7 @@ OTHER_ANSWERS: Final = (
     (None, ("eligible_votes",)),
     (None, ("session_reads",)),
 )
-"""For an ingredient, or for none, what might be done instead."""
+"""Alternative designs, with or without a mechanism that they replace."""
 INSTEAD: Final = (
     *(Attempt(where, (name,) if name else (), instead) for where in BOTH for name, instead in OTHER_ANSWERS),
     Attempt("a common outage", ("keep_old_version",), ("copy_committed_only",)),
@@ -185,7 +184,7 @@ def _steps(trace: Trace | None) -> list[list[Any]]:
 
 
 def take_away(attempt: Attempt) -> dict[str, Any]:
-    """Explore a situation without some ingredients: what breaks first, or that nothing does."""
+    """Explore a situation without some mechanisms, and return a row with the first violation, if any."""
     situation = BY_NAME[attempt.situation]
     row = _row(situation, attempt)
     found = search(model_of(row), symmetry=situation.symmetry)
@@ -207,7 +206,7 @@ def _without_progress(stuck: Stuck) -> dict[str, Any]:
 
 
 def seed_rows() -> Iterator[dict[str, Any]]:
-    """For each sentence that the seed breaks: the shortest way there."""
+    """Yield the shortest counterexample for each invariant that the original design violates."""
     for situation in (ONE_CLIENT, TWO_CLIENTS, SITUATIONS[-1]):
         row = _described(situation, ["seed"], [], switches_of(situation.model, "seed"))
         found = search(model_of(row), symmetry=situation.symmetry, depth=SEED_STEPS, keep_going=True)
@@ -216,7 +215,7 @@ def seed_rows() -> Iterator[dict[str, Any]]:
 
 
 def rows() -> Iterator[dict[str, Any]]:
-    """Everything, explored anew: the seed, each ingredient by itself, some together."""
+    """Explore and yield all rows: the original design, then every ablation."""
     seen: set[str] = set()
     for row in seed_rows():
         if row["sentence"] not in seen:
@@ -226,7 +225,7 @@ def rows() -> Iterator[dict[str, Any]]:
 
 
 def attempts() -> Iterator[Attempt]:
-    """What is taken away, and where: each ingredient by itself, some together, some with another answer instead."""
+    """Yield all ablations: single mechanisms, combinations and alternatives."""
     for situation in SITUATIONS:
         for name in INGREDIENTS_OF[situation.model]:
             if not situation.only or name in situation.only:
@@ -236,7 +235,7 @@ def attempts() -> Iterator[Attempt]:
 
 
 def gaps(found: Sequence[Mapping[str, Any]]) -> Iterator[str]:
-    """What is stored and should not be, or not as it is, and what should be and is not."""
+    """Yield the rows that are missing, unexpected or outdated in the stored results."""
     head = ("situation", "without", "instead", "model", "bounds", "switches")
     wanted = [_row(BY_NAME[attempt.situation], attempt) for attempt in attempts()]
     stored = [{name: row[name] for name in head} for row in found if row["without"] != ["seed"]]
@@ -245,27 +244,27 @@ def gaps(found: Sequence[Mapping[str, Any]]) -> Iterator[str]:
             yield f"stored {stored.count(row)} times: {asked(row)}"
     for row in stored:
         if row not in wanted:
-            yield f"nobody asked for: {asked(row)}"
+            yield f"stored, but not an ablation: {asked(row)}"
 
 
 def differences(stored: Sequence[Mapping[str, Any]], anew: Sequence[Mapping[str, Any]]) -> Iterator[str]:
-    """Where what is explored anew is not what is stored."""
+    """Yield the differences between new and stored results."""
     for row in anew:
         if row not in stored:
-            yield f"explored anew, and not stored: {told(row)}"
+            yield f"found, but not stored: {told(row)}"
     for row in stored:
         if row not in anew:
-            yield f"stored, and not found again: {told(row)}"
+            yield f"stored, but not found again: {told(row)}"
 
 
 def store(found: Sequence[Mapping[str, Any]]) -> None:
-    """Keep the rows."""
+    """Write the rows to the results file."""
     lines = [json.dumps({"sources": digest()}), *map(json.dumps, found)]
     STORED.write_text("\n".join(lines) + "\n", encoding="utf-8")
 
 
 def explored(progress: Callable[[str], None]) -> list[dict[str, Any]]:
-    """All rows, told one by one."""
+    """Compute all rows, reporting each."""
     found = []
     for row in rows():
         found.append(row)
@@ -274,10 +273,10 @@ def explored(progress: Callable[[str], None]) -> list[dict[str, Any]]:
 
 
 @click.command()
-@click.option("--again", is_flag=True, help="Explore everything anew and compare it with what is stored.")
-@click.option("--write", is_flag=True, help="Explore everything anew and store it.")
+@click.option("--again", is_flag=True, help="Explore everything, and compare with the stored results.")
+@click.option("--write", is_flag=True, help="Explore everything, and store the results.")
 def main(*, again: bool, write: bool) -> None:
-    """Replay the protocol's counterexamples, or find them anew."""
+    """Replay the protocol's counterexamples, or search for them again."""
     started = time.process_time()
     if write:
         store(explored(click.echo))

@@ -1,12 +1,9 @@
-"""The protocol and the decision that is implemented agree, in every state that a small cluster reaches.
+"""Check that the protocol model and the implemented ``resolve`` agree in every state of a small cluster.
 
-    python -m hammer2_proofs.protocol.decisions
-
-The protocol says for itself who counts in a hard read, when a write may begin, which node is the focus and when all
-are synchronized. Here each of its states is shown to ``resolve`` of hammer2_cluster, as the slots that a reader and
-each session see, and the answers are compared; under SEED, with those of a protocol that has the seed's two mistakes
-about quorums. And what the repaired decision lets a reader read must contain everything that was acknowledged. What
-the seed's decision does in the same states is counted beside it.
+The model defines for itself which nodes count in a hard read, when a write may begin, which node is the focus and when
+all are synchronized. Each state is given to ``resolve`` as the slots that a reader and each session see, and the
+answers are compared. The original ``resolve`` is compared with a model that has its two quorum defects. A read that the
+repaired ``resolve`` allows must contain every acknowledged write; the original's failures are counted.
 """
 
 import sys
@@ -33,14 +30,14 @@ Slots = tuple[Slot, ...]
 
 @dataclass(frozen=True)
 class Cluster:
-    """The states of one exploration: its bounds and switches."""
+    """The bounds and switches of one exploration."""
 
     name: str
     bounds: Mapping[str, int]
     switches: frozenset[str] = frozenset()
 
     def model(self) -> Model[Setup, State]:
-        """The model."""
+        """Build the model."""
         return build("protocol", self.bounds, self.switches)
 
 
@@ -55,13 +52,13 @@ CLUSTERS: Final = (
 
 @cache
 def agreed(slots: Slots, masters: int, semantics: Semantics) -> Quorum:
-    """What the masters agree on, as it is implemented."""
+    """Return the quorum that the implementation finds."""
     return implemented.quorum(slots, masters, semantics)
 
 
 @cache
 def decided(slots: Slots, masters: int, semantics: Semantics) -> Verdict:
-    """The decision as it is implemented."""
+    """Return the implementation's verdict."""
     return implemented.resolve(slots, masters, None, 0, semantics)
 
 
@@ -71,14 +68,14 @@ def _slot(m: Setup, i: int, *, present: bool, tid: int, sound: bool) -> Slot:
 
 
 def seen_by_a_reader(m: Setup, s: State) -> Slots:
-    """The nodes that are there, with what is on their media; one without a whole version has an error."""
+    """Return the connected nodes with their durable versions. A node without a complete version has an error."""
     return tuple(
         _slot(m, i, present=node.connected, tid=node.durable_tid, sound=usable(node)) for i, node in enumerate(s.nodes)
     )
 
 
 def seen_by_a_session(m: Setup, s: State, c: int) -> Slots:
-    """The nodes in a client's reach, with what is in their memory; one that takes no writes has an error."""
+    """Return the nodes that a client reaches, with their volatile versions. A write-disabled node has an error."""
     return tuple(
         _slot(m, i, present=reached(m, s, c, i), tid=node.volatile_tid, sound=node.eligible and usable(node))
         for i, node in enumerate(s.nodes)
@@ -86,7 +83,7 @@ def seen_by_a_session(m: Setup, s: State, c: int) -> Slots:
 
 
 def like_the_seed(m: Setup) -> Setup:
-    """The protocol with the seed's mistakes about quorums: errored masters vote, the highest tid decides (F02, F03)."""
+    """Add the original's quorum defects: errored masters vote, and the highest tid decides (F02, F03)."""
     return m._replace(sound_votes=False, majority_tid=False)
 
 
@@ -96,7 +93,7 @@ def a_quorum_answers_a_read_as_the_decision_says(m: Setup, s: State) -> bool:
 
 
 def so_it_is_in_the_seed(m: Setup, s: State) -> bool:
-    """The same for the seed's decision and a protocol with its mistakes."""
+    """The same holds for the original ``resolve`` and a model with its defects."""
     return _read_alike(like_the_seed(m), s, SEED)
 
 
@@ -111,7 +108,7 @@ def _read_alike(m: Setup, s: State, semantics: Semantics) -> bool:
 
 
 def _read_through(m: Setup, s: State, semantics: Semantics) -> Node | None:
-    """The node that a hard read goes through, if the decision allows one."""
+    """Return the node that serves a hard read, if ``resolve`` allows one."""
     verdict = decided(seen_by_a_reader(m, s), m.masters, semantics)
     if verdict.focus is None or not verdict.flags & ClusterFlag.RDHARD:
         return None
@@ -119,13 +116,13 @@ def _read_through(m: Setup, s: State, semantics: Semantics) -> Node | None:
 
 
 def what_the_decision_lets_be_read_has_everything_acknowledged(m: Setup, s: State) -> bool:
-    """The focus of a hard read has it."""
+    """The focus of a hard read has every acknowledged write."""
     node = _read_through(m, s, REPAIRED)
     return node is None or invariants.contains(m, node.durable_content, s.known)
 
 
 def _at_its_version(m: Setup, s: State, c: int) -> bool:
-    """Whether the decision lets a session write, on top of the session's version."""
+    """Return whether ``resolve`` lets a session write on top of its version."""
     slots = seen_by_a_session(m, s, c)
     may_write = decided(slots, m.masters, REPAIRED).flags & ClusterFlag.WRHARD != 0
     return may_write and agreed(slots, m.masters, REPAIRED).tid == s.clients[c].tid
@@ -141,7 +138,7 @@ def a_write_may_begin_where_the_decision_allows_it(m: Setup, s: State) -> bool:
 
 
 def the_focus_is_the_one_that_is_decided(m: Setup, s: State) -> bool:
-    """Where a session may write, it reads through the node that the decision takes."""
+    """If a session may write, it reads through the focus that ``resolve`` chooses."""
     return all(
         invariants.focus(m, s, c) == decided(seen_by_a_session(m, s, c), m.masters, REPAIRED).focus
         for c, _ in enumerate(s.clients)
@@ -150,7 +147,7 @@ def the_focus_is_the_one_that_is_decided(m: Setup, s: State) -> bool:
 
 
 def msynced_and_ssynced_are_those_that_are_decided(m: Setup, s: State) -> bool:
-    """Where a session may write, what it declares synchronized are the decision's flags."""
+    """If a session may write, its synchronization flags equal those of ``resolve``."""
     for c, _ in enumerate(s.clients):
         if invariants.serves(s, c) and _at_its_version(m, s, c):
             flags = decided(seen_by_a_session(m, s, c), m.masters, REPAIRED).flags
@@ -170,16 +167,16 @@ SENTENCES: Final[tuple[Callable[[Setup, State], bool], ...]] = (
 )
 
 
-LETS, DENIES, WRITES = "the decision lets a read through", "the decision lets no read through", "a session may write"
-SEED_DENIES = "the seed's decision denies a read that is sound"
-SEED_ALLOWS = "the seed's decision allows a read that no sound majority agrees on"
-SEED_LACKS = "what the seed's decision reads through lacks something acknowledged"
+LETS, DENIES, WRITES = "resolve allows a read", "resolve denies a read", "a session may write"
+SEED_DENIES = "the original denies a valid read"
+SEED_ALLOWS = "the original allows a read without an error-free majority"
+SEED_LACKS = "the original's focus lacks an acknowledged write"
 SITUATIONS: Final = (LETS, DENIES, WRITES, SEED_DENIES, SEED_ALLOWS, SEED_LACKS)
-"""Each must be met, or the comparison has shown little."""
+"""Each must occur, so that the comparison is not vacuous."""
 
 
 def situations(m: Setup, s: State) -> Iterator[str]:
-    """Which of these a state is."""
+    """Yield the situations that a state is in."""
     repaired, seed = _read_through(m, s, REPAIRED), _read_through(m, s, SEED)
     yield LETS if repaired else DENIES
     if any(invariants.serves(s, c) and _at_its_version(m, s, c) for c, _ in enumerate(s.clients)):
@@ -194,17 +191,14 @@ def situations(m: Setup, s: State) -> Iterator[str]:
 
 @dataclass
 class Comparison:
-    """What came of it: how many states, in how many each situation, and for each sentence the first state against it.
-
-    Everything in here is of all clusters so far.
-    """
+    """Totals over all clusters: states, states per situation, and the first violation of each property."""
 
     states: int = 0
     met: Counter[str] = field(default_factory=Counter)
     refuted: dict[str, State] = field(default_factory=dict)
 
     def look_at(self, m: Setup, s: State) -> None:
-        """Compare in one state."""
+        """Compare the model and ``resolve`` in one state."""
         self.states += 1
         self.met.update(situations(m, s))
         for judged in SENTENCES:
@@ -213,20 +207,20 @@ class Comparison:
 
     @property
     def problems(self) -> list[str]:
-        """What is wrong, a line each."""
+        """Return one line per problem."""
         lines = [f"refuted: {name}, in {state}" for name, state in self.refuted.items()]
         return lines + [f"never met: {name}" for name in SITUATIONS if not self.met[name]]
 
 
 def states_of(model: Model[Setup, State], *, symmetry: bool = False) -> Iterator[State]:
-    """All states that a model reaches.
+    """Yield all reachable states of a model.
 
     Args:
         model: the model.
-        symmetry: whether states that differ by a permutation of like nodes count as one.
+        symmetry: whether to identify states that differ by a permutation of interchangeable nodes.
 
     Raises:
-        RuntimeError: there are more than fit into memory.
+        RuntimeError: the states do not fit in memory.
     """
     found = search(model, symmetry=symmetry)
     if not found.complete:
@@ -237,7 +231,7 @@ def states_of(model: Model[Setup, State], *, symmetry: bool = False) -> Iterator
 
 @click.command()
 def main() -> None:
-    """Compare in all states of all clusters; exit status 1 if anything differs."""
+    """Compare in all states of all clusters. Exit with 1 on a difference."""
     result = Comparison()
     for cluster in CLUSTERS:
         model, before = cluster.model(), result.states
@@ -249,7 +243,7 @@ def main() -> None:
     for line in result.problems:
         print(line)
     print(
-        f"{len(SENTENCES) - len(result.refuted)} of {len(SENTENCES)} sentences about the decision hold "
+        f"{len(SENTENCES) - len(result.refuted)} of {len(SENTENCES)} properties of resolve hold "
         f"in {result.states:,} states of the protocol"
     )
     sys.exit(1 if result.problems else 0)

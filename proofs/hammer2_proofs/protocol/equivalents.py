@@ -1,8 +1,8 @@
-"""Mutants of the protocol that are none: no action does anything else, in any state that keeps the inductive sentences.
+"""Prove mutants of the protocol equivalent: no action differs in any state that satisfies the inductive invariants.
 
-The actions that run the changed function are lifted twice, as they are and with the change, and z3 is asked for a state
-with two clients and three masters, any tids, promises and partitions, no media lost, in which they differ. All of
-``INDUCTIVE`` may be assumed there: ``hammer2-cluster prove protocol`` proves that no state without them is reached.
+Each action that calls the mutated function is lifted with and without the change. z3 then searches for a state in which
+they differ, with two clients, three masters, arbitrary tids, promises and partitions, and no lost media. ``INDUCTIVE``
+may be assumed, because ``hammer2-cluster prove protocol`` proves it of every reachable state.
 """
 
 import ast
@@ -25,16 +25,16 @@ from hammer2_spec.transition_system import Action
 
 MODULES: Final = (sessions, writing, failures, resynchronization, reading, state, soft)
 TIMEOUT_SECONDS: Final = 20.0
-"""Real time for each action."""
+"""The solver's limit for each action."""
 
 
 def changed_by(mutant: Mutant) -> dict[Name, FunctionType]:
-    """All functions of the protocol, by module and name, as they are when they call the mutant's function."""
+    """Return all functions of the protocol by module and name, rebound to call the mutant."""
     return rebound(MODULES, {(mutant.module, mutant.function): getattr(load(mutant), mutant.function)})
 
 
 def runs(action: Action[Any, Any], function: Callable[..., Any]) -> bool:
-    """Whether an action calls a function, itself or through others."""
+    """Return whether an action calls a function, directly or indirectly."""
     waiting, seen = [action.step], set()
     while waiting:
         one = waiting.pop()
@@ -48,14 +48,14 @@ def runs(action: Action[Any, Any], function: Callable[..., Any]) -> bool:
 
 
 def same(one: Step, other: Step) -> Truth:
-    """Whether two steps happen alike, and lead to the same state."""
+    """Return the condition that two steps have the same guard and result."""
     happens = same_truth(one.happens, other.happens)
     alike = disjunction(negation(one.happens), equal(one.after, other.after))
     return conjunction(happens, alike, negation(other.raises))
 
 
 def obligations(mutant: Mutant, function: Callable[..., Any]) -> Iterator[Obligation]:
-    """That each action that runs the function does the same with the change."""
+    """Yield the obligations that the mutant changes no action that calls the function."""
     induction = Induction(SETUP)
     functions = changed_by(mutant)
     for action in ACTIONS:
@@ -72,7 +72,7 @@ def obligations(mutant: Mutant, function: Callable[..., Any]) -> Iterator[Obliga
 
 
 def proved_equivalent(mutant: Mutant, function: Callable[..., Any]) -> bool:
-    """Whether the mutant is proved to be no other protocol; False where some action differs, or nothing is proved."""
+    """Return whether the mutant is proved equivalent. False if an action differs or a proof is undecided."""
     try:
         asked = list(obligations(mutant, function))
     except (Refused, TypeError):

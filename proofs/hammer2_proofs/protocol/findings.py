@@ -1,7 +1,7 @@
-"""The protocol's matrix, as it is stored, and its counterexamples, run again by plain Python.
+"""Load the stored ablation results, and replay their counterexamples in plain Python.
 
-What is stored speaks of the sources whose hash it carries, and of no others. A stored trace names actions and their
-indices only; the states are found again by running the specification.
+The results are valid only for the sources whose hash they carry. A stored trace holds actions and indices; running the
+specification recovers its states.
 """
 
 import json
@@ -35,7 +35,7 @@ def digest() -> str:
 
 
 def model_of(row: Mapping[str, Any]) -> Model[Any, Any]:
-    """The model that a row speaks of."""
+    """Build the model of a row."""
     return build(row["model"], row["bounds"], frozenset(row["switches"]))
 
 
@@ -58,7 +58,7 @@ def _stored() -> list[dict[str, Any]]:
 
 
 def states(row: Mapping[str, Any]) -> list[Any]:
-    """The states along a stored trace, by running the specification.
+    """Return the states of a stored trace.
 
     Raises:
         ValueError: a step cannot be taken.
@@ -67,7 +67,7 @@ def states(row: Mapping[str, Any]) -> list[Any]:
 
 
 def recurring(row: Mapping[str, Any]) -> list[Any]:
-    """The states of what recurs for ever after a stored trace, from its last state on: that alone if nothing does.
+    """Return the states of the cycle after a stored trace, starting with the trace's last state.
 
     Raises:
         ValueError: a step cannot be taken.
@@ -77,7 +77,7 @@ def recurring(row: Mapping[str, Any]) -> list[Any]:
 
 
 def followed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]]) -> list[Any]:
-    """The states along these steps, the initial one first.
+    """Return the states along these steps, starting with the initial state.
 
     Raises:
         ValueError: a step cannot be taken.
@@ -93,14 +93,14 @@ def followed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]])
 
 
 def broken_by(model: Model[Any, Any], action: str, before: Any, after: Any) -> set[str]:  # noqa: ANN401  # states of any model
-    """The sentences that a step breaks."""
+    """Return the invariants that a step violates."""
     found = {sentence(invariant) for invariant in model.invariants if not invariant(model.setup, after)}
     steps = (step for step in model.step_invariants if step.covers(action))
     return found | {sentence(step.holds) for step in steps if not step.holds(model.setup, before, after)}
 
 
 def objections(row: Mapping[str, Any]) -> Iterator[str]:
-    """What is wrong with a stored row: a trace must break its sentence with its last step, and nothing before it."""
+    """Yield the problems of a row. Its trace must violate its invariant in the last step, and nothing earlier."""
     if row["standing"] == HOLDS:
         return
     model = model_of(row)
@@ -120,13 +120,13 @@ def objections(row: Mapping[str, Any]) -> Iterator[str]:
 
 
 def ways(row: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    """A row for each kind of missing progress that a row without progress tells of, the shortest way to it first."""
+    """Yield a row for each kind of liveness violation in a row, shortest first."""
     for other in ({}, *row["also"]):
         yield {**row, **other, "also": []}
 
 
 def _run(row: Mapping[str, Any], model: Model[Any, Any]) -> tuple[Any, list[set[str]]]:
-    """The state at the end of a trace, and what each of its steps breaks."""
+    """Return the last state of a trace, and the violations of each step."""
     along = states(row)
     pairs = zip(row["steps"], along, along[1:], strict=False)
     return along[-1], [broken_by(model, name, before, after) for (name, _), before, after in pairs]
@@ -146,7 +146,7 @@ def _progress_in(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[str
 
 
 def _due(model: Model[Any, Any], state: Any) -> set[str]:  # noqa: ANN401  # a state of any model
-    """The actions that are possible and neither faults nor a matter of choice."""
+    """Return the enabled fair actions."""
     return {
         action.name
         for action in model.actions
@@ -163,27 +163,27 @@ def _not_for_ever(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[st
         yield f"what recurs: {error}"
         return
     if states[0] != states[-1]:
-        yield "what recurs does not come back to where it began"
+        yield "the cycle does not return to its start"
     if any(model.goal is not None and model.goal(model.setup, state) for state in states):
-        yield "what recurs comes to the goal"
+        yield "the cycle reaches the goal"
     faults = {action.name for action in model.actions if action.fault}
     if faulty := sorted({name for name, _ in row.get("cycle", ())} & faults):
-        yield f"what recurs has faults in it: {', '.join(faulty)}"
+        yield f"the cycle contains faults: {', '.join(faulty)}"
 
 
 def alone(found: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
-    """The rows of one ingredient that is taken away by itself, and nothing done instead."""
+    """Return the rows in which one mechanism is disabled, without an alternative."""
     return [row for row in found if len(row["without"]) == 1 and not row["instead"] and row["without"] != ["seed"]]
 
 
 def shortest(found: Sequence[dict[str, Any]], ingredient: str) -> dict[str, Any] | None:
-    """The shortest counterexample without one ingredient; a broken sentence comes before missing progress."""
+    """Return the shortest counterexample without a mechanism, preferring safety to liveness violations."""
     its = [row for row in alone(found) if row["without"] == [ingredient] and row["standing"] != HOLDS]
     return min(its, key=lambda row: (row["standing"] == STUCK, len(row["steps"])), default=None)
 
 
 def told(row: Mapping[str, Any]) -> str:
-    """A row in one line."""
+    """Format a row as one line."""
     what = {HOLDS: f"holds ({row.get('states', 0):,} states)", STUCK: "no progress", BROKEN: "broken"}[row["standing"]]
     told = [] if row["standing"] == HOLDS else [row, *row.get("also", ())]
     ends = (f" after {len(it['steps'])} steps: {it['sentence']}" for it in told)
@@ -191,7 +191,7 @@ def told(row: Mapping[str, Any]) -> str:
 
 
 def asked(row: Mapping[str, Any]) -> str:
-    """What is taken away, what is done instead, and where."""
+    """Describe a row's disabled mechanisms, alternatives and situation."""
     without = f"without {', '.join(row['without'])}" if row["without"] else ""
     instead = f"with {', '.join(row['instead'])}" if row["instead"] else ""
     what = " but ".join(filter(None, (without, instead)))
@@ -199,7 +199,7 @@ def asked(row: Mapping[str, Any]) -> str:
 
 
 def complaints(found: Sequence[dict[str, Any]]) -> Iterator[str]:
-    """What is wrong with what is stored."""
+    """Yield the problems of the stored results."""
     for row in found:
         for objection in objections(row):
             yield f"{told(row)}: {objection}"

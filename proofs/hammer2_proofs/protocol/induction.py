@@ -1,7 +1,7 @@
-"""The protocol's sentences that need no bounds: every action keeps them, proved of the text that the explorer runs.
+"""Prove invariants of the protocol by induction, on the same source that the explorer runs.
 
-Two clients, three masters, a soft master, arbitrary partitions, tids, promises and choices of epochs; no media is lost.
-The sentences of ``INDUCTIVE`` hold at the start, each action keeps them together, ``CONSEQUENCES`` follow from them.
+The model has two clients, three masters, a soft master, and arbitrary partitions, tids, promises and epochs; no media
+are lost. ``INDUCTIVE`` holds initially, is preserved by each action, and implies ``CONSEQUENCES``.
 """
 
 from collections.abc import Callable, Iterator
@@ -24,7 +24,7 @@ MASTERS: Final = 3
 NODES: Final = 3
 CLIENTS: Final = 2
 WRITES: Final = 2
-"""Content is a set of so many writes: enough to tell versions apart, and that one contains the other."""
+"""Content is a set of this many writes, enough to distinguish versions and their inclusion."""
 
 SETUP: Final = Setup(
     masters=MASTERS,
@@ -66,10 +66,10 @@ ONLY_EXPLORED: Final = (
     "progress",
     "and all of it where media is lost",
 )
-"""What of the protocol rests on exploration, within bounds, and on no proof."""
+"""The parts of the protocol that are only explored within bounds, not proved."""
 CONTENT_BITS: Final = WRITES + 2
 
-# ---------------------------------------------------------------- any state
+# ---------------------------------------------------------------- symbolic states
 
 
 def _bits(name: str, width: int) -> Bits:
@@ -77,7 +77,7 @@ def _bits(name: str, width: int) -> Bits:
 
 
 def _any(owner: str, name: str, kind: object) -> Any:  # noqa: ANN401  # symbolic
-    """Any value of a field of a node or a client; what only other bounds use is as they leave it."""
+    """Return a symbolic value for a field of a node or client. Fields that these bounds do not use are fixed."""
     path = f"{owner}.{name}"
     match name:
         case "media_lost" | "pass_epoch":
@@ -102,7 +102,7 @@ def _client(c: int) -> Client:
 
 
 def any_state() -> State:
-    """A state about which nothing is known."""
+    """Return an unconstrained symbolic state."""
     nodes, clients = tuple(_node(i) for i in range(NODES)), tuple(_client(c) for c in range(CLIENTS))
     known, begun = _bits("known", CONTENT_BITS), _bits("begun", WRITES.bit_length())
     soft = Soft(tid=_any("soft", "tid", int), written=_any("soft", "written", bool))
@@ -110,13 +110,13 @@ def any_state() -> State:
 
 
 def in_range(state: Any) -> Truth:  # noqa: ANN401  # symbolic
-    """That phases and kinds of passes are those that there are."""
+    """Return the condition that phases and kinds of resync are valid members of their enumerations."""
     kinds = [(client.phase, max(Phase)) for client in state.clients] + [(node.sync, max(Sync)) for node in state.nodes]
     return conjunction(*(z3.And(number >= 0, number <= highest) for number, highest in kinds))
 
 
 def indices(action: Action[Setup, State]) -> Iterator[tuple[Any, ...]]:
-    """All indices of an action; an epoch is any number."""
+    """Yield all indices of an action. An epoch is symbolic."""
     sizes = {model.CLIENTS: range(CLIENTS), model.NODES: range(NODES), model.MASTERS: range(MASTERS)}
     sizes[model.SOFT] = range(1)
     return product(*(sizes.get(domain, [z3.Int("epoch")]) for domain in action.over))
@@ -126,7 +126,7 @@ def indices(action: Action[Setup, State]) -> Iterator[tuple[Any, ...]]:
 
 
 class Step(NamedTuple):
-    """An action at some index: when it happens, the state after it, and when CPython would raise instead."""
+    """An action at one index: its guard, the next state, and the condition under which CPython would raise."""
 
     happens: Truth
     after: Any
@@ -134,7 +134,7 @@ class Step(NamedTuple):
 
 
 def lifted(setup: Setup, action: Action[Setup, State], state: State, index: tuple[Any, ...]) -> Step:
-    """An action, lifted."""
+    """Lift an action to SMT."""
     lifter = Lifter()
     result = lifter.lift(action.step, setup, state, *index)
     raises = disjunction(*(demanded.when for demanded in lifter.demanded))
@@ -144,7 +144,7 @@ def lifted(setup: Setup, action: Action[Setup, State], state: State, index: tupl
 
 
 def _plain(value: Any) -> State:  # noqa: ANN401  # plain tuples
-    """A state of the specification from the plain tuples that a counterexample gives."""
+    """Convert the plain tuples of a counterexample to a state."""
     nodes, clients, *rest, soft = value
     state = State(tuple(Node(*node) for node in nodes), tuple(Client(*client) for client in clients), *rest)
     return state._replace(soft=tuple(Soft(*each) for each in soft))
@@ -152,23 +152,23 @@ def _plain(value: Any) -> State:  # noqa: ANN401  # plain tuples
 
 @dataclass(frozen=True, eq=False)
 class Induction:
-    """The obligations for one choice of ingredients; SETUP has them all."""
+    """The proof obligations for one set of mechanisms. SETUP enables all."""
 
     setup: Setup
     state: State = field(default_factory=any_state)
 
     def holds(self, judged: Callable[..., bool], *states: Any) -> Truth:  # noqa: ANN401  # symbolic
-        """A sentence, lifted."""
+        """Lift an invariant to SMT."""
         result: Any = Lifter().lift(judged, self.setup, *states)
         return result
 
     @cached_property
     def before(self) -> tuple[Truth, ...]:
-        """That all sentences hold of the state."""
+        """The induction hypothesis."""
         return in_range(self.state), *(self.holds(kept, self.state) for kept in INDUCTIVE)
 
     def start(self) -> Iterator[Obligation]:
-        """That the sentences hold where an exploration starts, with a session open or without."""
+        """Yield the base cases, with and without an open session."""
         closed = State(nodes=(Node(),) * NODES, clients=(Client(),) * CLIENTS)
         opened = closed._replace(clients=(Client(phase=Phase.READY), *closed.clients[1:]))
         for name, state in (("at the start", closed), ("with a session open", opened)):
@@ -176,7 +176,7 @@ class Induction:
                 yield Obligation(f"{name}: {sentence(kept)}", (), kept(self.setup, state))
 
     def of_action(self, action: Action[Setup, State], wanted: Wanted) -> Iterator[Obligation]:
-        """That an action raises nothing, keeps the sentences, and makes no step that it must not."""
+        """Yield the obligations that an action raises nothing, and preserves the state and step invariants."""
         kept_too = [(kept, f"{action.name} keeps: {sentence(kept)}") for kept in INDUCTIVE]
         steps_too = [(s.holds, f"{action.name}: {sentence(s.holds)}") for s in STEPS if s.covers(action.name)]
         safe = f"{action.name} raises nothing"
@@ -208,13 +208,13 @@ class Induction:
         return run
 
     def consequences(self) -> Iterator[Obligation]:
-        """What follows from the sentences."""
+        """Yield the obligations that the invariants imply their consequences."""
         for follows in CONSEQUENCES:
             yield Obligation(f"so that {sentence(follows)}", self.before, self.holds(follows, self.state))
 
 
 def obligations(wanted: Wanted, setup: Setup = SETUP) -> Iterator[Obligation]:
-    """That the sentences hold at the start, that each action keeps them, and what follows from them."""
+    """Yield the base cases, the inductive steps and the consequences."""
     induction = Induction(setup)
     yield from induction.start()
     for action in ACTIONS:

@@ -1,4 +1,4 @@
-"""The models that can be explored, by the name that is typed, and the bounds that each one takes."""
+"""The models that `explore` accepts, with their bounds and switches."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -16,12 +16,12 @@ from hammer2_spec.switches import chosen
 from hammer2_spec.transition_system import Model
 
 WITHOUT = "without-"
-"""How a switch begins that takes an ingredient away."""
+"""The prefix of a switch that disables a mechanism."""
 
 
 @dataclass(frozen=True)
 class Bound:
-    """A bound of a model: its default, the values it may take, what it bounds, and whether its highest is no bound."""
+    """A bound: its default, its range, its meaning, and whether its highest value means unbounded."""
 
     default: int
     low: int
@@ -36,13 +36,13 @@ class Bound:
         return f"{self.low} to {top}, default {'no bound' if self.unbounded(self.default) else self.default}"
 
     def unbounded(self, value: int) -> bool:
-        """Whether with this value it is no bound."""
+        """Return whether this value means unbounded."""
         return self.open_ended and value == self.high
 
 
 @dataclass(frozen=True)
 class Entry:
-    """A model: what it is, its bounds, its switches (off by default), and what builds it from them."""
+    """A model: its description, its bounds, its switches (off by default) and its builder."""
 
     about: str
     bounds: Mapping[str, Bound]
@@ -57,7 +57,7 @@ def _calibration(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[A
 PROTOCOL_SWITCHES = {
     "endless": "clients write for ever; their versions have no content of their own",
     "reader": "a hard read collects its answers one by one",
-    "rank": "states whose tids are in the same order count as one",
+    "rank": "identify states whose tids have the same order",
     "cold": "start without an open session",
     "partitions": "links between clients and nodes are cut, and heal",
     "free-epochs": "a client may choose any epoch higher than those it sees",
@@ -66,7 +66,7 @@ PROTOCOL_SWITCHES = {
     "stay-away": "disconnected nodes may stay away; then the others are to be synchronized, if they are a majority",
     "history": "remember that there was no quorum",
     "operations": "the goal of progress is that operations complete",
-    "strengthened": "check, too, the sentences that make the invariants inductive (`prove protocol`)",
+    "strengthened": "also check the lemmas that make the invariants inductive (`prove protocol`)",
     "split-views": "of two clients, one does not reach the last master, the other not the first: a partition",
     "faithful-clients": "no session ends without need",
     "steady-nodes": "no node goes away, or crashes",
@@ -95,7 +95,7 @@ def _protocol(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[Any,
         losses=bounds["losses"],
         endless="endless" in switches,
         reader="reader" in switches,
-        # Clients that write for ever would come to the end of an epoch's tids.
+        # Clients that write forever would exhaust an epoch's tids.
         rank_tids=bool({"rank", "free-epochs", "endless"} & switches) or bounds["elections"] >= UNLIMITED,
         **{name: name.replace("_", "-") in switches for name in (*SCENARIOS, *ALTERNATIVES)},
         **{name: f"without-{name}" not in switches for name in INGREDIENTS},
@@ -157,7 +157,7 @@ MODELS: dict[str, Entry] = {
             "slaves": Bound(1, 0, 4, "slaves"),
             "tids": Bound(5, 1, 15, "the highest transaction id"),
         },
-        {"bug": "commit without a majority: the planted mistake"},
+        {"bug": "commit without a majority (an injected bug)"},
         _calibration,
     ),
 }
@@ -167,10 +167,10 @@ INGREDIENTS_OF = {"protocol": INGREDIENTS, "tree": TREE_INGREDIENTS}
 
 
 def switches_of(name: str, semantics: str) -> frozenset[str]:
-    """The switches that make a model's ingredients those of ``seed``, ``repaired``, ``seed,+promise``, and so on.
+    """Return the switches for semantics such as ``seed``, ``repaired`` or ``seed,+promise``.
 
     Raises:
-        ValueError: the model has no ingredients, or the text names none of them.
+        ValueError: the model has no mechanisms, or the text names an unknown one.
     """
     if name not in INGREDIENTS_OF:
         raise ValueError(f"{name} has no ingredients: --semantics is for {' and '.join(INGREDIENTS_OF)}")
@@ -180,10 +180,10 @@ def switches_of(name: str, semantics: str) -> frozenset[str]:
 
 
 def build(name: str, given: Mapping[str, int | None], switches: frozenset[str]) -> Model[Any, Any]:
-    """The model with these bounds, the others at their defaults.
+    """Build a model with these bounds, and defaults for the others.
 
     Raises:
-        ValueError: there is no such model, it has no such bound or switch, or a bound is out of range.
+        ValueError: the model, a bound or a switch is unknown, or a bound is out of range.
     """
     if name not in MODELS:
         raise ValueError(f"there is no model {name!r}: expected one of {', '.join(MODELS)}")
@@ -204,7 +204,7 @@ def build(name: str, given: Mapping[str, int | None], switches: frozenset[str]) 
 
 
 def parameters(model: Model[Any, Any]) -> list[str]:
-    """All that a model was built with, for people: each bound, each switch that is on, each ingredient taken away."""
+    """Describe a model's bounds, enabled switches and disabled mechanisms."""
     entry = MODELS[model.name]
     told = []
     for name, value in model.bounds.items():
@@ -216,14 +216,14 @@ def parameters(model: Model[Any, Any]) -> list[str]:
 
 
 def option(switch: str) -> str:
-    """A switch as an option without its dashes: with late-finish, without flush-before-ack."""
+    """Format a switch as its option without dashes, such as "without flush-before-ack"."""
     if switch.startswith(WITHOUT):
         return f"without {switch.removeprefix(WITHOUT).replace('_', '-')}"
     return f"with {switch}"
 
 
 def _none_such(entry: Entry, switch: str) -> str:
-    """That a switch is none, and which there are: what may be taken away, or what may be added."""
+    """Return the error message for an unknown switch, with the valid ones."""
     if switch.startswith(WITHOUT):
         known = [option(name).removeprefix("without ") for name in entry.switches if name.startswith(WITHOUT)]
         named = option(switch).removeprefix("without ")

@@ -1,14 +1,11 @@
-"""The protocol's guards and updates, changed mechanically: does an invariant, a progress property or a witness notice?
+"""Mutation testing of the protocol: does an invariant, a liveness property or a witness detect each mutant?
 
-    python -m hammer2_proofs.protocol.mutation [MODEL]... [--sample N] [--seed S] [--least PERCENT]
+A mutant that only overflows a field or changes the state counts is reported separately, because that does not say what
+is wrong. A mutant with the same counts and hash has survived, unless z3 proves it equivalent (three masters, two
+clients, no lost media). Changes to code that only bounds the exploration, or only runs with a mechanism disabled, are
+excluded. A mutant outside the dialect is not run.
 
-A mutant that is only refused by a field's range, or only changes the counts, is reported apart: pinned counts would
-notice it, but they do not say what is wrong. A mutant that leaves all counts and the hash as they are has survived,
-unless z3 proves it to be no other protocol (three masters, two clients, where no media is lost). What is no mutant of
-the protocol is left out before: a change of what only a protocol without some ingredient runs, or of what only keeps
-the exploration within its bounds. A text outside the dialect never runs.
-
-Compiling takes longer than exploring, so many mutants share their kernels; a switch there says which of them runs.
+Compiling takes longer than exploring, so many mutants share one set of kernels, and a switch selects the running one.
 """
 
 import ast
@@ -45,41 +42,41 @@ from hammer2_spec.protocol.tree_model import tree_model
 from hammer2_spec.transition_system import Model
 
 MODULES: Final = {"protocol": equivalents.MODULES, "tree": (tree,)}
-"""Where the functions are that the actions of each model run."""
+"""The modules of the functions that each model's actions call."""
 BATCH: Final = 150
-"""So many mutants in one kernel."""
+"""Mutants per set of kernels."""
 MOST_STATES: Final = 3
-"""A mutant may reach so many times the states of the protocol, then it is enough."""
+"""A mutant's search stops at this multiple of the original's states."""
 NO_PART: Final = (
     *("fault_possible", "few_epochs", "epochs_in_use", "after_fault"),
     *("no_quorum_is_connected", "_remembered"),
 )
-"""Functions that only count what the bounds allow, or remember something for a witness."""
+"""Functions that only count toward a bound, or record history for a witness."""
 STRONG: Final = ("invariant", "progress", "never")
 EQUIVALENT: Final = "equivalent"
 REFUSED: Final = "refused"
 SURVIVED: Final = "survived"
 SETTLED: Final = (*STRONG, EQUIVALENT, REFUSED)
 LEAST_PERCENT: Final = 65
-"""Fewer noticed by a sentence, and the sentences have lost their teeth."""
+"""The least share of mutants that properties must kill."""
 
 Function = Callable[..., object]
 
 
 @dataclass(frozen=True)
 class Bounds:
-    """One exploration that mutants are run through; ``live``: with progress, which needs every node for itself."""
+    """One exploration for mutants. ``live`` also checks liveness, which rules out symmetry reduction."""
 
     model: Model[Any, Any]
     live: bool = False
 
     @cached_property
     def used(self) -> frozenset[Function]:
-        """The functions that its actions run."""
+        """The functions that its actions call."""
         return frozenset(Kernels(self.model).functions)
 
     def found(self, kernels: Kernels, memory: int) -> Found:
-        """Explore what the kernels' machine is set to."""
+        """Explore the currently selected variant of the kernels."""
         return search(self.model, symmetry=not self.live, kernels=kernels, memory=memory)
 
 
@@ -103,7 +100,7 @@ TREES: Final = (
     _tree((0, 0, 1, 1), 2, 3),
     _tree((0, 0, 0, 1, 2), 3, 3),
 )
-"""Two leaves in a directory, or three in two; with 3 tids a write may follow the snapshot of a pass."""
+"""Two leaves in one directory, or three in two. With 3 tids, a write may follow the snapshot of a resync pass."""
 EXPLORATIONS: Final = (
     _safe(writes=2),
     _safe(faults=UNLIMITED, losses=0),
@@ -127,12 +124,12 @@ EXPLORATIONS: Final = (
     _safe(clients=2, elections=2, losses=0),
     *TREES,
 )
-"""From quick to slow; a mutant goes no further than to the first that notices it."""
+"""Fastest first. A mutant stops at the first exploration that kills it."""
 
 
 @dataclass
 class Fate:
-    """A mutant, what it is a change of, and who has noticed it so far: "" nobody."""
+    """A mutant, the mutated function, and the verdict so far, which is empty if nothing has detected it."""
 
     mutant: Mutant
     function: Function
@@ -141,23 +138,23 @@ class Fate:
 
     @property
     def settled(self) -> bool:
-        """Whether nothing more is to be asked: it was noticed by a sentence, or is no mutant."""
+        """Whether the verdict is final: the mutant is killed by a property, or is invalid."""
         return self.verdict.startswith(SETTLED)
 
     @property
     def noticed_by(self) -> str:
-        """The name of the sentence that has noticed it, if one has."""
+        """The name of the property that killed it, if any."""
         return self.verdict.rpartition(": ")[2].replace(" ", "_") if self.verdict.startswith(STRONG) else ""
 
     def learn(self, verdict: str) -> None:
-        """Keep the better of two verdicts."""
+        """Keep the stronger of two verdicts."""
         if verdict.startswith(SETTLED) or not self.verdict:
             self.verdict = verdict
 
 
 @dataclass(frozen=True)
 class Text:
-    """The text of a module, and where its functions are."""
+    """The source of a module, with the positions of its functions."""
 
     module: ModuleType
     lines: list[str]
@@ -165,14 +162,14 @@ class Text:
 
     @classmethod
     def of(cls, module: ModuleType) -> "Text":
-        """Read it."""
+        """Read a module's source."""
         text = Path(str(module.__file__)).read_text(encoding="utf-8")
         functions = [node for node in ast.parse(text).body if isinstance(node, ast.FunctionDef)]
         places = {node.name: (node.lineno - 1, node.end_lineno or 0) for node in functions}
         return cls(module, text.splitlines(keepends=True), places)
 
     def function(self, name: str, mutant: Mutant | None = None) -> str:
-        """The text of one function, or what a mutant, which differs nowhere else, made of it."""
+        """Return the source of a function, or of a mutant of that function."""
         lines = mutant.text.splitlines(keepends=True) if mutant else self.lines
         first, last = self.places[name]
         return "".join(lines[first : last + len(lines) - len(self.lines)])
@@ -180,7 +177,7 @@ class Text:
 
 @cache
 def run_by_actions() -> frozenset[Function]:
-    """The functions that actions run once all ingredients are in, besides those that are no part of the protocol."""
+    """Return the protocol's functions that actions call when all mechanisms are enabled."""
     texts = {module.__name__: Text.of(module) for modules in MODULES.values() for module in modules}
     waiting = [action.step for bounds in EXPLORATIONS for action in bounds.model.actions]
     seen: set[Function] = set()
@@ -196,7 +193,7 @@ def run_by_actions() -> frozenset[Function]:
 
 
 def mutants_of(module: ModuleType) -> Iterator[Fate]:
-    """The mutants of a module that are others than it, and than each other, for the protocol that has everything."""
+    """Yield the mutants of a module that differ from it and from each other, with all mechanisms enabled."""
     text = Text.of(module)
     seen = {name + shape(text.function(name)) for name in text.places}
     for mutant in mutate(module).mutants:
@@ -209,12 +206,12 @@ def mutants_of(module: ModuleType) -> Iterator[Fate]:
 
 
 def everything(models: Sequence[str] = ()) -> list[Fate]:
-    """All mutants of these models; of all if none is named."""
+    """Return all mutants of the named models, or of all models."""
     return [fate for model in models or MODULES for module in MODULES[model] for fate in mutants_of(module)]
 
 
 def kernels_of(model: Model[Any, Any], fates: Sequence[Fate]) -> tuple[Kernels, list[Fate]]:
-    """Kernels that hold all these mutants, numbered from 1 in the order that is given back."""
+    """Build kernels with these mutants, numbered from 1 in the returned order."""
     try:
         variants: dict[Function, dict[int, ast.FunctionDef]] = {}
         for number, fate in enumerate(fates, start=1):
@@ -229,7 +226,7 @@ def kernels_of(model: Model[Any, Any], fates: Sequence[Fate]) -> tuple[Kernels, 
 
 
 def verdict_on(bounds: Bounds, kernels: Kernels, base: Found) -> str:
-    """Who notices the mutant that is chosen now: "" if nobody does, "counts" if only they differ."""
+    """Return what detects the selected mutant: "" for nothing, "counts" if only the counts differ."""
     each = 8 * base.layout.words + 4 + 20  # bytes, with the table just doubled
     try:
         found = bounds.found(kernels, MOST_STATES * base.states * each + MEBIBYTE)
@@ -250,7 +247,7 @@ def verdict_on(bounds: Bounds, kernels: Kernels, base: Found) -> str:
 
 
 def judge(fates: Sequence[Fate]) -> Iterator[Fate]:
-    """Run mutants through one exploration after the other; each is given back once its fate is known."""
+    """Run mutants through the explorations in turn, and yield each once its verdict is final."""
     queue = iter(fates)
     while part := list(islice(queue, BATCH)):
         alive = part
@@ -273,30 +270,30 @@ def judge(fates: Sequence[Fate]) -> Iterator[Fate]:
 
 @dataclass
 class Tally:
-    """How many mutants ended how, and which ones no sentence noticed."""
+    """The number of mutants per verdict, and those that no property killed."""
 
     verdicts: Counter[str] = field(default_factory=Counter)
     unnoticed: list[Fate] = field(default_factory=list)
 
     def add(self, fate: Fate) -> None:
-        """Count one more."""
+        """Count a mutant."""
         self.verdicts[fate.verdict.partition(":")[0] or SURVIVED] += 1
         if not fate.noticed_by:
             self.unnoticed.append(fate)
 
     @property
     def judged(self) -> int:
-        """How many there were, besides those that are outside the dialect."""
+        """The number of mutants within the dialect."""
         return self.verdicts.total() - self.verdicts[REFUSED]
 
     @property
     def noticed(self) -> int:
-        """How many were noticed by a sentence."""
+        """The number of mutants that a property killed."""
         return sum(self.verdicts[name] for name in STRONG)
 
     @property
     def percent(self) -> float:
-        """How many of a hundred."""
+        """The mutation score in percent."""
         return 100 * self.noticed / self.judged if self.judged else 0.0
 
 
@@ -306,7 +303,7 @@ class Tally:
 @seed_option(None)
 @click.option("--least", type=click.FloatRange(0, 100), default=LEAST_PERCENT, show_default=True, help="Percent.")
 def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: float) -> None:
-    """Run the mutants; exit status 1 if too few are noticed, 3 if it was interrupted."""
+    """Run the mutants. Exit with 1 if the score is too low, and with 3 if interrupted."""
     fates = everything(models)
     seed = random.SystemRandom().randrange(2**32) if seed is None else seed
     chosen = draw_sample(fates, sample, seed)
@@ -325,8 +322,8 @@ def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: f
     no_other, nothing = tally.verdicts[EQUIVALENT], tally.verdicts[SURVIVED]
     weaker = tally.judged - tally.noticed - no_other - nothing
     print(
-        f"{tally.noticed} of {tally.judged} mutants noticed by a sentence ({tally.percent:.0f}%, {least:.0f}% wanted), "
-        f"{weaker} more by a count or a range, {no_other} proved to be no other protocol, {nothing} noticed by nothing"
+        f"{tally.noticed} of {tally.judged} mutants killed by a property ({tally.percent:.0f}%, {least:.0f}% wanted), "
+        f"{weaker} more by a count or a range, {no_other} proved equivalent, {nothing} survived"
     )
     sys.exit(exit_status(len(done), len(chosen), passed=tally.percent >= least))
 

@@ -1,9 +1,7 @@
-"""What `make verify` explores: the calibration model and the repaired protocol, to the bounds that are printed.
+"""The explorations of `verify`: the calibration model and the repaired protocol, up to the printed bounds.
 
-    python -m hammer2_proofs.protocol.verification [MODEL]... [--deep] [--json FILE] [--write]
-
-What each run counted before is kept as a record. A run that counts otherwise fails: either the protocol was changed,
-which --write records, or the explorer is wrong.
+Each run must match its recorded counts. A difference means a bug in the explorer, or a change to the protocol, which
+--write records.
 """
 
 import json
@@ -34,13 +32,13 @@ DEEP_MEMORY = 12 * 1024 * MEBIBYTE
 RECORD = RESULTS / "exploration.json"
 COUNTS = ("states", "transitions", "depth", "hash")
 FULL = "out of memory"
-"""How a search ends at its limit of memory. The deep runs go as far as that carries: for them it is no failure."""
+"""The reason why a search stops at its memory limit. That is no failure for the largest deep runs."""
 WIDTH = 118
 
 
 @dataclass(frozen=True)
 class Run:
-    """One exploration: the model, its bounds and switches, and whether progress is checked as well."""
+    """One exploration: the model, its bounds and switches, and whether liveness is checked."""
 
     name: str
     model: str
@@ -49,18 +47,18 @@ class Run:
     symmetry: bool = True
     live: bool = False
     never: frozenset[str] = frozenset()
-    """Actions that these bounds leave no room for, and witnesses that they do not reach: all others are."""
+    """The actions and witnesses that these bounds rule out. All others must occur."""
 
 
 def protocol(name: str, sizes: tuple[int, int, int], limits: tuple[int, int, int], *switches: str, **more: int) -> Run:
-    """The protocol with so many masters, slaves and clients; so many writes, elections and faults."""
+    """Define a run with (masters, slaves, clients) and (writes, elections, faults)."""
     values = (*sizes, *limits)
     keys = ("masters", "slaves", "clients", "writes", "elections", "faults")
     return Run(name, "protocol", {**dict(zip(keys, values, strict=True)), **more}, frozenset(switches))
 
 
 def progress(name: str, sizes: tuple[int, int, int], faults: int, *switches: str, **limits: int) -> Run:
-    """One write, elections without end: what faults bring about is bounded, what follows is not."""
+    """Define a liveness run with one write, unlimited elections and so many faults."""
     run = protocol(name, sizes, (1, UNLIMITED, faults), *switches)
     return replace(run, bounds={**run.bounds, **limits}, symmetry=False, live=True)
 
@@ -69,8 +67,8 @@ OVERTAKEN = "a resynchronization was overtaken by a write"
 CALIBRATION = {"masters": 3, "slaves": 1, "tids": 5}
 
 STANDARD = (
-    Run("every node for itself", "calibration", CALIBRATION, symmetry=False),
-    Run("like nodes alike", "calibration", CALIBRATION),
+    Run("without symmetry", "calibration", CALIBRATION, symmetry=False),
+    Run("with symmetry", "calibration", CALIBRATION),
     protocol("one client, faults unlimited", (3, 0, 1), (2, 2, UNLIMITED)),
     protocol("one client, from a cold start", (3, 0, 1), (2, 2, 2), "cold"),
     protocol("a slave", (3, 1, 1), (3, 2, 2)),
@@ -85,7 +83,7 @@ STANDARD = (
     protocol("a soft master, the quorum lost and regained", (3, 0, 1), (1, 2, 2), "history", soft_masters=1),
     Run("below the root", "tree", {"tids": 3}, symmetry=False, live=True),
     progress("progress, faults unlimited", (3, 0, 1), UNLIMITED, fault_epochs=2),
-    # Replaced media is let in by a majority without it, which no client in a partition has: none is lost here.
+    # No losses: a new medium needs a majority of the other nodes, which no client has in a partition.
     progress("progress, two clients in a partition", (3, 0, 2), 1, "split-views", fault_epochs=5, losses=0),
     progress("progress, two clients", (3, 0, 2), 1, fault_epochs=2, losses=0),
     progress("progress, endless writes", (3, 0, 1), 2, "endless"),
@@ -103,13 +101,13 @@ DEEP = (
     protocol("the quorum is lost and regained", (3, 0, 1), (1, 2, 2), "history"),
     protocol("media is lost a second time", (3, 0, 1), (1, 2, 2), losses=2),
     protocol("a soft master", (3, 0, 1), (1, 2, 2), soft_masters=1),
-    protocol("the sentences of the induction", (3, 0, 2), (1, 2, 1), "strengthened"),
+    protocol("the inductive invariants", (3, 0, 2), (1, 2, 1), "strengthened"),
     progress("progress, two masters and two clients", (2, 0, 2), 2, fault_epochs=3, losses=0),
     progress("progress, two clients, media is lost", (3, 0, 2), 1, fault_epochs=2),
     progress("progress, two clients, endless writes", (3, 0, 2), 1, "endless", fault_epochs=2, losses=0),
     progress("progress, nodes stay away", (3, 0, 1), 1, "stay-away"),
     progress("operations complete", (3, 0, 1), 1, "operations"),
-    # 163,107,703 states in 194 CPU-seconds; the one after it comes to 230,071,870 and depth 34 with 12 GiB.
+    # This has 163 million states. The next one exceeds 12 GiB.
     protocol("two clients, three elections", (3, 0, 2), (2, 3, 2)),
     protocol("two clients and a slave", (3, 1, 2), (2, 2, 2)),
     protocol("five masters, two faults", (5, 0, 1), (2, 2, 2)),
@@ -118,13 +116,13 @@ DEEP = (
 
 
 def key(run: Run) -> str:
-    """A run as it is recorded: all that its counts depend on besides the model's text."""
+    """Return the key of a run's record: its model, bounds and switches."""
     limits = " ".join(f"{name} {value}" for name, value in run.bounds.items())
     return " ".join([run.model, limits, *sorted(run.switches), "symmetry" if run.symmetry else "all"])
 
 
 def recorded() -> dict[str, dict[str, Any]]:
-    """What each run counted when it was last recorded."""
+    """Return the recorded counts of all runs."""
     if not RECORD.exists():
         return {}
     runs: dict[str, dict[str, Any]] = json.loads(RECORD.read_text(encoding="utf-8"))
@@ -132,22 +130,22 @@ def recorded() -> dict[str, dict[str, Any]]:
 
 
 def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[str, Any]:
-    """Explore one entry of the list; the result as an object, with what fails under ``problems``."""
+    """Explore one run, and return the result as a JSON object with its ``problems``."""
     began = time.process_time()
-    # None of them is so small that slower machine code, made sooner, would pay.
+    # No run is small enough to gain from unoptimised code.
     found = search(build(run.model, run.bounds, run.switches), symmetry=run.symmetry, memory=memory, few=0)
     result = as_object(found, traces(found))
     problems = [f"broken after {len(v['steps'])} steps: {v['invariant']}" for v in result["violations"]]
     sentences = [sentence(function) for function in found.model.invariants]
     sentences += [sentence(step.holds) for step in found.model.step_invariants]
     if run.live and found.complete:
-        # What is left out may be the rest of a cycle.
+        # An omitted successor could complete a cycle.
         problems += [f"{found.outside} successors left out"] * bool(found.outside)
         problems += [failure.what for failure in check(found)] if not found.outside else []
-        sentences.append(f"once faults stop, at last: {sentence(found.model.goal or check)}")
+        sentences.append(f"once faults stop, eventually: {sentence(found.model.goal or check)}")
     if found.complete:
         problems += [f"never: {name}" for name in result["never"] if name not in run.never]
-        problems += [f"not expected, and there: {name}" for name in sorted(run.never - {*result["never"]})]
+        problems += [f"occurs unexpectedly: {name}" for name in sorted(run.never - {*result["never"]})]
     if expected and found.complete:
         problems += [
             f"{name} {result[name]}, recorded {expected[name]}" for name in COUNTS if result[name] != expected[name]
@@ -160,11 +158,11 @@ def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[s
 
 
 def printed(run: Run, result: Mapping[str, Any]) -> None:
-    """Print what a run found: the verdict, the bounds, and for each action and witness a number."""
+    """Print a run's verdict and bounds, and the counts of its actions and witnesses."""
     verdict = "; ".join(result["problems"]) or ("holds" if result["complete"] else f"undecided: {result['stopped']}")
     print(f"\n{run.name}: {verdict}")
     told = parameters(build(run.model, run.bounds, run.switches))
-    _lines("bounds", [*told, "like nodes alike" if run.symmetry else "every node for itself"])
+    _lines("bounds", [*told, "with symmetry" if run.symmetry else "without symmetry"])
     counted = [f"{result['states']:,} states", f"{result['transitions']:,} transitions", f"depth {result['depth']}"]
     _lines("found", [*counted, f"hash {result['hash']}", f"{result['cpu_seconds']} CPU-s"])
     _lines("actions", [f"{name} {count:,}" for name, count in result["actions"].items()])
@@ -179,7 +177,7 @@ def _lines(what: str, parts: Iterable[str]) -> None:
 
 
 def tally(results: Iterable[Mapping[str, Any]]) -> Counter[str]:
-    """In how many runs each invariant, and progress to each goal, was checked."""
+    """Count the runs in which each property was checked."""
     return Counter(name for result in results for name in result["checked"])
 
 
@@ -187,9 +185,9 @@ def tally(results: Iterable[Mapping[str, Any]]) -> Counter[str]:
 @click.argument("models", metavar="[MODEL]...", type=click.Choice(sorted(MODELS)), nargs=-1)
 @click.option("--deep", is_flag=True, help="The large bounds: about an hour, and 12 GiB.")
 @report_option
-@click.option("--write", is_flag=True, help="Record what is counted, instead of comparing it with the record.")
+@click.option("--write", is_flag=True, help="Record the counts instead of comparing them.")
 def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) -> None:
-    """Explore the list, or the named models in it; exit status 1 if anything is refuted, 3 if a limit was reached."""
+    """Explore all runs, or those of the named models. Exit with 1 on a violation, and with 3 at a limit."""
     runs = [run for run in (DEEP if deep else STANDARD) if not models or run.model in models]
     record, results = recorded(), []
     for run in runs:
@@ -207,12 +205,12 @@ def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) 
 
 
 def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[str, Any], *, deep: bool) -> int:
-    print("\nchecked in every state and step of so many runs:")
+    print("\nproperties, and the number of runs that checked each:")
     for name, many in tally(results).items():
         print(f"  {many:2}  {name}")
     refuted = sum(bool(result["problems"]) for result in results)
     new = sum(r["complete"] and key(run) not in record for run, r in zip(runs, results, strict=False))
-    # What came to its end before must do so again; only the largest go as far as memory carries.
+    # A run with a record has finished before, and must finish again.
     limited = sum(
         deep and r["stopped"] == FULL and not r["problems"] and key(run) not in record
         for run, r in zip(runs, results, strict=False)
@@ -226,7 +224,7 @@ def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[s
     print(
         f"largest bounds (not all in one run): {bounds}; "
         f"explored {states:,} states and {transitions:,} transitions in {len(results)} runs: "
-        f"{refuted} refuted, {undecided} undecided{f', {limited} as far as memory carried' if limited else ''}"
+        f"{refuted} refuted, {undecided} undecided{f', {limited} stopped at the memory limit' if limited else ''}"
         f"{f', {new} not recorded' if new else ''}"
     )
     return REFUTED if refuted else UNDECIDED if undecided or new else HOLDS

@@ -1,7 +1,7 @@
-"""Every schedule of the real code, up to bounds that are printed.
+"""Explore every schedule of the real code, up to the printed bounds.
 
-Before anything else the machine itself is tried: planted mistakes must be found, pruned and unpruned searches must
-meet the same, and fingerprints that leave something out must be caught by that comparison.
+The explorer tests itself first: it must find each injected bug, pruned and unpruned searches must reach the same
+states, and that comparison must catch incomplete fingerprints.
 """
 
 import json
@@ -28,7 +28,7 @@ from hammer2_proofs.support.status import Status
 
 HOLDS, REFUTED, UNDECIDED = Status.AGREE, Status.DIFFER, Status.UNDECIDED
 MOST_ELECTIONS, MOST_FAULTS = 4, 6
-"""Up to so many of each the explorer says what the protocol can reach, and the code is compared with that."""
+"""The largest bounds at which the visited states are compared with the protocol model."""
 
 
 def _searched(scenarios: Sequence[Scenario], seconds: float, jobs: int) -> Iterator[Found]:
@@ -43,7 +43,7 @@ def _searched(scenarios: Sequence[Scenario], seconds: float, jobs: int) -> Itera
 
 
 def said(found: Found) -> str:
-    """How large it was."""
+    """Return the verdict and size of a search."""
     scenario = found.scenario
     if found.counterexample is not None:
         verdict = "broken"
@@ -58,7 +58,7 @@ def said(found: Found) -> str:
 
 
 def trial(*, deep: bool) -> Iterator[str]:
-    """What is wrong with the machine itself: nothing, if it finds what it must."""
+    """Test the explorer itself, and yield each problem."""
     began = time.process_time()
     broken = []
     for plant in PLANTS.values():
@@ -70,42 +70,42 @@ def trial(*, deep: bool) -> Iterator[str]:
         broken.append(wrong.sentence)
         if wrong.sentence:
             print(f"noticed by {wrong.sentence}: {plant.why}")
-    yield from (f"{it.__name__}: no planted mistake breaks it" for it in SENTENCES if it.__name__ not in broken)
+    yield from (f"{it.__name__}: no injected bug violates it" for it in SENTENCES if it.__name__ not in broken)
     caught = set[str]()
     schedules = 0
     scenarios = (*soundness.SMALL, *(soundness.LARGER if deep else ()))
     reduced = (*soundness.REDUCED, *(soundness.REDUCED_LARGER if deep else ()))
     for scenario in reduced:
         if not soundness.reduction_agrees(scenario):
-            yield f"{scenario.name}: something else is met if nothing is taken at once"
+            yield f"{scenario.name}: the unreduced search reaches other states"
     for scenario in scenarios:
         unpruned, everything = soundness.met(scenario, None)
         schedules += unpruned.schedules
         comparison = soundness.against(unpruned, everything, scenario)
         if not comparison.agree:
-            yield f"{scenario.name}: the pruned search misses {comparison.missed} states that {len(everything)} have"
+            yield f"{scenario.name}: the pruned search misses {comparison.missed} of {len(everything)} states"
         for name, prune in soundness.PLANTED.items():
             if name not in caught and not soundness.against(unpruned, everything, scenario, prune).agree:
                 caught.add(name)
     yield from (f"a fingerprint without {name} was not caught" for name in soundness.PLANTED if name not in caught)
     print(
-        f"the machine: {len(broken)} planted mistakes are found; "
+        f"self-test: {len(broken)} injected bugs are found; "
         f"on {len(scenarios)} scenarios, {schedules:,} schedules, pruning loses nothing, "
-        f"and {len(caught)} fingerprints that leave something out are caught; "
-        f"on {len(reduced)} nothing is lost by what is taken at once; "
+        f"and {len(caught)} incomplete fingerprints are caught; "
+        f"on {len(reduced)} scenarios, partial-order reduction loses nothing; "
         f"{time.process_time() - began:.1f} CPU-s"
     )
 
 
 def shown(found: Found) -> None:
-    """What a search found, for people."""
+    """Print the result of a search."""
     print(f"\n{found.scenario.name}: {said(found)}")
     print(f"  bounds   {found.scenario.bounds}")
     print(f"  actions  {', '.join(f'{name} {n:,}' for name, n in sorted(found.taken.items()))}")
     if found.faults:
         print(f"  faults   {', '.join(f'{name} {n:,}' for name, n in sorted(found.faults.items()))}")
     ends = ", ".join(f"{n:,} times {_heard(end)}" for end, n in found.ends.most_common(3))
-    print(f"  ends     {ends or 'no run has come to one'}", end="")
+    print(f"  ends     {ends or 'no run has finished'}", end="")
     print(f", and {len(found.ends) - 3} others" if len(found.ends) > 3 else "", flush=True)
 
 
@@ -114,7 +114,7 @@ def _heard(end: Sequence[str]) -> str:
 
 
 def minimal(found: Found, wrong: Counterexample, most_runs: int) -> Counterexample:
-    """What a search has found, with as few steps as can be, and a line on how sure that is. Ctrl-C does not lose it."""
+    """Minimize a counterexample, and print whether it is the shortest. Ctrl-C keeps the best one so far."""
     best = Shortest(wrong, 0)
     try:
         best = Shortest(shortened(found.scenario, wrong), 0)
@@ -122,12 +122,12 @@ def minimal(found: Found, wrong: Counterexample, most_runs: int) -> Counterexamp
     except KeyboardInterrupt:
         found.stopped = INTERRUPTED
     further = "" if best.is_proved else f"; this one has {len(best.found.moves)}, and --shorter looks further"
-    print(f"  shortest no run within the bounds breaks anything in fewer than {best.at_least} steps{further}")
+    print(f"  shortest no run within the bounds has a violation in fewer than {best.at_least} steps{further}")
     return best.found
 
 
 def compared(found: Found) -> Visited | str:
-    """A search beside the explorer; or why not, if that cannot go as far."""
+    """Compare a search with the protocol model, or return why that is not possible."""
     if not found.abstract:
         return "nothing was visited"
     elections = max(state.elections for state in found.abstract)
@@ -141,7 +141,7 @@ def compared(found: Found) -> Visited | str:
 
 
 def as_json(found: Found, beside: Visited | str, plant: str) -> dict[str, object]:
-    """What a search found, for machines."""
+    """Return the result of a search as a JSON object."""
     wrong = found.counterexample
     return {
         "scenario": found.scenario.name,
@@ -172,17 +172,17 @@ def _scenarios(names: Sequence[str], plant: Plant | None, *, deep: bool) -> list
 
 
 def again(scenario: Scenario, steps: str, plant: str) -> int:
-    """Make one run again, and draw it. Returns the exit status."""
+    """Replay and draw one run. Return the exit status."""
     try:
         moves = [Move.read(step) for step in steps.split()]
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     found = run(scenario, moves)
     if found is None and (number := first_impossible(scenario, moves)):
-        print(f"{scenario.name}: undecided: nothing breaks, but step {number} ({moves[number - 1]}) cannot be made")
+        print(f"{scenario.name}: undecided: no violation, but step {number} ({moves[number - 1]}) cannot be made")
         return UNDECIDED
     if found is None:
-        print(f"{scenario.name}: these steps break nothing")
+        print(f"{scenario.name}: these steps violate nothing")
         return HOLDS
     print("\n".join(told(scenario, found, plant)))
     return REFUTED
@@ -190,20 +190,20 @@ def again(scenario: Scenario, steps: str, plant: str) -> int:
 
 @click.command(help=__doc__, context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("names", metavar="[SCENARIO]...", nargs=-1)
-@click.option("--deep", is_flag=True, help="The large bounds too, as far as the time carries.")
-@click.option("--complete", is_flag=True, help="Instead, those of the night that are explored to their end.")
-@click.option("--list", "list_only", is_flag=True, help="Show the scenarios and their bounds, run nothing.")
+@click.option("--deep", is_flag=True, help="Add the large scenarios, each until its time limit.")
+@click.option("--complete", is_flag=True, help="Run the nightly scenarios that are explored completely.")
+@click.option("--list", "list_only", is_flag=True, help="List the scenarios and their bounds.")
 @click.option("--seconds", default=600.0, help="CPU time for each scenario.")
 @click.option("--jobs", type=click.IntRange(min=1), default=1, help="Scenarios at once.")
 @report_option
-@click.option("--plant", type=click.Choice(sorted(PLANTS)), help="With this mistake in the code.")
-@click.option("--steps", help="Make this run again, instead of all.")
+@click.option("--inject", "--plant", "plant", type=click.Choice(sorted(PLANTS)), help="Inject this bug.")
+@click.option("--steps", help="Replay these moves instead of searching.")
 @click.option(
     "--shorter",
     type=click.IntRange(min=0),
     default=2000,
     show_default=True,
-    help="So many runs are tried for one that is shorter than a counterexample.",
+    help="Runs to spend on finding a shorter counterexample.",
 )
 def main(  # noqa: PLR0913 - one for each option
     names: Sequence[str],
@@ -217,7 +217,7 @@ def main(  # noqa: PLR0913 - one for each option
     steps: str | None,
     shorter: int,
 ) -> None:
-    """Run the list, or the named ones; exit status 1 if anything is broken, 3 if not all was covered."""
+    """Run the scenarios. Exit with 1 on a violation, and with 3 if a search is incomplete."""
     planted = None if plant is None else PLANTS[plant]
     names = [*names, *(scenario.name for scenario in COMPLETE if complete)]
     scenarios = _scenarios(names, planted, deep=deep)
@@ -244,7 +244,7 @@ def _all(
     jobs: int,
     shorter: int,
 ) -> list[Found]:
-    """Run them, and note what is wrong."""
+    """Run the scenarios, and append each problem to ``wrong``."""
     runs: list[Found] = []
     results = []
     for found in _searched(scenarios, seconds, jobs):
@@ -257,7 +257,7 @@ def _all(
             print("\n".join(told(scenario, found.counterexample, plant)))
             wrong.append(f"{scenario.name}: {found.counterexample.what}")
         elif isinstance(beside := compared(found), str):
-            print(f"  protocol not compared: {beside}; each action was, when it was taken")
+            print(f"  protocol not compared: {beside}; every action was still checked when taken")
         else:
             reached = f"{'first ' if beside.undecided else ''}{beside.explored:,}"
             print(
@@ -265,11 +265,11 @@ def _all(
                 f"elections and {beside.faults} faults are visited, {beside.outside} others"
             )
             if beside.outside:
-                wrong.append(f"{scenario.name}: {beside.outside} states are none of the protocol's")
+                wrong.append(f"{scenario.name}: {beside.outside} states are unreachable in the protocol model")
         if found.complete and found.counterexample is None and (never := never_done(found)):
             wrong.append(f"{scenario.name}: never succeeds: {', '.join(never)}")
         results.append(as_json(found, beside, plant))
-    if everything and all(found.complete for found in runs[: len(STANDARD)]):  # what was left out might take it
+    if everything and all(found.complete for found in runs[: len(STANDARD)]):  # a skipped schedule might take it
         wrong += [f"{action}, an action of the protocol, was never taken" for action in never_taken(runs)]
     if report:
         report.write_text(json.dumps(results, indent=1, default=str) + "\n", encoding="utf-8")
@@ -290,8 +290,8 @@ def _concluded(runs: Sequence[Found], wrong: Sequence[str], wanted: int, *, deep
         print(f"wrong: {it}")
     print(
         f"schedules: {sum(found.schedules for found in runs):,} schedules and {sum(found.states for found in runs):,} "
-        f"states in {len(runs)} scenarios, {len(wrong)} wrong, {undecided} not covered"
-        f"{f', {limited} as far as time carried' if limited else ''}; "
+        f"states in {len(runs)} scenarios, {len(wrong)} problems, {undecided} incomplete"
+        f"{f', {limited} stopped at their time limit' if limited else ''}; "
         f"{sum(found.seconds for found in runs):.0f} CPU-seconds{_largest([found.scenario for found in runs])}"
     )
     return REFUTED if wrong else UNDECIDED if undecided else HOLDS

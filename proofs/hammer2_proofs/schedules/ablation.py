@@ -1,14 +1,12 @@
-"""Switches off each repair that the code has, one at a time, and says how it shows.
+"""Disable each protocol mechanism and repair in the real code, one at a time, and report what breaks.
 
-    python -m hammer2_proofs.schedules.ablation [REPAIR]... [--seconds N] [--seed S] [--json FILE]
+For a protocol mechanism, small scenarios are explored first, then random walks, then guided runs. The verdict is
+"found" (a violation), "idle" (not exercised: it changes no action that the code attempts), "spare" (redundant: the
+model
+holds without it too), "progress" (needed only for liveness) or "undecided", which fails the run. A repair of the
+operations must be found by the programs of `python -m hammer2_proofs.operations`. Named repairs are also drawn.
 
-By default all. Those of the protocol: small bounds are explored first, then runs are drawn at random, then guided ones
-(found). One that does not show changes no action that the code tries in all these, which is checked (idle, with the
-reason); or nothing breaks without it alone in the protocol either (spare); or what it is for is progress, and no
-promise (progress); or it is undecided: then the guided runs go on for long, and if it stays so, that is wrong. Those of
-the operations and of their decision: by the runs of `python -m hammer2_proofs.operations`, where each must be found.
-Those that are named are drawn as well. Before all that the canaries: a mistake that is planted must be found in each
-of the three ways, and with all repairs nothing may be.
+Canaries run first: each method must find an injected bug, and none may report the unchanged code.
 """
 
 import json
@@ -44,7 +42,7 @@ from hammer2_spec.protocol.state import INGREDIENTS, Setup, State
 from hammer2_spec.semantics import Semantics, all_but
 
 MOST_BAD: Final = 1
-"""Answers of the layer below the operations that are not the good day's: with one all repairs show."""
+"""Failing answers of the chain layer per run. One exposes every repair."""
 SCENARIOS: Final = (
     Scenario("one-write", (W,), delays=1),
     Scenario("a-read-fails-and-time-passes", (W, W), faults=2, kinds=("read-error", "late"), delays=0),
@@ -55,45 +53,45 @@ SCENARIOS: Final = (
     EVERY["a-new-medium"],
     EVERY["a-copy-finds-no-room"],
 )
-"""Explored in this order, until one of them shows it; then walks over WALKS."""
+"""Explored in this order until one has a violation."""
 ROUND: Final = 1000
-"""Guided runs, over GUIDED in turn."""
+"""Guided runs per round, alternating over GUIDED."""
 MOST_ROUNDS: Final = 20
 
 Shown = tuple[Scenario, Counterexample]
 
 REASONS: Final = {
-    "read_flushed": "clients read when nobody is at writing: then a quorum has flushed what it holds",
-    "unique_tids": "without it there is one more action, which no code takes; the plant reused-tid is that mistake",
-    "volatile_is_evidence": "a node promises when it has done all that was sent before: what it holds is flushed then",
-    "exclusive_pass": "it lets a pass end beside a busy client: without it progress is lost, and no promise broken",
-    "never_lower": "a pass neither begins nor ends during a write: no node has anything newer than its copy",
-    "spare_kept_version": "a pass that finds no room ends, and room is made between two passes",
+    "read_flushed": "clients read only between writes, when a quorum has flushed its version",
+    "unique_tids": "disabling it adds an action that no code takes; the injected bug reused-tid covers it",
+    "volatile_is_evidence": "a node promises only after all earlier steps, so its version is flushed",
+    "exclusive_pass": "it lets a resync finish beside a busy client, which affects only liveness",
+    "never_lower": "a resync neither begins nor ends during a write, so its copy is never older than the node",
+    "spare_kept_version": "a resync without free space ends, and space is freed before the next",
 }
-"""Why what changes nothing here cannot: the reason alone is written down, that it changes nothing is computed."""
+"""Why the code cannot exercise a mechanism. That it does not is checked; the reason is an argument."""
 
 
 class Tooth(NamedTuple):
-    """What came of one repair."""
+    """The result of one ablation."""
 
     repair: str
     verdict: str
     """found, idle, spare, progress or undecided."""
     what: str
-    """How it showed, or why it did not."""
+    """The violation, or why there is none."""
     scenario: str
     steps: int
-    """Of a run of which none can be left out; none of the programs of the operations."""
+    """The length of the shrunk counterexample; 0 for a repair of the operations."""
     schedules: int
-    """Runs, of all scenarios that were tried."""
+    """Runs in all scenarios tried."""
     seconds: float
-    """CPU time, until it showed."""
+    """CPU time until the verdict."""
     picture: tuple[str, ...] = ()
-    """Of that run."""
+    """The drawn counterexample."""
 
 
 class _Hunt:
-    """For what one repair is good for."""
+    """The search for a violation without one mechanism."""
 
     def __init__(self, repair: str, seconds: float, seed: int) -> None:
         self.repair: Final = repair
@@ -104,7 +102,7 @@ class _Hunt:
         self.changed: Final = Counter[str]()
 
     def explored(self) -> Shown | None:
-        """The first that it shows in small bounds."""
+        """Return the first violation in the small scenarios."""
         for scenario in SCENARIOS:
             weak = replace(scenario, without=self.repair)
             found = search(weak, seconds=self.seconds)
@@ -114,7 +112,7 @@ class _Hunt:
         return None
 
     def walked(self) -> Shown | None:
-        """The first that it shows on walks."""
+        """Return the first violation in random walks."""
         for scenario, turns in drawn_for(self.seconds, self.seed):
             weak = replace(scenario, without=self.repair)
             self.schedules += 1
@@ -123,7 +121,7 @@ class _Hunt:
         return None
 
     def guided(self) -> Shown | None:
-        """The first that it shows in guided runs: round after round, while it is not known why there is nothing."""
+        """Return the first violation in guided runs. Rounds continue while its absence is unexplained."""
         scenarios = [replace(scenario, without=self.repair) for scenario in GUIDED]
         runs = cycle([(weak, guided(weak, self.seed)) for weak in scenarios])
         for _ in range(MOST_ROUNDS):
@@ -136,7 +134,7 @@ class _Hunt:
         return None
 
     def compared(self, action: str, setup: Setup, state: State, *indices: int) -> State | None:
-        """An action that the code tries or asks about; counted where it would be another one with the repair."""
+        """Evaluate an action for the code, and count it if the mechanism would change the result."""
         step = SPECIFIED[action].step
         after = step(setup, state, *indices)
         self.asked += 1
@@ -145,16 +143,16 @@ class _Hunt:
         return after
 
     def why_not(self) -> tuple[str, str]:
-        """The verdict where nothing was found, and its reason."""
+        """Return the verdict and reason for a search without a violation."""
         if not self.repair:
             return "idle", "there is nothing to find"
         if self.asked and not self.changed and self.repair in REASONS:
             return "idle", f"it changes none of {self.asked:,} actions that the code tries: {REASONS[self.repair]}"
         known = shortest(load(), self.repair)
         if known is None:
-            return "spare", "the explorer finds nothing without it alone either"
+            return "spare", "the model also holds without it"
         if known["standing"] == STUCK:
-            return "progress", f"no promise is broken without it, but as the explorer finds {known['sentence']}"
+            return "progress", f"safety holds without it, but the model checker finds: {known['sentence']}"
         changed = ", ".join(f"{action} {n:,} times" for action, n in self.changed.items()) or "none"
         return "undecided", f"of {self.asked:,} actions that the code tries it changes {changed}"
 
@@ -165,7 +163,7 @@ def _with(setup: Setup, ingredient: str) -> Setup:
 
 
 def bite(repair: str, seconds: float, seed: int = 0) -> Tooth:
-    """Look for what a repair is good for, so long in each scenario and on walks, and with this seed."""
+    """Search for a violation without a mechanism, for ``seconds`` in each scenario and in walks."""
     with without_halves(repair):
         began, hunt = time.process_time(), _Hunt(repair, seconds, seed)
         with patch.dict(STEPS, {action: partial(hunt.compared, action) for action in STEPS}):
@@ -181,7 +179,7 @@ def bite(repair: str, seconds: float, seed: int = 0) -> Tooth:
 
 
 def bite_operations(repair: str) -> Tooth:
-    """Look for what a repair of the operations is good for, in programs on nodes that answer in every way."""
+    """Search for a violation without a repair of the operations, under every answer of the chain layer."""
     began, coverage = time.process_time(), Coverage()
     without = all_but(repair)
     found = next(search_operations(cases(PROGRAMS, WORLDS), without, MOST_BAD, coverage), None)
@@ -193,7 +191,7 @@ def bite_operations(repair: str) -> Tooth:
 
 
 def canaries(seconds: float, seed: int) -> Iterator[str]:
-    """What is wrong with the hunt itself."""
+    """Test the search methods themselves, and yield each problem."""
     canary = PLANTS["early-acknowledgement"]
     with canary.planted():
         for kind, found in (
@@ -214,12 +212,12 @@ def canaries(seconds: float, seed: int) -> Iterator[str]:
 @seed_option(0)
 @report_option
 def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None) -> None:
-    """Try each repair; exit status 1 if too little is found, or too much."""
+    """Run the ablations. Exit with 1 if one is undecided or a canary fails."""
     for name in repairs:
         if name not in (*INGREDIENTS, *Semantics._fields):
             raise click.UsageError(f"there is no repair {name!r}")
     wrong = list(canaries(min(seconds, 10), seed))
-    print(f"canaries: {'; '.join(wrong) or 'a planted mistake is found in each way, and nothing without one'}")
+    print(f"canaries: {'; '.join(wrong) or 'each method finds an injected bug, and nothing without one'}")
 
     def show(tooth: Tooth) -> None:
         steps = f", {tooth.steps} steps" if tooth.steps else ""
@@ -228,21 +226,21 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
         told = f"{tooth.repair:24} {tooth.verdict:9} {schedules_of(tooth)}  {where}{tooth.what}"
         print(told, *drawn_too, sep="\n", flush=True)
         if tooth.verdict == "undecided":
-            wrong.append(f"{tooth.repair} is not found, and it is not known why")
+            wrong.append(f"{tooth.repair} shows no violation, and no reason is known")
 
     total = sum(not repairs or name in repairs for name in (*INGREDIENTS, *Semantics._fields))
     teeth = run_mutants(_all(repairs, seconds, seed), total, show)
     if report:
         report.write_text(json.dumps([tooth._asdict() for tooth in teeth], indent=1) + "\n", encoding="utf-8")
     verdicts = Counter(tooth.verdict for tooth in teeth)
-    print(f"teeth of the schedules: {len(teeth)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
+    print(f"schedule ablations: {len(teeth)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
     for it in wrong:
         print(f"wrong: {it}")
     sys.exit(exit_status(len(teeth), total, passed=verdicts["found"] > 0 and not wrong))
 
 
 def _all(repairs: Sequence[str], seconds: float, seed: int) -> Iterator[Tooth]:
-    """Those of the protocol, then those of the operations; two names are of both."""
+    """Yield the results for the protocol, then for the operations. Two names occur in both."""
     for name in INGREDIENTS:
         if not repairs or name in repairs:
             yield bite(name, seconds, seed)
@@ -252,7 +250,7 @@ def _all(repairs: Sequence[str], seconds: float, seed: int) -> Iterator[Tooth]:
 
 
 def schedules_of(tooth: Tooth) -> str:
-    """How much was tried."""
+    """Format the effort of an ablation."""
     return f"{tooth.schedules:6,} schedules {tooth.seconds:6.1f} CPU-s"
 
 

@@ -1,4 +1,4 @@
-"""The code beside the protocol: which actions it takes, and which of the explorer's states it visits."""
+"""Compare the code with the protocol model: which actions it takes, and which states it visits."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -15,33 +15,33 @@ from hammer2_spec.protocol.ranks import ranked
 from hammer2_spec.protocol.state import Setup, State
 
 MEMORY: Final = 8 << 30
-"""Bytes for the explorer; only scenarios of the night come near it."""
+"""Bytes for the model checker. Only nightly scenarios come near this."""
 
 
 @dataclass(frozen=True)
 class Visited:
-    """The abstract states of some scenarios, beside those of the explorer in the same bounds."""
+    """The abstract states of a scenario, compared with those of the model within the same bounds."""
 
     elections: int
     faults: int
     code: int
-    """States that the code visits, like nodes alike."""
+    """States that the code visits, up to symmetry."""
     explored: int
     outside: int
-    """States that only the code visits: there must be none."""
+    """States that only the code visits. There must be none."""
     undecided: str
-    """Why the explorer did not end, or nothing."""
+    """Why the model checker did not finish; empty if it did."""
 
 
 def visited(found: Found) -> Visited:
-    """What a search visited, beside all that the protocol can reach with so many writes, elections and faults."""
+    """Compare the visited states with all that the model reaches with as many writes, elections and faults."""
     world = World(found.scenario)
     elections = max(state.elections for state in found.abstract)
     faults = max(state.faults for state in found.abstract)
     setup = world.judge.setup._replace(elections=elections, faults=faults)
     if not found.taken["BeginAgain"]:
         setup = setup._replace(endless=False)
-        if not setup.losses:  # whose bits in the content stand behind those of the writes
+        if not setup.losses:  # their content bits follow those of the writes
             setup = setup._replace(writes=max(1, *(state.begun for state in found.abstract)))
     if not {action.name for action in SPACE} & found.taken.keys():
         setup = setup._replace(space=False)
@@ -53,7 +53,7 @@ def visited(found: Found) -> Visited:
     first_words = np.array([words[0] for words in code], dtype=np.uint64)
     for pool in explored.pools:
         known = pool.store[: pool.known * width].reshape(-1, width)
-        outside -= set(map(tuple, known[np.isin(known[:, 0], first_words)].tolist()))  # few of millions
+        outside -= set(map(tuple, known[np.isin(known[:, 0], first_words)].tolist()))  # a few out of millions
     return Visited(elections, faults, len(code), explored.states, len(outside), explored.stopped)
 
 
@@ -68,7 +68,7 @@ def _ranked(setup: Setup, state: State) -> State:
 
 
 def never_done(found: Found) -> list[str]:
-    """The operations that succeed in no schedule of a scenario: of one that always fails nothing is known."""
+    """Return the operations that succeed in no schedule, and are therefore not checked."""
     heard = {text for end in found.ends for text in end}
     every = [f"{c}: {operation}" for c, program in enumerate(found.scenario.programs) for operation in program]
     told = [f"{operation} {number}" for number, operation in enumerate(every)]
@@ -76,6 +76,6 @@ def never_done(found: Found) -> list[str]:
 
 
 def never_taken(runs: Sequence[Found]) -> list[str]:
-    """The actions of the protocol that the code takes in none of these runs: there must be none."""
+    """Return the protocol actions that the code takes in none of these searches."""
     taken = {action for found in runs for action in found.taken}
     return [action for action in SPECIFIED if action not in taken]

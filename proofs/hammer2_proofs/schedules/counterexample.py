@@ -1,4 +1,4 @@
-"""A run that breaks something: made shorter, drawn with nodes as columns and steps as rows, and as it is made again."""
+"""Replay, shrink and draw counterexamples, with a column per node and a row per step."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
@@ -16,11 +16,11 @@ from hammer2_proofs.schedules.world import STRIKES, Move, Scenario, Void, World
 from hammer2_spec.protocol.notation import SHOWN, writes
 
 WIDTH: Final = 24
-"""Of the column of a node."""
+"""The width of a column."""
 
 
 def run(scenario: Scenario, wanted: Sequence[Move], *, to_the_end: bool = True) -> Counterexample | None:
-    """What these moves break, those left out that cannot be made; then the plainest ones, to the end."""
+    """Make these moves, skipping impossible ones, then default moves to the end. Return the violation, if any."""
 
     def go_on(world: World) -> None:
         left = list(wanted)
@@ -37,7 +37,7 @@ def run(scenario: Scenario, wanted: Sequence[Move], *, to_the_end: bool = True) 
 
 
 def first_impossible(scenario: Scenario, moves: Sequence[Move]) -> int | None:
-    """Of moves that break nothing the number, from 1, of the first that cannot be made; nothing if all can."""
+    """Return the number, from 1, of the first impossible move of a run without a violation, or None."""
     with closing(World(scenario)) as world:
         for number, move in enumerate(moves, start=1):
             if move not in world.moves():
@@ -50,9 +50,9 @@ def first_impossible(scenario: Scenario, moves: Sequence[Move]) -> int | None:
 
 
 def shortened(scenario: Scenario, found: Counterexample) -> Counterexample:
-    """A run of which no move can be left out, nor any few moves that follow each other.
+    """Shrink a counterexample until no move or block of moves can be dropped.
 
-    One without an end that does not stay at one move is left as it is: each try would take as long.
+    An endless run is returned unchanged, because each attempt would take as long.
     """
     if len(found.moves) > NO_END:
         return found
@@ -66,27 +66,27 @@ def shortened(scenario: Scenario, found: Counterexample) -> Counterexample:
             else:
                 at += size
         size //= 2
-    return found if found is at_first else shortened(scenario, found)  # what was needed before may not be now
+    return found if found is at_first else shortened(scenario, found)  # more moves may have become redundant
 
 
 class Row(NamedTuple):
-    """One step."""
+    """One step of a drawing."""
 
     move: str
     nodes: list[str]
-    """What each node does, and what becomes of its part of the control state."""
+    """For each node, its step and the changes to its control state."""
     clients: list[str]
-    """What becomes of each client's."""
+    """For each client, the changes to its control state."""
 
     @property
     def is_quiet(self) -> bool:
-        """Whether a node does something, and the control state stays as it was."""
+        """Whether the step runs on one node and leaves the control state unchanged."""
         told = [cell for cell in (*self.nodes, *self.clients) if cell]
         return self.move.isdigit() and len(told) == 1 and "; " not in told[0]
 
 
 def rows(scenario: Scenario, moves: Sequence[Move]) -> list[Row]:
-    """Every step of a run, the one that breaks something last."""
+    """Return a row for each step of a run."""
     world, found = World(scenario), []
     for move in moves:
         before, heard = world.judge.state, len(world.judge.outcomes)
@@ -105,7 +105,7 @@ def rows(scenario: Scenario, moves: Sequence[Move]) -> list[Row]:
 
 
 def folded(found: Iterable[Row]) -> Iterator[tuple[str, Row]]:
-    """The rows with their numbers; what a node does in quiet steps that follow each other is one."""
+    """Number the rows, and merge consecutive quiet steps of one node."""
     for _, group in groupby(enumerate(found, start=1), key=lambda it: it[1].move if it[1].is_quiet else it[0]):
         (first, row), *more = group
         if not more:
@@ -118,7 +118,7 @@ def folded(found: Iterable[Row]) -> Iterator[tuple[str, Row]]:
 
 def _does(world: World, move: Move) -> dict[int, list[str]]:
     if move.what == "step" or move.what in STRIKES:
-        does = [] if move.what == "step" else [move.what.replace("-", " ").upper()]  # first: there it is never broken
+        does = [] if move.what == "step" else [move.what.replace("-", " ").upper()]  # first, so that it is not wrapped
         if (errand := world.sim.nodes[move.node].next_errand()) is not None:
             whom = f"client {errand.client}" if isinstance(errand.client, int) else errand.client
             does.append(f"{whom}: {_words(errand.step)}")
@@ -129,7 +129,7 @@ def _does(world: World, move: Move) -> dict[int, list[str]]:
 
 
 def _words(step: Any) -> str:  # noqa: ANN401 - a function, or a partial one
-    """What a step is called; one that only carries another to the node has that one's name."""
+    """Name a step. A wrapper takes the name of the step that it carries."""
     cells = [cell.cell_contents for cell in getattr(step, "__closure__", None) or ()]
     carried = next((it for it in cells if isinstance(it, partial)), step)
     function = carried.func if isinstance(carried, partial) else carried
@@ -149,15 +149,20 @@ def _value(world: World, field: str, new: object) -> str:
     write = SHOWN.get(field)
     if not write or not isinstance(new, int):
         return str(getattr(new, "name", new)).lower()
-    if write is writes and new.bit_length() <= len(world.judge.bits):  # as the judge calls them, but for new media
+    if write is writes and new.bit_length() <= len(world.judge.bits):  # not for the bits of replaced media
         return shown(world.judge.as_writes(new))
     return write(world.judge.setup, new)
 
 
 def picture(scenario: Scenario, moves: Sequence[Move]) -> list[str]:
-    """The rows, as lines of text."""
+    """Draw a run as lines of text."""
     clients = range(len(scenario.programs))
-    heads = ["", "step", *[f"node {n}" for n in range(scenario.masters + scenario.slaves)], *[f"client {c}" for c in clients]]
+    heads = [
+        "",
+        "step",
+        *[f"node {n}" for n in range(scenario.masters + scenario.slaves)],
+        *[f"client {c}" for c in clients],
+    ]
     table = [[numbers, row.move, *row.nodes, *row.clients] for numbers, row in folded(rows(scenario, moves))]
     widths = [min(WIDTH, max(len(line[i]) for line in [heads, *table])) for i in range(len(heads))]
     lines = []
@@ -171,14 +176,14 @@ def picture(scenario: Scenario, moves: Sequence[Move]) -> list[str]:
 
 
 def command(scenario: Scenario, moves: Sequence[Move], plant: str = "") -> str:
-    """What makes the run again."""
+    """Return the command that replays a run."""
     steps = " ".join(map(str, moves))
-    planted = f" --plant {quote(plant)}" if plant else ""
+    planted = f" --inject {quote(plant)}" if plant else ""
     return f"{quote(python())} -m hammer2_proofs.schedules {quote(scenario.name)}{planted} --steps {quote(steps)}"
 
 
 def told(scenario: Scenario, found: Counterexample, plant: str = "") -> list[str]:
-    """A counterexample for people: the program, the picture, what is broken, and how it is made again."""
+    """Return the report of a counterexample: bounds, drawing, violation and replay command."""
     return [
         f"{scenario.bounds}:",
         *picture(scenario, found.moves),
@@ -188,7 +193,7 @@ def told(scenario: Scenario, found: Counterexample, plant: str = "") -> list[str
 
 
 def as_object(scenario: Scenario, found: Counterexample, plant: str = "") -> dict[str, object]:
-    """The same for machines."""
+    """Return a counterexample as a JSON object."""
     return {
         "scenario": scenario.name,
         "programs": scenario.programs,

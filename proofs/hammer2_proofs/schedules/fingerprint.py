@@ -1,13 +1,12 @@
-"""What all that comes depends on, as 16 bytes: equal fingerprints have equal futures.
+"""Hash a world into 16 bytes, so that equal fingerprints have equal futures.
 
-Everything is visited from the clients, the nodes, the volumes and the ghosts on: objects by their fields, functions by
-their closures, coroutines by where they stand and by all that they hold there, *the value stack included*: the
-iterator of a ``for`` is nowhere else. An object of a kind that is not known here is an error, so that nothing is left
-out in silence. Objects are numbered as they are met first: identity counts, addresses do not. What is left out on
-purpose has its reason beside it.
+The traversal starts at the clients, nodes, volumes and ghost state. It covers the fields of objects, the closures of
+functions, and the position, locals and value stack of coroutines; the iterator of a ``for`` loop exists only on that
+stack. An object of an unknown type is an error, so nothing is omitted silently. Objects are numbered in the order of
+the traversal, so aliasing counts and addresses do not. Each deliberate omission has its reason beside it.
 """
 
-# ruff: noqa: SLF001 - whoever takes all there is takes the private too
+# ruff: noqa: SLF001 - the fingerprint includes private state
 
 import gc
 import marshal
@@ -17,7 +16,7 @@ from collections.abc import Callable, Iterable
 from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, nullcontext, suppress
 from dataclasses import fields, is_dataclass
 from enum import Enum
-from functools import cache, partial
+from functools import lru_cache, partial
 from hashlib import sha256
 from itertools import chain
 from operator import attrgetter
@@ -47,9 +46,10 @@ from hammer2_proofs.schedules.frames import held_by
 from hammer2_proofs.schedules.judge import Judge, Recorded
 from hammer2_proofs.schedules.media import Medium
 from hammer2_proofs.schedules.world import Client, Watcher, World
+from hammer2_spec.protocol.state import State
 
 Form = Any
-"""Nested tuples of ints, strings and bytes: what marshal knows."""
+"""Nested sequences of ints, strings and bytes, which marshal can serialize."""
 
 ATOMS: Final = frozenset({int, str, bytes, bool, float, type(None), type(Ellipsis)})
 _EXAMPLES: Final[tuple[object, ...]] = (
@@ -62,45 +62,44 @@ FIXED: Final = frozenset(
         Served, nullcontext, types.ModuleType,
     }
 )  # fmt: skip
-"""One each in a world, or one for each node or client: what changes in them is visited from the top."""
+"""Objects that exist once per world, node or client. ``form_of`` visits their mutable parts."""
 LEFT_OUT: Final = {
-    StoredChain: {"id"},  # a name for messages
-    Cluster: {"id"},  # a name for messages
-    Volume: {"_next_id", "waiting", "device", "name", "unreadable"},  # names, messages, and what is fixed
-    Resync: {"progress", "on", "_pmp", "_chains", "control", "failures"},  # counted for people; fixed
-    Watcher: {"trouble", "_resync", "_on", "_control", "_failures", "is_within_bounds"},  # a message; fixed
-    Session: {"_on", "_journal", "_control", "_failures"},  # fixed
-    FrontEnd: {"chains", "_nodes", "_known", "semantics", "_question"},  # fixed; what counts of these is visited
-    Journal: {"_below", "may_change", "kmalloc"},  # fixed
+    StoredChain: {"id"},  # only for messages
+    Cluster: {"id"},  # only for messages
+    Volume: {"_next_id", "waiting", "device", "name", "unreadable"},  # for messages, or constant
+    Resync: {"progress", "on", "_pmp", "_chains", "control", "failures"},  # statistics, or constant
+    Watcher: {"trouble", "_resync", "_on", "_control", "_failures", "is_within_bounds"},  # for messages, or constant
+    Session: {"_on", "_journal", "_control", "_failures"},  # constant
+    FrontEnd: {"chains", "_nodes", "_known", "semantics", "_question"},  # constant, or visited elsewhere
+    Journal: {"_below", "may_change", "kmalloc"},  # constant
 }
 
 
 class Canon:
-    """One state, as it is visited."""
+    """Computes the canonical form of one state."""
 
     def __init__(self) -> None:
         self._numbers: dict[int, int] = {}
         self._kept: list[object] = []
 
     def __call__(self, it: object) -> Form:
-        """The form of an object."""
-        return it if type(it) in ATOMS else handler_for(type(it))(self, it)
+        """Return the form of an object."""
+        return it if type(it) in ATOMS else _HANDLER_OF[type(it)](self, it)
 
     def each(self, them: Iterable[object]) -> list[Form]:
-        """The forms of several; most are atoms, which are not worth a call."""
-        return [it if type(it) in ATOMS else handler_for(type(it))(self, it) for it in them]
+        """Return the forms of several objects. Most are atoms, which need no call."""
+        return [it if type(it) in ATOMS else _HANDLER_OF[type(it)](self, it) for it in them]
 
     def frame(self, it: Any, code: types.CodeType, frame: types.FrameType | None) -> Form:  # noqa: ANN401 - any coroutine
-        """Where a coroutine or generator stands, and all that it holds: locals, cells and the value stack."""
+        """Return the form of a coroutine or generator: its position, live locals, cells and value stack."""
         if frame is None:
             return "ended"
-        if code.co_filename == _CONTRACTS:  # a contract is looked at before and after; what is between goes on inside
+        if code.co_filename == _CONTRACTS:  # an icontract wrapper: only the wrapped coroutine matters
             return [self(value) for value in gc.get_referents(it) if type(value) is types.CoroutineType]
         own, rest = held_by(it, code, frame)
-        if rest and rest[-1] is None:  # an exception was handled here once, and is over
+        if rest and rest[-1] is None:  # left by an exception that has been handled
             rest.pop()
-        names = [(name, self(value)) for name, value in own]
-        return (code.co_qualname, code.co_firstlineno, frame.f_lasti, *names, *self.each(rest))
+        return (code.co_qualname, code.co_firstlineno, frame.f_lasti, len(own), self.each(chain(*own, rest)))
 
 
 _CONTRACTS: Final = _checkers.__file__
@@ -109,24 +108,24 @@ Handler = Callable[[Canon, Any], Form]
 
 
 def _once(visit: Handler) -> Handler:
-    """For what may be met again: then its number is enough."""
+    """Wrap a handler so that a repeated object is represented by its number."""
 
-    def handler(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - whatever there is
+    def handler(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - any object
         met = len(canon._kept)
         if (number := canon._numbers.setdefault(id(it), met)) < met:
             return ("=", number)
-        canon._kept.append(it)  # so that its address stays its own
+        canon._kept.append(it)  # keeps its id from being reused
         return (number, visit(canon, it))
 
     return handler
 
 
 def _sequence(canon: Canon, it: Iterable[Any]) -> Form:
-    return (type(it).__name__, *canon.each(it))
+    return (type(it).__name__, canon.each(it) if it else None)
 
 
 def _mapping(canon: Canon, it: dict[Any, Any]) -> Form:
-    """In its own order; by key where the keys are nodes, slots, epochs: nobody looks at the order of these."""
+    """Return the form of a dict. Integer keys (nodes, slots, epochs) are sorted, since no code uses their order."""
     if not it:
         return ("{",)
     items = sorted(it.items()) if {*map(type, it)} == {int} else it.items()
@@ -134,8 +133,8 @@ def _mapping(canon: Canon, it: dict[Any, Any]) -> Form:
 
 
 def _set(canon: Canon, it: Iterable[Any]) -> Form:
-    """Members in an order that is the same in every run."""
-    return ("set", *map(canon, sorted(it, key=_order)))
+    """Return the form of a set, in an order that is the same in every run."""
+    return ("set", canon.each(sorted(it, key=_order)) if it else None)
 
 
 def _order(member: Any) -> Any:  # noqa: ANN401 - members of sets
@@ -144,8 +143,7 @@ def _order(member: Any) -> Any:  # noqa: ANN401 - members of sets
 
 def _function(canon: Canon, it: types.FunctionType) -> Form:
     code = it.__code__
-    cells = canon.each(it.__closure__ or ())
-    return ("def", code.co_qualname, code.co_firstlineno, canon(it.__defaults__), *cells)
+    return ("def", code.co_qualname, code.co_firstlineno, canon.each((it.__defaults__, *(it.__closure__ or ()))))
 
 
 def _cell(canon: Canon, it: types.CellType) -> Form:
@@ -171,24 +169,34 @@ def _iterator(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - one of ITERATORS
 
 
 def _object(kind: type) -> Handler:
-    """For a dataclass, or a class with slots."""
+    """Return the handler for a dataclass or a class with slots."""
     names = [field.name for field in fields(kind)] if is_dataclass(kind) else vars(kind)["__slots__"]
     values = attrgetter("__class__.__name__", *(name for name in names if name not in LEFT_OUT.get(kind, ())))
-    return _once(lambda canon, it: canon.each(values(it)))
+
+    def handler(canon: Canon, it: object) -> Form:  # _once and Canon.each, inlined for the commonest objects
+        met = len(canon._kept)
+        if (number := canon._numbers.setdefault(id(it), met)) < met:
+            return ("=", number)
+        canon._kept.append(it)
+        return [one if type(one) in ATOMS else _HANDLER_OF[type(one)](canon, one) for one in values(it)]
+
+    return handler
 
 
 def _attributes(kind: type) -> Handler:
     without = LEFT_OUT.get(kind, set())
 
     def visit(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - of this kind
-        values = {name: value for name, value in vars(it).items() if name not in without}
-        return (kind.__name__, *values, *canon.each(values.values()))
+        values = vars(it).copy()
+        for name in without:
+            values.pop(name, None)
+        return (kind.__name__, " ".join(values), canon.each(values.values()))
 
     return _once(visit)
 
 
 def _find_handler(kind: type) -> Handler:
-    """How objects of a kind are visited. Raises TypeError for a kind that nobody has thought of."""
+    """Return the handler for a type. Raise TypeError if there is none."""
     if kind in HANDLERS:
         return HANDLERS[kind]
     if issubclass(kind, tuple):
@@ -207,23 +215,29 @@ def _find_handler(kind: type) -> Handler:
         return _object(kind) if hasattr(kind, "__slots__") else _attributes(kind)
     if kind.__name__ == "coroutine_wrapper" or kind.__name__.startswith("async_generator_"):
         return _once(lambda canon, it: (kind.__name__, *map(canon, gc.get_referents(it))))
-    raise TypeError(f"fingerprint: nobody has thought of objects of {kind}")
+    raise TypeError(f"fingerprint: no handler for objects of {kind}")
 
 
-handler_for: Final[Callable[[type], Handler]] = cache(_find_handler)
+class _Handlers(dict[type, Handler]):
+    def __missing__(self, kind: type) -> Handler:
+        return self.setdefault(kind, _find_handler(kind))
+
+
+_HANDLER_OF: Final = _Handlers()
 
 
 def _question(canon: Canon, it: _Question[Any]) -> Form:
-    """Who asks is known; of those who have answered only who they are counts (``Until``)."""
+    """Return the form of a request. The sender is known, and ``Until`` ignores the order of the answers."""
     return ("question", canon(it.until), canon(it.outstanding), tuple(sorted(it.answered)), canon(it.arrived))
 
 
 def _front_end(canon: Canon, it: FrontEnd) -> Form:
-    """Nobody asks for a question any more of which nothing can be heard; who is in it yet holds it."""
+    """Return the form of a front end, without its request if that can deliver nothing more."""
     question = it._question
     is_over = question is None or not (question.outstanding or question.arrived or it._raised)
-    values = [(name, canon(value)) for name, value in vars(it).items() if name not in LEFT_OUT[FrontEnd]]
-    return ("FrontEnd", *values, None if is_over else canon(question))
+    without = LEFT_OUT[FrontEnd]
+    values = canon.each([value for name, value in vars(it).items() if name not in without])
+    return ("FrontEnd", values, None if is_over else canon(question))
 
 
 def _node(_: Canon, it: Node) -> Form:
@@ -234,7 +248,7 @@ HANDLERS: Final[dict[type, Handler]] = {
     list: _once(_sequence),
     deque: _once(_sequence),
     dict: _once(_mapping),
-    Counter: _once(lambda canon, it: _mapping(canon, +it)),  # what is counted as none is not there
+    Counter: _once(lambda canon, it: _mapping(canon, {key: n for key, n in it.items() if n > 0})),  # zero equals absent
     set: _once(_set),
     frozenset: _set,
     range: lambda _, it: ("range", it.start, it.stop, it.step),
@@ -252,10 +266,10 @@ HANDLERS: Final[dict[type, Handler]] = {
     _GeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
     _AsyncGeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
     suppress: lambda canon, it: canon(it._exceptions),
-    _Ending: lambda _, __: "between two events no step is being ended",
-    Progress: lambda _, __: "counted for people",
+    _Ending: lambda _, __: "empty between events",
+    Progress: lambda _, __: "statistics",
     _Question: _once(_question),
-    Suspended: lambda canon, it: ("suspended", canon(it.ready), it.wakes),  # and why, for people
+    Suspended: lambda canon, it: ("suspended", canon(it.ready), it.wakes),  # its reason is only for messages
     FrontEnd: _once(_front_end),
     Node: _node,
     Medium: lambda _, it: (it.digest, it.synced.digest),
@@ -268,11 +282,16 @@ HANDLERS: Final[dict[type, Handler]] = {
 }
 
 
+@lru_cache(maxsize=4096)
+def _state_form(state: State) -> bytes:
+    return marshal.dumps(Canon()(state), 2)
+
+
 def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
-    """All of a world, by parts."""
+    """Return the form of each part of a world."""
     canon = Canon() if canon is None else canon
     sim, failures, control, judge = world.sim, world.failures, world.control, world.judge
-    # What a node that is gone had in memory is nobody's any more: when it comes back it is mounted anew.
+    # A disconnected node's memory is irrelevant, because it is mounted anew on its return.
     there = [node.connected for node in sim.nodes]
     volumes = [canon(volume) for volume, is_there in zip(world.chains.volumes, there, strict=True) if is_there]
     roots = [canon(root) for n, root in failures._roots.items() if there[n]]
@@ -286,11 +305,11 @@ def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
         for me, client in sim._clients.items()
     ]  # fmt: skip
     known = (failures.queue, failures.unreadable, failures.away, failures.successors, failures.making_room)
-    failed = [roots, *map(canon, known)]  # the causes are for people
+    failed = [roots, *map(canon, known)]  # the causes are only for messages
     own = [(canon(client.journal), canon(client.session)) for client in world.clients]
     watchers = [(canon(it), canon(it._resync), it.has_given_up and it._what_happened()) for it in world.watchers]
     said = (
-        canon(control.state),
+        _state_form(control.state),
         control.is_half_done,
         canon(control.writers),
         canon(control.cut_off),
@@ -314,10 +333,10 @@ def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
 
 
 def fingerprint(world: World) -> bytes:
-    """Of all of a world."""
+    """Return the fingerprint of a world."""
     return digest(form_of(world))
 
 
 def digest(form: dict[str, Form]) -> bytes:
-    """16 bytes for a form."""
+    """Hash a form into 16 bytes."""
     return sha256(marshal.dumps(tuple(form.values()), 2)).digest()[:16]

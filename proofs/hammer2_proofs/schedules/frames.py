@@ -1,4 +1,4 @@
-"""What a suspended coroutine may still look at: the locals that are alive where it stands, and its value stack."""
+"""Find the state of a suspended coroutine: its live locals and its value stack."""
 
 import dis
 import gc
@@ -8,22 +8,27 @@ from typing import Any, NamedTuple, cast
 
 
 class Held(NamedTuple):
-    """What a frame holds."""
+    """The values that a frame holds."""
 
     locals: list[tuple[str, Any]]
-    """Those that may be read before they are written again, by name."""
+    """The locals that may be read before they are next written, with their names."""
     rest: list[Any]
-    """Cells and the value stack: the iterator of a ``for``, calls that are half made, what is awaited."""
+    """Cells and the value stack: loop iterators, partial calls and the awaited object."""
 
 
 _OF_THE_FRAME = (types.FrameType, types.CodeType)
+_PLACES: dict[tuple[int, int], tuple[types.CodeType, list[str], frozenset[str]]] = {}
+"""Locals and live locals by the code's id and offset. Hashing a code object is slow; keeping it reserves its id."""
 
 
 def held_by(coroutine: Any, code: types.CodeType, frame: types.FrameType) -> Held:  # noqa: ANN401 - or a generator
-    """All that a coroutine or generator holds, but the locals that it will not look at any more."""
-    bound = frame.f_locals
-    names = [name for name in code.co_varnames if name in bound and name not in code.co_cellvars]
-    alive = live_after(code, frame.f_lasti)
+    """Return the values that a coroutine or generator holds, without its dead locals."""
+    bound, place = frame.f_locals, (id(code), frame.f_lasti)
+    if place not in _PLACES:
+        plain = [name for name in code.co_varnames if name not in code.co_cellvars]
+        _PLACES[place] = code, plain, live_after(code, frame.f_lasti)
+    _, plain, alive = _PLACES[place]
+    names = [name for name in plain if name in bound]
     found = Held([(name, bound[name]) for name in names if name in alive], [])
     left = [bound[name] for name in names]  # they come first, in this order
     for value in gc.get_referents(coroutine):
@@ -32,13 +37,13 @@ def held_by(coroutine: Any, code: types.CodeType, frame: types.FrameType) -> Hel
         elif value is not bound and not isinstance(value, _OF_THE_FRAME):
             found.rest.append(value)
     if left:
-        raise TypeError(f"{code.co_qualname}: its locals are not where they are looked for in this Python")
+        raise TypeError(f"{code.co_qualname}: this Python stores a frame's locals in an unknown order")
     return found
 
 
 @cache
 def live_after(code: types.CodeType, offset: int) -> frozenset[str]:
-    """The local variables that may be read after the instruction at an offset, before they are written."""
+    """Return the locals that may be read after the instruction at an offset, before they are written."""
     return frozenset().union(*(_live(code)[after] for after in _successors(code).get(offset, ())))
 
 
@@ -54,7 +59,7 @@ def _names(instruction: dis.Instruction) -> frozenset[str]:
 
 @cache
 def _instructions(code: types.CodeType) -> dict[int, _Instruction]:
-    """Which locals each one reads, and which it writes and does not read; what is not known to write reads."""
+    """Return the locals that each instruction reads and writes. An unknown access counts as a read."""
     found = {}
     for one in dis.get_instructions(code):
         names = _names(one) if "_FAST" in one.opname else frozenset[str]()
@@ -69,9 +74,9 @@ _ALWAYS = ("JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT")
 
 @cache
 def _successors(code: types.CodeType) -> dict[int, frozenset[int]]:
-    """Where each instruction may lead, by an exception too."""
+    """Return the possible successors of each instruction, including exception handlers."""
     every = list(dis.get_instructions(code))
-    handlers = cast("Any", dis.Bytecode(code)).exception_entries  # which the type stubs do not know
+    handlers = cast("Any", dis.Bytecode(code)).exception_entries  # missing from the type stubs
     offsets = [one.offset for one in every]
     found = {}
     for one, following in zip(every, [*offsets[1:], None], strict=True):
@@ -87,7 +92,7 @@ def _successors(code: types.CodeType) -> dict[int, frozenset[int]]:
 
 @cache
 def _live(code: types.CodeType) -> dict[int, frozenset[str]]:
-    """For each instruction the locals that are alive before it: the smallest solution, found backwards."""
+    """Return the live locals before each instruction, by backward data-flow analysis."""
     instructions, successors = _instructions(code), _successors(code)
     live = {offset: one.reads for offset, one in instructions.items()}
     changed = True

@@ -1,8 +1,7 @@
-"""Random runs that are guided by what is new: each goes on from a situation which few runs have come to.
+"""Novelty-guided random runs: each continues from an abstract state that few runs have reached.
 
-What takes five unlikely turns in a row is found turn by turn this way (Go-Explore, Ecoffet et al. 2021). From there who
-goes first is decided by priorities that seldom change, so that somebody can stay behind for long (PCT, Burckhardt et
-al. 2010).
+This finds a chain of unlikely events one event at a time (Go-Explore, Ecoffet et al. 2021). Moves are then chosen by
+priorities that seldom change, so that a node can lag for long (PCT, Burckhardt et al. 2010).
 """
 
 import random
@@ -17,14 +16,14 @@ from hammer2_proofs.schedules.world import FAULTS, Move, Scenario, World
 from hammer2_spec.protocol.state import State
 
 MOST_MOVES: Final = 80
-"""From a situation on: about a session and a write."""
+"""Moves after the starting state: about one session and one write."""
 NEW_ORDER: Final = (0.03, 0.1, 0.3)
 FAULT: Final = (0.0, 0.1, 0.3)
-"""How likely each is after an action of the protocol; a run has one of these throughout."""
+"""Probabilities of new priorities, and of a fault, after a protocol action. Each run draws one of each."""
 
 
 def situation(state: State) -> Hashable:
-    """A control state, roughly: who is ahead, who has less or more than is known, whose medium is new."""
+    """Abstract a control state: which nodes are ahead, lack known writes, have unknown ones, or are blank."""
     epoch, tid = max(node.promised for node in state.nodes), max(node.durable_tid for node in state.nodes)
 
     def beside_the_known(content: int) -> tuple[bool, bool]:
@@ -39,18 +38,18 @@ def situation(state: State) -> Hashable:
 
 
 class _Way(NamedTuple):
-    """To a situation."""
+    """A path to an abstract state."""
 
     spent: tuple[int, int]
-    """Faults and operations: the fewer, the more can happen from there."""
+    """Faults and operations used. With fewer, more can happen from there."""
     moves: tuple[Move, ...]
 
 
 def guided(
     scenario: Scenario, seed: int, note: Callable[[World], None] = lambda _: None
 ) -> Iterator[Counterexample | None]:
-    """What each run breaks, without end; the same ones for the same seed. note: called after every new step."""
-    chance = random.Random(seed)  # noqa: S311 - no secret
+    """Yield each run's violation or None, endlessly and reproducibly. ``note`` is called after every new step."""
+    chance = random.Random(seed)  # noqa: S311 - reproducible, not secret
     ways: dict[Hashable, _Way] = {"the beginning": _Way((0, 0), ())}
     visits = Counter[Hashable]()
 
@@ -84,7 +83,7 @@ def guided(
 
 
 def _by_priority(world: World, chance: random.Random) -> Iterator[Move]:
-    """The next move, each time that the last one was made."""
+    """Yield moves by priority. The caller makes each before asking for the next."""
     priority = defaultdict[Move, float](chance.random)
     new_order, fault = chance.choice(NEW_ORDER), chance.choice(FAULT)
     actions = 0

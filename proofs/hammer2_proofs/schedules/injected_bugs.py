@@ -1,4 +1,4 @@
-"""Mistakes to find: each is the real code with a few words changed, and a scenario in which that must show."""
+"""Bugs that the explorer must find. Each is a small edit of the real code, with a scenario to explore."""
 
 import ast
 import inspect
@@ -29,7 +29,7 @@ COMES_BACK: Final = Scenario("back", (("write",),), faults=1, kinds=("gone",), w
 
 @dataclass(frozen=True)
 class Plant:
-    """A method, and the words in it that become others."""
+    """An injected bug: text replacements in one function."""
 
     why: str
     owner: object
@@ -37,7 +37,7 @@ class Plant:
     changes: tuple[tuple[str, str], ...]
     scenario: Scenario
     shows: str = ""
-    """Of those below: what the judge must say."""
+    """Text that the violation must contain."""
 
     def planted(self) -> AbstractContextManager[None]:
         """Inject the bug for the duration of a ``with`` block."""
@@ -73,14 +73,14 @@ def edited(owner: object, name: str, changes: tuple[tuple[str, str], ...]) -> It
 HALVES: Final = {
     "check_predecessor": (
         Plant(
-            "a node takes part in a write whatever version it has",
+            "a node joins a write regardless of its version",
             Session,
             "_begin",
             ((" and tids[state.nodes[i].volatile_tid] == prior", ""),),
             TWO_WRITES,
         ),
         Plant(
-            "a node counts as having done a write whatever it did",
+            "a node counts for a write regardless of its digest",
             Session,
             "_commit",
             ((" or self._journal.digest(i) != decided", ""),),
@@ -89,7 +89,7 @@ HALVES: Final = {
     ),
     "refuse_lower_epochs": (
         Plant(
-            "a write goes on at a node that a later session has stamped",
+            "a write continues on a node that a later session has stamped",
             Session,
             "_takes_part",
             ((" and epoch_of(node.volatile_tid) <= state.clients[self._c].epoch", ""),),
@@ -97,12 +97,12 @@ HALVES: Final = {
         ),
     ),
 }
-"""What the code does besides the guard of an action, for the same: a repair is switched off where all of it is."""
+"""Checks in the code that duplicate the guard of a protocol action. An ablation must disable both."""
 
 
 @contextmanager
 def without_halves(repair: str) -> Iterator[None]:
-    """What the code does for a repair besides the guard is not done as long as this lasts."""
+    """Disable the code's duplicate checks for a mechanism, for the duration of a ``with`` block."""
     with ExitStack() as planted:
         for half in HALVES.get(repair, ()):
             planted.enter_context(half.planted())
@@ -111,20 +111,20 @@ def without_halves(repair: str) -> Iterator[None]:
 
 PLANTS: Final[dict[str, Plant]] = {
     "dirty-read": Plant(
-        "what a client left half done is read, though nobody can keep it",
+        "a read returns an abandoned, unflushed write",
         Session,
         "_is_safe",
         (("self._control.is_half_done", "False"),),
         Scenario("read", (("write",), ("read",)), faults=1, kinds=("cancel",), masters=2, pausing=True),
-        "what is left on nodes 0, 1 lacks write 0, which was acknowledged or read",
+        "the data on nodes 0, 1 lacks write 0, which was acknowledged or read",
     ),
     "stale-read": Plant(
-        "what is read is as old as the file",
+        "a read returns the initial content",
         Filesystem,
         "read",
         (("yield piece", "yield bytes(len(piece))"),),
         Scenario("read-what-was-written", (("write", "read"),), masters=2),
-        "what is read lacks write 0, which was acknowledged or read",
+        "the read lacks write 0, which was acknowledged or read",
     ),
     "early-acknowledgement": Plant(
         "a write is acknowledged when one node has flushed it",
@@ -132,13 +132,13 @@ PLANTS: Final[dict[str, Plant]] = {
         "_commit",
         (
             ('until=self._may("Acknowledge")', "until=len"),
-            ('if not self._control.attempt("Acknowledge", self._c):', "if False:"),
+            ('if not await self._take_durably("Acknowledge"):', "if False:"),
         ),
         ONE_WRITE,
-        "what is left on nodes 1, 2 lacks write 0, which was acknowledged or read",
+        "the data on nodes 1, 2 lacks write 0, which was acknowledged or read",
     ),
     "reused-tid": Plant(
-        "a write gets the tid of the version before it",
+        "a write reuses the previous tid",
         Control,
         "_name_what_is_new",
         (("tids[client.prior_tid] + 1", "tids[client.prior_tid]"),),
@@ -146,15 +146,15 @@ PLANTS: Final[dict[str, Plant]] = {
         "tid 1.0 is write 0, and on node 1 it is no write",
     ),
     "vote-before-resynchronization": Plant(
-        "a node that came back votes as soon as its resynchronization has begun",
+        "a returning node votes as soon as its resync begins",
         Resync,
         "_snapshot",
         (("return root.entry()", 'self.control.attempt("SyncFinish", self.target); return root.entry()'),),
         COMES_BACK,
-        "on its media, and the control state says",
+        "on its medium, but the control state says",
     ),
     "copies-nothing": Plant(
-        "a node that came back is declared to be in step, and nothing is copied",
+        "a resync copies nothing",
         Resync,
         "_copy_below",
         (("theirs.values()", "[]"),),
@@ -162,31 +162,31 @@ PLANTS: Final[dict[str, Plant]] = {
         "tid 1.1 is no write, and on node 1 it is write 0",
     ),
     "left-behind": Plant(
-        "a node that is out of step is left alone",
+        "a node that is out of sync is never resynchronized",
         SynchronizationThread,
         "_has_work",
         (("return True", "return False"),),
         COMES_BACK,
-        "is out of step, and stays so",
+        "stays out of sync",
     ),
     "copies-without-blocks": Plant(
-        "of a file that is too long for its inode nothing is copied but that",
+        "a resync copies an inode without its blocks",
         Resync,
         "_update",
         (("if one.type == BrefType.INODE:", "if False:"),),
         EVERY["a-replaced-file-is-copied"],
-        "tid 1.1 is no write, and bytes that nobody has written, and on node 1 it is write 0",
+        "tid 1.1 is no write, and corrupt bytes, and on node 1 it is write 0",
     ),
     "loses-the-end-of-a-file": Plant(
-        "of what is written at once the first byte alone arrives",
+        "a write stores only its first byte",
         Filesystem,
         "write",
         (("offset, piece)\n    await unlock", "offset, piece[:1])\n    await unlock"),),
         EVERY["a-file-is-replaced"],
-        "and bytes that nobody has written",
+        "and corrupt bytes",
     ),
     "flush-on-a-write-disabled-node": Plant(
-        "a node is disabled in the middle of a flush, and writes the new header all the same",
+        "a node writes its header after being disabled",
         Session,
         "_sync",
         (
@@ -196,26 +196,26 @@ PLANTS: Final[dict[str, Plant]] = {
             ),
         ),
         FLUSH_FAILS,
-        "is write-disabled, and writes to its medium",
+        "is write-disabled but writes to its medium",
     ),
     "failed-flush-counts": Plant(
-        "a node that failed goes on, and what it flushes counts",
+        "a failed flush counts as a success",
         Failures,
         "flush_failed",
         (('if self._control.attempt("FlushFail", n):', 'if self._control.attempt("Flush", n):'),),
         FLUSH_FAILS,
-        "node 2 is write-disabled, and the control state says that it is not",
+        "node 2 is write-disabled but eligible in the control state",
     ),
     "half-a-flush-counts": Plant(
-        "a flush that fails counts if it has come as far as making its header",
+        "a failed flush counts once it has built its header",
         Session,
         "_sync",
         (("volume.failed is not None", "volume.failed is not None and volume.header.mirror_tid < tid"),),
         EVERY["every-call-fails"],
-        "on its media, and the control state says",
+        "on its medium, but the control state says",
     ),
     "locked-from-below": Plant(
-        "who flushes locks the root first, and then what is above it",
+        "a flush locks the root before its parent",
         Session,
         "_write_out",
         (("to_be_flushed(chain)", "chain.volume.locked(chain), chain.volume.locked(deref(chain.volume.super_root))"),),
@@ -223,7 +223,7 @@ PLANTS: Final[dict[str, Plant]] = {
         "OutOfOrder: client 0 holds node 0: inode",
     ),
     "never-gives-up": Plant(
-        "who waits is not told that its patience is at an end",
+        "a waiting client ignores its timeout",
         FrontEnd,
         "wait",
         (("go_on, why, self._deadline", "go_on, why"),),
@@ -231,20 +231,20 @@ PLANTS: Final[dict[str, Plant]] = {
         "stuck: client 0 waits for a resynchronization",
     ),
     "keeps-a-snapshot": Plant(
-        "a pass leaves its snapshot to the source when it is over",
+        "a resync never releases its snapshot",
         Resync,
         "_pass",
         (("volume.pins.pop(self, None)", "pass"),),
         COMES_BACK,
-        "keeps a snapshot, for nobody",
+        "keeps a pinned snapshot without an owner",
     ),
     "flush-without-a-sync": Plant(
-        "what was flushed counts before it is durable",
+        "a flush counts without writing anything",
         Session,
         "_sync",
         (("await flush.sync(volume, tid)", "pass"),),
         ONE_WRITE,
-        "node 0 has tid 0.1 with no write on its media, and the control state says 1.0 with no write",
+        "node 0 has tid 0.1 with no write on its medium, but the control state says 1.0 with no write",
     ),
     "header-stays-in-the-cache": Plant(
         "a write is acknowledged before the device has synced its header",
@@ -263,15 +263,15 @@ PLANTS: Final[dict[str, Plant]] = {
         "is used again after a restart",
     ),
     "believes-in-its-write": Plant(
-        "a write that is gone is acknowledged when its client has a quorum again",
+        "a lost write is acknowledged when the quorum returns",
         Session,
         "writing",
         (("if found == tid:", "if found <= tid:"),),
         EVERY["a-write-is-made-again"],
-        "what is left on nodes 0, 1 lacks write 0, which was acknowledged or read",
+        "the data on nodes 0, 1 lacks write 0, which was acknowledged or read",
     ),
     "another-writer": Plant(
-        "a session helps itself to a state of its own making",
+        "a session changes the control state directly",
         Session,
         "_begin",
         (
@@ -281,6 +281,6 @@ PLANTS: Final[dict[str, Plant]] = {
             ),
         ),
         TWO_WRITES,
-        "something that is no action of the protocol has changed the control state",
+        "the control state changed without a protocol action",
     ),
 }

@@ -1,4 +1,4 @@
-"""What must hold after every step of every schedule: the judge remembers what was acknowledged, and believes nobody."""
+"""The properties that are checked after every step of every schedule, against the checker's own ghost state."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
@@ -22,60 +22,60 @@ from hammer2_spec.protocol.state import UNLIMITED, Phase, Setup, State, replacem
 from hammer2_spec.vocabulary import ChainFlag
 
 SPECIFIED: Final = {action.name: action for action in (*ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, *SPACE)}
-"""The protocol's actions, from where they are specified."""
+"""The protocol's actions, taken directly from the specification."""
 
 
 class Violation(Exception):
-    """Something that must hold does not."""
+    """Raised when a property is violated."""
 
 
 MOST_IN_A_STEP: Final = 100
-"""Actions. A thread that goes on and on without ever waiting takes more."""
+"""More protocol actions in one step indicate an endless loop."""
 MOST_COUNTED: Final = UNLIMITED - 2
-"""Elections, and faults. There may always be one more: a slow node is given up again and again."""
+"""The counts of elections and faults saturate here, because a slow node can be evicted again and again."""
 
 
 class Outcome(Enum):
-    """What an operation came to."""
+    """The outcome of an operation."""
 
     DONE = "done"
-    """A write: acknowledged. It stays."""
+    """Acknowledged. A write must never be lost."""
     UNKNOWN = "unknown"
-    """It may be seen, or not."""
+    """It may or may not take effect."""
     REFUSED = "refused"
-    """Nothing of it is ever seen."""
+    """It must never take effect."""
 
 
 WRITE: Final = ("write", "replace", *MARKS)
-"""The operations that are writes."""
+"""The operations that write."""
 
 
 class Recorded(Control):
-    """A control state that tells which actions were taken, so that somebody else can take them too."""
+    """A control state that records its actions, so that the checker can repeat them."""
 
     def __init__(
         self, media_tids: Sequence[int | None], masters: int, clients: int, *, writes: int, replacements: int = 0
     ) -> None:
-        """As Control, judged."""
+        """Create a Control that checks the protocol's invariants."""
         super().__init__(media_tids, masters, clients, writes=writes, replacements=replacements, judged=True)
         self.judged = True
         self.actions: Final[list[tuple[str, tuple[int, ...]]]] = []
         self.before_this_step = 0
-        """How many there were."""
+        """The number of actions before the current step."""
         self.broken: str = ""
-        """What an action has broken, whoever has swallowed that."""
+        """The violated invariant, kept in case the code catches the exception."""
 
     def weaken(self, ingredient: str) -> None:
-        """From now on the protocol is without it."""
+        """Disable a protocol mechanism."""
         object.__setattr__(self, "setup", self.setup._replace(**{ingredient: False}))  # type: ignore[arg-type]  # all are bools
 
     def attempt(self, action: str, *indices: int, when: Callable[[], bool] = lambda: True) -> bool:
-        """As Control."""
+        """Attempt an action, and record it if it is taken."""
         if not super().attempt(action, *indices, when=when):
             return False
         self.actions.append((action, indices))
         if len(self.actions) > self.before_this_step + MOST_IN_A_STEP:
-            raise Violation("a step without an end")
+            raise Violation("an endless step")
         return True
 
     def _judge(self, action: str) -> None:
@@ -88,7 +88,7 @@ class Recorded(Control):
 
 
 class Judge:
-    """Ghost content, and the protocol once more beside the code."""
+    """Checks a run against the acknowledged writes and against a second copy of the protocol state."""
 
     def __init__(
         self,
@@ -98,53 +98,53 @@ class Judge:
         media: Sequence[Medium],
         programs: Sequence[int],
     ) -> None:
-        """programs: how many operations each client has."""
+        """``programs`` holds the number of operations of each client."""
         self._control: Final = control
         self._chains: Final = chains
         self._nodes: Final = nodes
         self._media: Final = media
         self._first: Final = [sum(programs[:c]) for c in range(len(programs))]
         self.known = 0
-        """The writes that were acknowledged, or read: nobody may lose them any more."""
+        """The writes that were acknowledged or read, and must not be lost."""
         self.refused = STRANGE
-        """Nothing of these is ever seen."""
+        """The writes that must never be seen."""
         self.outcomes: Final[list[str]] = []
-        """In words, in the order in which they were heard."""
+        """The outcomes in words, in the order in which the operations ended."""
         self.bits: dict[int, int] = {}
-        """The write that a bit of the ghost content of the control state stands for."""
+        """The write that each bit of the control state's ghost content stands for."""
         self.like_others = 0
-        """The writes that no bit stands for: the control state does not tell them from the ones before."""
+        """The writes without a bit, which the control state does not distinguish from earlier ones."""
         self.state: State = control.state
-        """What the specification says the control state is."""
+        """The control state according to the specification."""
         self.setup: Final[Setup] = control.setup._replace(elections=UNLIMITED - 1, faults=UNLIMITED - 1)
         self._followed = 0
         self._written_when_disabled: int | None = None
         self._seen: tuple[object, ...] = ()
 
-    # ---- told by the clients
+    # ---- called by the clients
 
     def begun(self, c: int, j: int) -> int:
-        """A client's write begins. Returns its number."""
+        """Record the start of a write, and return its number."""
         client = self._control.state.clients[c]
         fresh = client.content & ~client.prior_content
         number = self._first[c] + j
         if self.as_writes(client.prior_content) >> number & 1:
-            raise Violation(f"write {number} is there, and is made once more")
+            raise Violation(f"write {number} is applied twice")
         if client.phase is Phase.WRITE and self._control.state.begun == self.setup.writes and not fresh:
             self.like_others |= 1 << number
             return number
         if fresh.bit_count() != 1:
-            raise Violation(f"write {number} was begun, and no new content is promised")
+            raise Violation(f"write {number} began without new ghost content")
         self.bits[fresh.bit_length() - 1] = number
         return number
 
     def came_to_nothing(self, number: int) -> None:
-        """A write has failed while it was made: the version that it began may be written, without anything of it."""
+        """Record a write that failed midway. Its version may still be flushed, without its change."""
         if number in self.bits.values():
-            del self.bits[max(bit for bit, of in self.bits.items() if of == number)]  # what was made before stays
+            del self.bits[max(bit for bit, of in self.bits.items() if of == number)]  # earlier attempts keep their bits
 
     def ended(self, c: int, j: int, operation: str, outcome: Outcome) -> None:
-        """A client hears what an operation came to."""
+        """Record the outcome of an operation."""
         number = self._first[c] + j
         self.outcomes.append(f"{c}: {operation} {number} {outcome.value}")
         if operation in WRITE:
@@ -152,11 +152,11 @@ class Judge:
             self.refused |= (1 << number) * (outcome is Outcome.REFUSED)
 
     def read(self, found: int, known: int) -> None:
-        """What is read contains all that was known when the read began, and nothing that was refused (C97).
+        """A read returns every write that was known when it began, and no refused write (C97).
 
-        Raises Violation. known: as it was then. From now on nothing may be lost of what was found.
+        Raise Violation otherwise. ``known`` is from the start of the read. The writes found become known.
         """
-        self._must_be_right(found, known, "what is read")
+        self._must_be_right(found, known, "the read")
         self.known |= found
 
     def _must_be_right(self, found: int, known: int, what: str) -> None:
@@ -166,14 +166,14 @@ class Judge:
             raise Violation(f"{what} is {shown(found)}: with {shown(found & self.refused)}, which was refused")
 
     def written(self, node: Node) -> None:
-        """Something is written to the medium of a node. Who mounts it again does that in no step of the node."""
+        """Record a write to a node's medium. Remounting writes outside the node's steps, and is allowed."""
         if node.is_busy and not node.connected:
             self._written_when_disabled = node.number
 
     # ---- after every step
 
     def after(self) -> None:
-        """Raises Violation."""
+        """Check all properties that must hold after a step. Raise Violation."""
         if self._control.broken:
             raise Violation(self._control.broken)
         self._follow()
@@ -185,11 +185,11 @@ class Judge:
         self.media_agree()
 
     def _follow(self) -> None:
-        """Take the actions that were taken, as they are specified: nothing else has changed the control state."""
+        """Repeat the recorded actions in the specification, and check that nothing else changed the control state."""
         for action, indices in self._control.actions[self._followed :]:
             after = SPECIFIED[action].step(self.setup, self.state, *indices)
             if after is None:
-                raise Violation(f"{action}{indices} was taken, and its guard does not hold")
+                raise Violation(f"{action}{indices} was taken although its guard is false")
             if max(after.elections, after.faults) > MOST_COUNTED:
                 after = after._replace(
                     elections=min(after.elections, MOST_COUNTED), faults=min(after.faults, MOST_COUNTED)
@@ -197,60 +197,57 @@ class Judge:
             self.state = after
         self._followed = len(self._control.actions)
         if self._control.state != self.state._replace(elections=0, faults=0):
-            raise Violation("something that is no action of the protocol has changed the control state")
+            raise Violation("the control state changed without a protocol action")
 
     def disabled_nodes_write_nothing(self) -> None:
-        """From the moment at which a node is disabled, no step of it writes to its medium (C82, C86).
-
-        Nor does the control state count on its writes. Raises Violation.
-        """
+        """A write-disabled node writes nothing to its medium, and the control state does not rely on it (C82, C86)."""
         if self._written_when_disabled is not None:
-            raise Violation(f"node {self._written_when_disabled} is write-disabled, and writes to its medium")
+            raise Violation(f"node {self._written_when_disabled} is write-disabled but writes to its medium")
         for node, said in zip(self._nodes, self._control.state.nodes, strict=True):
             if said.connected and said.eligible and not node.connected:
-                raise Violation(f"node {node.number} is write-disabled, and the control state says that it is not")
+                raise Violation(f"node {node.number} is write-disabled but eligible in the control state")
 
     def media_agree(self) -> None:
-        """A node's media hold what the control state says; nothing of what was flushed after it had failed (C86).
+        """Each medium holds the version that the control state says, and nothing flushed after a failure (C86).
 
-        New ones do not count. Raises Violation.
+        Blank media are exempt.
         """
         for n, node in enumerate(self._control.state.nodes):
             volume = self._chains.volumes[n]
             if volume is None or not node.connected:
                 continue
-            found = after_power_loss([self._media[n]])  # by its own headers, not by the one in the node's memory
-            if node.blank:  # until it is filled, and its flush has come to its end
+            found = after_power_loss([self._media[n]])  # read from its headers, not from the node's memory
+            if node.blank:  # until it is filled and flushed
                 continue
             if found is None:
-                raise Violation(f"the medium of node {n} is new, and counts")
+                raise Violation(f"the medium of node {n} is blank but counts as a voter")
             if volume.failed and found.tid == volume.header.mirror_tid > self._control.now.tids[node.durable_tid]:
-                continue  # its flush failed behind the header, and is undone when it is mounted again
+                continue  # its flush failed after the header, and is undone by the next mount
             said = self._control.now.tids[node.durable_tid], self.as_writes(node.durable_content)
             if (found.tid, found.content & ~self.like_others) != said:
                 raise Violation(
-                    f"node {n} has tid {shown_tid(found[0])} with {shown(found[1])} on its media, "
-                    f"and the control state says {shown_tid(said[0])} with {shown(said[1])}"
+                    f"node {n} has tid {shown_tid(found[0])} with {shown(found[1])} on its medium, "
+                    f"but the control state says {shown_tid(said[0])} with {shown(said[1])}"
                 )
             for other in self._recorded_as_new(node.durable_content):
                 name = deref(self._chains.volumes[other]).header.volume_id.hex().encode()
                 if name not in names_at(self._media[n], volume.header):
-                    raise Violation(f"that the medium of node {other} is new is recorded, and not on that of node {n}")
+                    raise Violation(f"node {n} lacks the record that the medium of node {other} was replaced")
 
     def _recorded_as_new(self, content: int) -> Iterator[int]:
-        """The nodes whose medium is new, as it is now, and which ghost content says to be recorded (P11)."""
+        """Yield the nodes whose current, replaced medium is recorded in this ghost content (P11)."""
         for n, node in enumerate(self._control.state.nodes):
             if content & replacement(self._control.setup, node.media_lost):
                 yield n
 
     def as_writes(self, content: int) -> int:
-        """Ghost content of the control state, as the numbers of our writes."""
+        """Translate ghost content of the control state into a set of write numbers."""
         return sum({1 << number for bit, number in self.bits.items() if content >> bit & 1})
 
     def nothing_is_lost(self) -> None:
-        """Whatever majority of the media is left, a session that begins there finds what is known (C97).
+        """Every majority of the media holds all known writes and no refused one, even after a power loss (C97).
 
-        And nothing that was refused. What is new has nothing, and makes no majority. Raises Violation.
+        Blank media do not count toward a majority.
         """
         masters = self._control.setup.masters
         needed = masters // 2 + 1
@@ -267,10 +264,10 @@ class Judge:
             for left in combinations(filled, size):
                 if (found := after_power_loss([self._media[n] for n in left])) is not None:
                     names = ", ".join(map(str, left))
-                    self._must_be_right(found.content, self.known, f"what is left on nodes {names}")
+                    self._must_be_right(found.content, self.known, f"the data on nodes {names}")
 
                 if (found := after_power_loss([self._media[n].synced for n in left])) is not None:
-                    self._must_be_right(found.content, self.known, f"what nodes {left} have after a power loss")
+                    self._must_be_right(found.content, self.known, f"the data on nodes {left} after a power loss")
 
     def restart_loses_nothing(self) -> None:
         """After a power loss, a session on any majority gets a new epoch and reads all that is known."""
@@ -285,23 +282,23 @@ class Judge:
                 raise Violation(f"nodes {left} cannot restart: {error}") from error
             if epoch <= won:
                 raise Violation(f"epoch {epoch} is used again after a restart of nodes {left}")
-            self._must_be_right(found, self.known, f"what nodes {left} serve after a restart")
+            self._must_be_right(found, self.known, f"the read from nodes {left} after a restart")
 
     # ---- at the end
 
     def nobody_is_stuck(self, waiting: str) -> None:
-        """Every operation comes to an end, whatever has failed (C02).
+        """Every operation ends, whatever has failed (C02).
 
-        Raises Violation. waiting: who waits though nothing can happen any more, and for what.
+        ``waiting`` describes the clients that still wait in a final state.
         """
         if waiting:
             raise Violation(f"stuck: {waiting}")
 
     def nobody_is_left_behind(self, nodes: Sequence[int]) -> None:
-        """When failures stop, and a session serves, every node is in step again that has its medium yet (C97).
+        """Once failures stop and a session is open, every node that kept its medium is in sync (C97).
 
-        Raises Violation. nodes: those that somebody would resynchronize. Who has promised to a later session, which
-        came to nothing, waits for the next one; if no node in step has the session's version, there is no source.
+        ``nodes`` are those with an active resync worker. A node that promised a later, failed session waits for the
+        next one. Without a node in sync at the session's version, there is no source.
         """
         state = self._control.state
         in_step = {node.durable_tid for node in state.nodes if node.eligible}
@@ -309,12 +306,12 @@ class Judge:
         for n in nodes:
             node = state.nodes[n]
             if node.promised <= max(serving, default=-1) and not (node.eligible or node.blank):
-                raise Violation(f"node {n} is out of step, and stays so")
+                raise Violation(f"node {n} stays out of sync")
 
     def nothing_is_held(self, roots: Sequence[StoredChain], clusters: Sequence[Cluster]) -> None:
-        """When nobody does anything any more all locks and references are accounted for (C22, C25).
+        """In a final state, all locks and references are accounted for (C22, C25).
 
-        Raises Violation. roots: of the nodes, referenced once each. clusters: over them, of the clients.
+        ``roots`` are the nodes' roots, referenced once each. ``clusters`` are the clients' clusters over them.
         """
         nodes = self._control.state.nodes
         there = [it for n, it in enumerate(self._chains.volumes) if it and not it.failed and nodes[n].connected]
@@ -323,12 +320,12 @@ class Judge:
             raise Violation("; ".join(held))
 
     def _running_passes(self) -> Iterator[str]:
-        """Passes that nobody is at any more, and snapshots that are kept for nobody."""
+        """Yield the resync passes and pinned snapshots that have no owner."""
         for n, volume in enumerate(self._chains.volumes):
             if syncing(self._control.state.nodes[n]):
-                yield f"node {n} is being resynchronized, by nobody"
+                yield f"node {n} has a resync without a worker"
             if volume is not None and volume.pins:
-                yield f"node {n} keeps a snapshot, for nobody"
+                yield f"node {n} keeps a pinned snapshot without an owner"
 
 
 SENTENCES: Final = (
@@ -340,17 +337,17 @@ SENTENCES: Final = (
     Judge.nobody_is_left_behind,
     Judge.nothing_is_held,
 )
-"""What claims rest on; each has a planted mistake that breaks it."""
+"""The properties that claims rest on. An injected bug violates each."""
 
 
 def broken_by(violation: Violation) -> str:
-    """The name of the sentence that has complained, or nothing if it was none of them."""
+    """Return the name of the property that raised a violation, or the empty string."""
     names = {frame.f_code.co_name for frame, _ in walk_tb(violation.__traceback__)}
     return next((sentence.__name__ for sentence in SENTENCES if sentence.__name__ in names), "")
 
 
 def unaccounted(volumes: Iterable[Volume], roots: Sequence[StoredChain], clusters: Sequence[Cluster]) -> Iterator[str]:
-    """Locks, and references that nobody accounts for, when nobody does anything. As Judge.nothing_is_held."""
+    """Yield the locks and unexplained references of idle volumes. See Judge.nothing_is_held."""
     owned: dict[Any, int] = dict.fromkeys(roots, 1)
     for cluster in clusters:
         for _, chain in cluster.members():
@@ -364,12 +361,12 @@ def unaccounted(volumes: Iterable[Volume], roots: Sequence[StoredChain], cluster
 
 
 def shown_tid(tid: int) -> str:
-    """One that stands on media: epoch, a dot, sequence number."""
+    """Format an on-disk tid as epoch.sequence."""
     return f"{tid >> EPOCH_BITS}.{tid % (1 << EPOCH_BITS)}"
 
 
 def shown(content: int) -> str:
-    """Writes, in words."""
+    """Format a set of writes."""
     names = [str(k) for k in range(WRITES) if content >> k & 1]
     writes = f"write{'s' if len(names) > 1 else ''} {', '.join(names)}" if names else "no write"
-    return f"{writes}, and bytes that nobody has written" if content & STRANGE else writes
+    return f"{writes}, and corrupt bytes" if content & STRANGE else writes

@@ -1,10 +1,9 @@
-"""Devices of small worlds: they begin with one image, keep what is written over it, and know what they hold."""
+"""The devices of the schedule explorer, and an independent reader of their contents."""
 
 from collections.abc import Callable, Iterator, Sequence
-from copy import copy
 from functools import cache
 from hashlib import sha256
-from itertools import count, pairwise
+from itertools import count
 from typing import Final, NamedTuple
 
 from hammer2_cluster.device.device import check_block
@@ -26,16 +25,16 @@ from hammer2_spec.vocabulary import DIRHASH_VISIBLE, EMBEDDED_BYTES, BrefType, P
 SIZE: Final = 1 << 19
 PAGE: Final = 1 << 10
 FILE: Final = b"a"
-"""The file that there always is. Byte k of it is 1 once write k has been made."""
+"""The file that always exists. Write k sets its byte k."""
 OTHER: Final = b"b"
-"""The one that takes its place."""
+"""The file that replaces it."""
 WRITES: Final = 8
-"""Its size at first: so many writes are told apart."""
+"""Its initial size, and the number of writes that can be distinguished."""
 FILLING: Final = b"\xee"
-"""What a file that takes its place has behind them, as far as this."""
+"""A replacement file is padded with this byte to the length LONG."""
 LONG: Final = 2 * EMBEDDED_BYTES + 1
 STRANGE: Final = 1 << WRITES
-"""For what is no write: bytes that nobody has written there, or none where there should be some."""
+"""The bit that marks content which no write explains."""
 
 
 EXTRA: Final = b"c"
@@ -45,7 +44,7 @@ MARKS: Final = {"create": 2, "remove": 3, "snapshot": 4, "delete snapshot": 5}
 
 
 class Version(NamedTuple):
-    """What one generation on a medium holds."""
+    """The content of one generation on a medium."""
 
     tid: int
     content: int
@@ -59,11 +58,11 @@ class Medium:
 
     def __init__(self, image: bytes) -> None:
         self.written: Callable[[], None] = lambda: None
-        """Told of every write."""
+        """Called on every write."""
         self.replace(image)
 
     def replace(self, image: bytes) -> None:
-        """Another medium in its place, with this image."""
+        """Replace the medium by one with this image."""
         self._image = image
         self._pages: dict[int, bytes] = {}
         self._digest: bytes | None = None
@@ -77,8 +76,8 @@ class Medium:
 
     def copy(self) -> "Medium":
         """Return an independent medium with the same content."""
-        twin = copy(self)
-        twin._pages, twin.written = dict(self._pages), lambda: None  # noqa: SLF001 - of this class
+        twin = Medium(self._image)
+        twin._pages, twin._digest, twin._synced = dict(self._pages), self._digest, self._synced
         return twin
 
     def lose_cache(self) -> None:
@@ -89,29 +88,30 @@ class Medium:
         return self._pages.get(n) or self._image[n * PAGE : (n + 1) * PAGE]
 
     async def read(self, offset: int, length: int) -> bytes:
-        """As Device.read."""
+        """Read a block."""
         check_block(SIZE, offset, length)
         return b"".join(self._page(n) for n in range(offset // PAGE, (offset + length) // PAGE))
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        """As Device.write."""
+        """Write a block to the cache."""
         check_block(SIZE, offset, len(data))
         self.written()
         self._synced = self._synced or self.copy()
         self._digest = None
-        for start, end in pairwise(range(0, len(data) + 1, PAGE)):
-            self._pages[(offset + start) // PAGE] = bytes(data[start:end])
+        data = bytes(data)
+        for start in range(0, len(data), PAGE):
+            self._pages[(offset + start) // PAGE] = data[start : start + PAGE]
 
     async def sync(self) -> None:
         """Make all writes durable."""
         self._synced = None
 
     def close(self) -> None:
-        """Nothing to release."""
+        """Do nothing."""
 
     @property
     def digest(self) -> bytes:
-        """Of all that it holds."""
+        """The hash of the whole content."""
         if self._digest is None:
             found = sha256(_name_of(self._image))
             for n, page in sorted(self._pages.items()):
@@ -144,7 +144,7 @@ def _name_of(image: bytes) -> bytes:
 
 @cache
 def new_image(n: int, masters: int, number: int) -> bytes:
-    """What a medium holds that replaces that of a node: it is formatted, for this cluster. number: to tell it apart."""
+    """Return an empty image, formatted for a node of this cluster. ``number`` makes its id unique."""
     old = at_once(generations(Medium(images(masters)[n]))).current(0)
     memory, name = MemoryDevice(SIZE), ((number + 1) << 8 | n).to_bytes(16, "big")
     at_once(format_volume(memory, name, old.clid, slot=n, nodes=masters))
@@ -155,7 +155,7 @@ _VERSIONS: Final[dict[tuple[bytes, bytes], int | None]] = {}
 
 
 def version_at(medium: Medium, header: VolumeHeader) -> Version | None:
-    """What a header leads to; nothing on a medium that is new. Raises LookupError if that cannot be believed."""
+    """Return the version under a header, or None on a blank medium. Raise LookupError on a bad check code."""
     key = medium.digest, bytes(header.sroot)
     if key not in _VERSIONS:
         _VERSIONS[key] = _writes_at(medium, key[1])
@@ -188,7 +188,7 @@ _NAMES: Final[dict[tuple[bytes, bytes], frozenset[bytes]]] = {}
 
 
 def names_at(medium: Medium, header: VolumeHeader) -> frozenset[bytes]:
-    """The names of the inodes that a header leads to. Raises LookupError if that cannot be believed."""
+    """Return the names of the inodes under a header. Raise LookupError on a bad check code."""
     key = medium.digest, bytes(header.sroot)
     if key not in _NAMES:
         _NAMES[key] = frozenset(InodeData.read(inode).name for inode in _inodes(medium, BrefType.VOLUME, key[1]))
@@ -211,7 +211,7 @@ def _block(medium: Medium, entry: Entry) -> bytes:
 
 
 def _content_of(medium: Medium, inode: bytes) -> bytes:
-    """Of a file that fits into its inode, or into a block."""
+    """Return the content of a file that fits its inode or one block."""
     blocks = [] if is_direct(inode) else _entries(BrefType.INODE, inode)
     held = b"".join(_block(medium, entry) for entry in blocks) if blocks else inode[TABLE_AT:]
     return held[: InodeData.read(inode).size]
@@ -224,7 +224,7 @@ def _entries(kind: int, content: bytes) -> Sequence[Entry]:
 
 
 def content_in(data: bytes | bytearray) -> int:
-    """The writes that the file's bytes contain, one bit each, and STRANGE if the others are not as written."""
+    """Return the writes in a file, one bit each, with STRANGE if its length or padding is wrong."""
     is_strange = len(data) not in (WRITES, LONG) or data[WRITES:].strip(FILLING) != b""
     return sum(1 << k for k, byte in enumerate(data[:WRITES]) if byte) | is_strange * STRANGE
 
@@ -233,10 +233,7 @@ _FOUND: Final[dict[tuple[bytes, ...], Version | None]] = {}
 
 
 def after_power_loss(media: Sequence[Medium]) -> Version | None:
-    """What a session would find if these were all that is left: the highest version among them that counts.
-
-    Nothing if all of them are new.
-    """
+    """Return the highest valid version on these media, as a new session would find it. None if all are blank."""
     key = tuple(medium.digest for medium in media)
     if key not in _FOUND:
         places = [at_once(generations(medium)) for medium in media]

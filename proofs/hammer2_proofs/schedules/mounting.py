@@ -1,4 +1,4 @@
-"""What the nodes of a new world have in memory: mounted once, and copied for each of many thousand runs."""
+"""Mount the initial images once, and copy the nodes' memory for each run."""
 
 import pickle
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ from hammer2_spec.semantics import REPAIRED_2
 
 
 class Mounted(NamedTuple):
-    """The volumes of all nodes, and the root of the PFS on them."""
+    """The volumes of all nodes, and the root of their PFS."""
 
     chains: StoredChains
     root: Cluster
@@ -29,7 +29,7 @@ class Mounted(NamedTuple):
 
 
 def mount(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:
-    """Open these devices, each for its node."""
+    """Mount each device on its node."""
     chains = StoredChains([at_once(open_volume(device, n, "", nodes[n])) for n, device in enumerate(devices)])
     on = Straight(chains, REPAIRED_2)
     root, _ = on.run(assemble(on, chains, LABEL))
@@ -37,7 +37,7 @@ def mount(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:
 
 
 def mounted(devices: Sequence[Device], nodes: Sequence[Waiting], slaves: int = 0) -> Mounted:
-    """What ``mount`` would return, for devices that hold the images of a new world."""
+    """Return a copy of what ``mount`` returns for the initial images."""
     reader = _Reader(BytesIO(_pickled(len(devices), slaves)))
     reader.outside = [*devices, *nodes]
     found: Mounted = reader.load()
@@ -55,7 +55,7 @@ def _pickled(count: int, slaves: int) -> bytes:
 
 class _Writer(pickle.Pickler):
     outside: Sequence[object]
-    """What every world has of its own: only its place in this list is kept."""
+    """Objects that each world has of its own. Only their index in this list is pickled."""
 
     def persistent_id(self, obj: object) -> int | None:
         return next((place for place, it in enumerate(self.outside) if it is obj), None)

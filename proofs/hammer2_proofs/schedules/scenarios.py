@@ -1,4 +1,4 @@
-"""What is explored: two minutes every day, and the rest at night."""
+"""The scenarios of the schedule explorer."""
 
 from typing import Final
 
@@ -14,10 +14,10 @@ RW: Final = ("read", "write")
 L: Final = ("lock",)
 REPLACE: Final = ("replace",)
 RECORD: Final = ("record",)
-"""Where no medium is new it opens a session, and that is all."""
+"""Records replaced media. If there are none, it only opens a session."""
 WRITE_AND_RECORD: Final = ("write", "record")
 OF_DEVICES: Final = ("read-error", "write-error")
-"""Where every call may fail, the syncs are among the writes."""
+"""With ``every_call``, write errors also cover syncs."""
 
 STANDARD: Final = (
     Scenario("one-write", (W,), faults=1),
@@ -43,8 +43,9 @@ STANDARD: Final = (
     Scenario("a-file-is-removed", (("create", "remove"),), 1, ("write-error",), watched=True, delays=0),
     Scenario("a-snapshot-is-copied", (("snapshot",),), 1, ("write-error", "cancel"), watched=True, delays=0),
     Scenario("a-snapshot-is-deleted", (("snapshot", "delete snapshot"),), 1, ("write-error",), watched=True, delays=0),
+    Scenario("two-writers-and-resync", (W, W), faults=1, watched=True, delays=0),
 )
-"""For every day."""
+"""Part of ``verify``."""
 
 SHORT: Final = (
     Scenario("two-writers-and-a-pass", (W, W), 1, ("gone",), masters=2, watched=True, struck_only=True, delays=1),
@@ -58,7 +59,7 @@ SHORT: Final = (
     Scenario("a-pass-is-cut-short", (W,), faults=2, kinds=("write-error",), watched=True, delays=0),
     Scenario("two-clients-lose-two-nodes", (L, R), faults=2, kinds=("gone",)),
 )
-"""Some seconds each, for which the budget of every day has no room."""
+"""Too slow for ``verify``, at some seconds each."""
 
 COMPLETE: Final = (
     Scenario("two-clients-two-operations", (WR, RR), faults=1),
@@ -69,7 +70,7 @@ COMPLETE: Final = (
     Scenario("every-call-fails-and-is-mended", (WR,), 1, OF_DEVICES, every_call=True, masters=2, watched=True),
     *SHORT,
 )
-"""For the night, to their end."""
+"""Explored completely in the nightly run."""
 
 DEEP: Final = (
     Scenario("two-failures-under-a-write", (W,), faults=2),
@@ -92,7 +93,7 @@ DEEP: Final = (
     Scenario("a-record-fails", (RECORD,), 2, ("new-medium", "read-error"), watched=True, delays=0),
     Scenario("a-new-medium-and-a-failure", (WRITE_AND_RECORD,), 2, (*ANY, "new-medium"), watched=True, delays=0),
 )
-"""Beside those, for the night; each ends undecided when its time is over."""
+"""Explored in the nightly run until their time limit."""
 
 WALKS: Final = (
     Scenario("many-faults", (WW, WR), faults=4, watched=True),
@@ -102,12 +103,12 @@ WALKS: Final = (
     Scenario("replaced-files", (("replace", "write"), ("replace", "read")), faults=4, watched=True),
     Scenario("little-room", (WW,), faults=3, kinds=("full", "no-room", "gone"), watched=True),
 )
-"""For single runs, drawn at random."""
+"""For random walks."""
 
 GUIDED: Final = (
     Scenario("media-are-lost", (WW, W), 3, ("gone", "write-error", "new-medium"), watched=True),
     Scenario("sessions-are-cut-off", (WW, RR), 3, ("cancel", "late"), watched=True, in_flight=True, pausing=True),
 )
-"""For random runs that build on each other: few kinds of faults, so that they come far."""
+"""For guided runs. With few kinds of faults, these get further."""
 
 EVERY: Final = {scenario.name: scenario for scenario in (*STANDARD, *COMPLETE, *DEEP, *WALKS, *GUIDED)}

@@ -1,7 +1,6 @@
-"""Every schedule, by re-execution: a run is its list of moves, and in each state everything is tried once.
+"""Explore every schedule by re-execution: a run is a list of moves, and each move is tried once in each state.
 
-A run that comes to a state which was met before goes on there with something that is still untried: to begin anew, and
-come back to where that is, costs more than all else.
+Replaying a prefix is the largest cost. A run that reaches a known state therefore continues to the nearest untried move.
 """
 
 import gc
@@ -24,43 +23,43 @@ Fingerprint = Callable[[World], bytes]
 OUT_OF_TIME = "out of time"
 INTERRUPTED = "interrupted"
 NO_END = 2_000
-"""Moves of one run; more are a run without an end."""
+"""A run with more moves is reported as endless."""
 
 
 @dataclass(frozen=True)
 class Counterexample:
-    """A run that breaks something."""
+    """A run that violates a property."""
 
     moves: tuple[Move, ...]
     what: str
     sentence: str = ""
-    """The name of that of the judge, where it was one."""
+    """The name of the violated property, if it is one of SENTENCES."""
 
 
 @dataclass(slots=True)
 class Found:
-    """What a search found."""
+    """The result of a search."""
 
     scenario: Scenario
     schedules: int = 0
-    """Runs, each to its end or to a state where everything was tried."""
+    """Runs. Each ends where no untried move can be reached."""
     states: int = 0
     moves: int = 0
     replayed: int = 0
-    """Moves that were made once more, to come back to where something else could happen."""
+    """Moves that were repeated to return to a state with untried moves."""
     deepest: int = 0
     ends: Counter[tuple[str, ...]] = field(default_factory=Counter)
-    """What the clients heard, in each run that came to its end."""
+    """The outcomes of the clients' operations in each final state."""
     taken: Counter[str] = field(default_factory=Counter)
-    """How often the code took each action of the protocol."""
+    """How often the code took each protocol action."""
     faults: Counter[str] = field(default_factory=Counter)
     abstract: set[State] = field(default_factory=set)
-    """The control states, as the specification counts."""
+    """The visited states of the protocol model."""
     counterexample: Counterexample | None = None
     stopped: str = ""
-    """Why it is not complete, or nothing."""
+    """Why the search is incomplete; empty if it is complete."""
     seconds: float = 0.0
-    """Of CPU time."""
+    """CPU time."""
 
     @property
     def complete(self) -> bool:
@@ -69,22 +68,40 @@ class Found:
 
 
 class Choice(NamedTuple):
-    """One way on."""
+    """A move to try."""
 
     move: Move
     delays: int | None
-    """That are left then."""
+    """The delays left after it."""
 
 
 @dataclass(slots=True, eq=False)
 class _State:
-    """One with several ways on, or none."""
+    """A stored state."""
 
     path: tuple[Move, ...]
-    """By which it was met first."""
+    """The moves that first reached it."""
     delays: int | None
-    """With how many left it was entered at most."""
+    """The most delays that were left on any arrival."""
     untried: list[Choice]
+    edges: list[tuple[list[Move], "_State"]] = field(default_factory=list)
+    """The tried moves to other stored states, while those may lead to untried ones."""
+
+
+def _nearest_untried(start: _State) -> tuple[list[Move], _State | None]:
+    """Return a state with untried moves that known edges lead to, and the moves to get there."""
+    ways: dict[_State, list[Move]] = {start: []}
+    queue = [start]
+    for state in queue:  # grows meanwhile
+        if state.untried:
+            return ways[state], state
+        for moves, target in state.edges:
+            if target not in ways:
+                ways[target] = ways[state] + moves
+                queue.append(target)
+    for state in queue:
+        state.edges.clear()
+    return [], None
 
 
 @contextmanager
@@ -96,7 +113,7 @@ def _little_garbage() -> Iterator[None]:
         yield
     finally:
         gc.set_threshold(*before)
-        gc.collect()  # while only what is new has to be looked at
+        gc.collect()  # cheap while the older objects are frozen
         gc.unfreeze()
 
 
@@ -108,14 +125,14 @@ def search(
     note: Callable[[World], None] = lambda _: None,
     progress: Callable[[Found], None] = lambda _: None,
 ) -> Found:
-    """All schedules of a scenario, up to the first that breaks something.
+    """Explore the schedules of a scenario, up to the first violation.
 
     Args:
-        scenario: what, and its bounds.
-        seconds: of CPU time, after which it stops.
-        prune: tells states apart; None lets every schedule run to its end.
+        scenario: the workload and its bounds.
+        seconds: the limit of CPU time.
+        prune: identifies states; with None, every schedule runs to its end.
         note: called in every state that is entered.
-        progress: called now and then.
+        progress: called periodically.
     """
     run = _Search(scenario, seconds, prune, note, progress)
     began = time.process_time()
@@ -131,7 +148,7 @@ def search(
 def search_all(
     scenarios: Sequence[Scenario], *, seconds: float, jobs: int = 1, progress: Callable[[Found], None] = lambda _: None
 ) -> Iterator[Found]:
-    """Search one scenario after the other, in their order; so many at once. Ctrl-C ends with those that had begun."""
+    """Search ``jobs`` scenarios at a time, and yield the results in order. Ctrl-C yields those that had begun."""
     if jobs == 1:
         for scenario in scenarios:
             found = search(scenario, seconds=seconds, progress=progress)
@@ -144,7 +161,7 @@ def search_all(
         for future in futures:
             try:
                 wait([future])
-            except KeyboardInterrupt:  # the others have heard it too, and say how far they were
+            except KeyboardInterrupt:  # the workers got the signal too, and return partial results
                 for other in futures:
                     other.cancel()
             if not future.cancelled():
@@ -152,11 +169,11 @@ def search_all(
 
 
 _interrupted: Final[list[Scenario]] = []
-"""In a process of its own: what was interrupted there."""
+"""The scenarios that were interrupted in this worker process."""
 
 
 def _one_of_several(scenario: Scenario, seconds: float) -> Found:
-    """A search, unless Ctrl-C has ended the one before: the pool hands out one too many."""
+    """Search, unless Ctrl-C ended the previous search: the pool queues one task ahead."""
     if _interrupted:
         return Found(scenario, stopped=INTERRUPTED)
     found = search(scenario, seconds=seconds)
@@ -165,19 +182,16 @@ def _one_of_several(scenario: Scenario, seconds: float) -> Found:
 
 
 def must_end(world: World) -> None:
-    """Raises Violation if a run has become so long that it has no end.
-
-    It is told up to the move with which it goes on and on, where there is one.
-    """
+    """Raise Violation if a run seems endless. A final move that repeats is reported only once."""
     made = world.moves_made
     if len(made) > NO_END:
         while len(made) > 1 and made[-1] == made[-2]:
             made.pop()
-        raise Violation("a run without an end")
+        raise Violation("an endless run")
 
 
 def what_breaks(world: World, go_on: Callable[[World], None]) -> Counterexample | None:
-    """What a world breaks while it goes on; it is closed then. Nothing, if that comes to an end or is void."""
+    """Run ``go_on``, close the world, and return the violation, if any."""
     try:
         go_on(world)
     except Void:
@@ -190,14 +204,14 @@ def what_breaks(world: World, go_on: Callable[[World], None]) -> Counterexample 
 
 
 def is_vacuous(move: Move, node: int, use: Count, before: Count) -> bool:
-    """Whether it is a fault with nothing to strike in a step of a node. use: of its device, when all goes well."""
+    """Return whether a fault would have no effect, given the device's use before and after the fault-free step."""
     reads, writes, syncs = use.reads - before.reads, use.writes - before.writes, use.syncs - before.syncs
     struck = {"read-error": reads, "write-error": writes + syncs, "sync-error": syncs, "full": writes}
     return move.node == node and move.what in struck and move.after >= struck[move.what]
 
 
 class _Search:
-    """Run after run, the first from the beginning, each other one from the first state where something is untried."""
+    """The runs of one search. Each starts at the oldest state with an untried move."""
 
     def __init__(
         self,
@@ -214,10 +228,10 @@ class _Search:
         self._end: Final = time.process_time() + seconds
         self._seen: Final[dict[bytes, _State]] = {}
         self._open: Final[deque[_State]] = deque()
-        """Where something was untried, in the order in which they were met."""
+        """States that may have untried moves, oldest first."""
 
     def all(self) -> None:
-        """Run after run."""
+        """Run until nothing is untried, a property is violated, or the time is up."""
         found = self.found
         self._run(None)
         while self._open and found.counterexample is None:
@@ -232,7 +246,7 @@ class _Search:
                 self._progress(found)
 
     def _run(self, begin: _State | None) -> None:
-        """Back to a state, or to the beginning, and on from there as long as something is untried."""
+        """Replay the path to a state, and continue while there are untried moves."""
         found = self.found
         world = World(found.scenario)
         known = () if begin is None else begin.path
@@ -244,15 +258,21 @@ class _Search:
         def go_on(world: World) -> None:
             state = begin or self._arrive(world, found.scenario.delays)
             while state is not None and state.untried:
-                choice = state.untried.pop(0)
+                choice, start = state.untried.pop(0), len(world.moves_made)
                 self._make(world, choice.move, state.untried)
-                state = self._arrive(world, choice.delays)
+                if (target := self._arrive(world, choice.delays)) is None:
+                    return
+                state.edges.append((world.moves_made[start:], target))
+                moves, state = _nearest_untried(target)
+                for move in moves:
+                    world.make(move, judged=False)
+                found.replayed += len(moves)
 
         found.counterexample = what_breaks(world, go_on)
         found.deepest = max(found.deepest, len(world.moves_made))
 
     def _make(self, world: World, move: Move, others: list[Choice]) -> None:
-        """Judged. others: what could be done instead, without those faults afterwards that would strike nothing."""
+        """Make and check a move. Drop the faults from ``others`` that it shows to have no effect."""
         before = len(world.control.actions)
         use = world.devices[move.node].count
         at_first = replace(use)
@@ -265,11 +285,11 @@ class _Search:
             self.found.faults[move.what] += 1
 
     def _arrive(self, world: World, delays: int | None) -> _State | None:
-        """On to the next state that has not just one way on. Raises Violation.
+        """Advance to the next state that is stored, and return it. Raise Violation.
 
-        Nothing if what is untried there needs more delays than are left.
+        Return None if its untried moves need more delays than are left.
         """
-        while len(moves := world.moves()) == 1:
+        while len(moves := world.moves()) == 1 or _is_passed_through(world, moves, delays):
             self._meet(world)
             self._make(world, moves[0], [])
         mark = b"" if self._prune is None else self._prune(world)
@@ -277,7 +297,7 @@ class _Search:
         if state is not None and (state.delays or 0) >= (delays or 0):
             return state if state.delays == delays else None
         if state is not None:
-            state.untried.clear()  # all of it is tried anew, with more delays left
+            state.untried.clear()  # everything is tried again with more delays
         self._meet(world)
         if not moves:
             world.end()
@@ -295,8 +315,19 @@ class _Search:
         must_end(world)
 
 
+def _is_passed_through(world: World, moves: Sequence[Move], delays: int | None) -> bool:
+    """Return whether the delay bound leaves one move, and the state is not worth a fingerprint.
+
+    A fingerprint costs as much as five moves. Such runs are therefore merged only after a protocol action, which can
+    repeat work but cannot lose a schedule.
+    """
+    if delays != 0 or not moves or len(world.control.actions) > world.control.before_this_step:
+        return False
+    return not any(move.what in FAULTS for move in moves)
+
+
 def choices(moves: Sequence[Move], delays: int | None) -> Iterator[Choice]:
-    """What can be done with so many delays left: a fault costs none."""
+    """Yield the moves that the remaining delays allow. A fault costs none."""
     for n, move in enumerate(moves):
         cost = 0 if delays is None or move.what in FAULTS else n
         if cost <= (delays or 0):

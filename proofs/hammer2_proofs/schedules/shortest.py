@@ -1,4 +1,4 @@
-"""The shortest run that breaks something: all runs by their length, up to one that is known to."""
+"""Find the shortest counterexample by breadth-first search, up to the length of a known one."""
 
 from collections import defaultdict
 from functools import partial
@@ -10,23 +10,20 @@ from hammer2_proofs.schedules.world import Move, Scenario, World
 
 
 class Shortest(NamedTuple):
-    """The shortest that was found, and how much shorter another one could be."""
+    """The shortest counterexample found, and a lower bound on the length of any other."""
 
     found: Counterexample
     at_least: int
-    """Steps: no run within the bounds that has fewer breaks anything."""
+    """No run within the bounds has a violation in fewer steps."""
 
     @property
     def is_proved(self) -> bool:
-        """Whether there is no shorter one."""
+        """Whether no counterexample is shorter."""
         return self.at_least >= len(self.found.moves)
 
 
 def shortest(scenario: Scenario, known: Counterexample, most_runs: int) -> Shortest:
-    """Look for a run within the bounds that is shorter than a known one, whatever it breaks.
-
-    most_runs: how many may be tried.
-    """
+    """Search at most ``most_runs`` runs for a shorter counterexample, which may violate another property."""
     untried = defaultdict[int, list[tuple[tuple[Move, ...], Choice]]](list)
     reached: dict[tuple[bytes, int | None], int] = {}
 

@@ -1,10 +1,9 @@
-"""Pruning loses nothing: on small bounds, every schedule to its end meets what the pruned search meets, and no more.
+"""Check that pruning and partial-order reduction lose no states, by comparing with full searches of small scenarios.
 
-A fingerprint that leaves something out must be caught by the same comparison; else it would show nothing. Nor does it
-lose anything to take silent steps at once.
+Deliberately incomplete fingerprints must fail the same comparison.
 """
 
-# ruff: noqa: SLF001 - what waits at a node is private to it
+# ruff: noqa: SLF001 - a node's queue is private
 
 import re
 import types
@@ -28,7 +27,7 @@ SMALL: Final = (
     Scenario("nodes cannot read", (("write",),), faults=2, kinds=("read-error",), watched=True, delays=0),
     Scenario("a node comes back", (("write",),), faults=1, kinds=("gone",), masters=2, watched=True, delays=1),
 )
-"""The cheap ones first: each unsound fingerprint is tried on all up to the one that catches it."""
+"""Cheapest first, because each incomplete fingerprint is tried until a scenario catches it."""
 LARGER: Final = (
     Scenario("a client that writes", (("write",),), masters=2),
     Scenario("silent steps in any order", (("lock",),), reduced=False),
@@ -48,15 +47,15 @@ REDUCED_LARGER: Final = (
     Scenario("a client that writes to three nodes", (("write",),)),
     Scenario("a client that writes, and synchronization threads", (("write",),), faults=1, watched=True, delays=0),
 )
-"""To be explored with silent steps in any order as well."""
+"""Also explored without partial-order reduction."""
 
 
 _WHOSE_ANSWERS: Final = re.compile(r"answers of nodes [\d, ]+")
-"""As it was when the waiting began; whose are still to come the queues tell."""
+"""This text dates from the start of the wait. The queues show which answers are still due."""
 
 
 def observed(world: World) -> Hashable:
-    """What is seen of a world from outside, by nothing that the fingerprint is made of."""
+    """Describe a state without using the fingerprint's code."""
     nodes = [
         (
             node.connected,
@@ -83,30 +82,30 @@ def _memory(chain: StoredChain) -> Iterator[Hashable]:
 
 @dataclass(frozen=True)
 class Comparison:
-    """A scenario, pruned and unpruned."""
+    """The pruned and unpruned searches of a scenario."""
 
     pruned: Found
     unpruned: Found
     missed: int
-    """States, as they are observed, that the pruned search did not meet."""
+    """Observed states that the pruned search missed."""
     missed_ends: int
     invented: int
-    """States that only the pruned search met: there can be none."""
+    """States that only the pruned search reached. There must be none."""
 
     @property
     def agree(self) -> bool:
-        """Whether both met the same."""
+        """Whether both searches reached the same states."""
         return not (self.missed or self.missed_ends or self.invented)
 
 
 def met(scenario: Scenario, prune: Fingerprint | None) -> tuple[Found, set[Hashable]]:
-    """All that a search meets."""
+    """Search, and return the result with all observed states."""
     seen: set[Hashable] = set()
     return search(scenario, prune=prune, note=lambda world: seen.add(observed(world))), seen
 
 
 def outside(scenario: Scenario) -> tuple[set[Hashable], set[Hashable], set[tuple[str, ...]]]:
-    """What a search meets but for when each step was taken: media and control states, what is left, what is heard."""
+    """Return the parts of a search that reduction must preserve: durable states, final states and outcomes."""
     durable: set[Hashable] = set()
     ends: set[Hashable] = set()
 
@@ -121,12 +120,12 @@ def outside(scenario: Scenario) -> tuple[set[Hashable], set[Hashable], set[tuple
 
 
 def reduction_agrees(scenario: Scenario) -> bool:
-    """Whether the same is met, durably and in the end, if silent steps are taken in any order."""
+    """Return whether a search without partial-order reduction reaches the same durable and final states."""
     return outside(scenario) == outside(replace(scenario, reduced=False))
 
 
 def compare(scenario: Scenario, prune: Fingerprint = fingerprint) -> Comparison:
-    """A scenario with this fingerprint, and without any."""
+    """Compare the search under a fingerprint with the unpruned search."""
     unpruned, everything = met(scenario, None)
     return against(unpruned, everything, scenario, prune)
 
@@ -134,16 +133,16 @@ def compare(scenario: Scenario, prune: Fingerprint = fingerprint) -> Comparison:
 def against(
     unpruned: Found, everything: set[Hashable], scenario: Scenario, prune: Fingerprint = fingerprint
 ) -> Comparison:
-    """As compare, where the unpruned search was made before."""
+    """Compare the search under a fingerprint with an earlier unpruned search."""
     pruned, found = met(scenario, prune)
     missed_ends = len(unpruned.ends.keys() - pruned.ends.keys())
     return Comparison(pruned, unpruned, len(everything - found), missed_ends, len(found - everything))
 
 
 class _Positions(Canon):
-    """Where coroutines stand, and nothing of what they hold."""
+    """An incomplete form: the positions of coroutines without their values."""
 
-    def frame(self, it: Any, code: types.CodeType, frame: types.FrameType | None) -> Form:  # noqa: ANN401 - as there
+    def frame(self, it: Any, code: types.CodeType, frame: types.FrameType | None) -> Form:  # noqa: ANN401 - any coroutine
         inner = getattr(it, "cr_await", None)
         return (code.co_qualname, frame and frame.f_lasti, self(inner) if isinstance(inner, types.CoroutineType) else 0)
 
@@ -155,9 +154,9 @@ def _without(part: str, world: World) -> bytes:
 _NOWHERE_ELSE: Final = (
     "clients", "queues and media of the nodes", "failures", "control state", "ghosts", "time and what is left"
 )  # fmt: skip
-"""Parts of a world that have something to which no other part leads."""
+"""Parts of a world with state that no other part refers to."""
 PLANTED: Final[dict[str, Fingerprint]] = {
     "what coroutines hold": lambda world: digest(form_of(world, _Positions())),
     **{part: partial(_without, part) for part in _NOWHERE_ELSE},
 }
-"""Fingerprints that leave out what they are called by."""
+"""Incomplete fingerprints, by the part that they omit."""

@@ -1,6 +1,6 @@
-"""Single runs beyond the bounds, drawn at random: the plainest step each time, but for some steps that are drawn."""
+"""Random walks beyond the exhaustive bounds: default moves, with random choices in between."""
 
-# ruff: noqa: SLF001 - a walk is the world's next step, made by who may look inside
+# ruff: noqa: SLF001 - make_or_step finishes a move of World
 
 import random
 import time
@@ -12,36 +12,36 @@ from hammer2_proofs.schedules.search import Counterexample, must_end, what_break
 from hammer2_proofs.schedules.world import Move, Scenario, Void, World
 
 MOST_STEPS: Final = 12
-"""Plain ones before one that is drawn."""
+"""The most default moves before a random one."""
 MOST_TURNS: Final = 60
 MOST_CHOICES: Final = 40
 
 
 class Turn(NamedTuple):
-    """So many plain steps, and then this one of those that are possible, counted round and round."""
+    """Make ``after`` default moves, then the move with index ``choice``, modulo their number."""
 
     after: int
     choice: int
 
 
 def drawn(chance: random.Random) -> list[Turn]:
-    """A walk."""
+    """Draw a walk."""
     most = chance.randint(0, MOST_STEPS)
     return [Turn(chance.randint(0, most), chance.randrange(MOST_CHOICES)) for _ in range(chance.randint(1, MOST_TURNS))]
 
 
 def drawn_for(seconds: float, first: int) -> Iterator[tuple[Scenario, list[Turn]]]:
-    """Scenarios in turn, each with a walk, for so much CPU time. first: the first seed."""
+    """Yield the scenarios in turn, each with a walk, for so much CPU time. ``first`` is the first seed."""
     end, seed = time.process_time() + seconds, first
     while time.process_time() < end:
-        yield WALKS[seed % len(WALKS)], drawn(random.Random(seed))  # noqa: S311 - no secret
+        yield WALKS[seed % len(WALKS)], drawn(random.Random(seed))  # noqa: S311 - reproducible, not secret
         seed += 1
 
 
 def walk(
     scenario: Scenario, turns: Sequence[Turn], note: Callable[[World], None] = lambda _: None
 ) -> Counterexample | None:
-    """One run, to its end. Returns what it breaks. note: called after every step."""
+    """Run a walk to its end, and return its violation, if any. ``note`` is called after every step."""
 
     def go_on(world: World) -> None:
         left, plain = list(turns), 0
@@ -58,14 +58,14 @@ def walk(
 
 
 def make_or_step(world: World, move: Move) -> None:
-    """A move; of a fault in a step that has nothing to strike the step alone. Raises Violation, Void."""
+    """Make a move. A device fault without effect counts as a plain step. Raise Violation or Void."""
     try:
         world.make(move)
     except Void:
-        if move.what == "no-room":  # who found little room may have done something else
+        if move.what == "no-room":  # low free space may have changed the step
             raise
         world.devices[move.node].faults.clear()
         world.left_faults += 1
-        world.moves_made[-1] = Move("step", move.node)  # like any other
+        world.moves_made[-1] = Move("step", move.node)
         world._nobody_has_died()
         world.judge.after()

@@ -1,4 +1,4 @@
-"""A small world of the real code: stored nodes, clients with sessions, and every step and fault that can come next."""
+"""A small cluster that runs the real code, and lists the steps and faults that can come next."""
 
 import re
 from collections.abc import Callable, Coroutine, Hashable, Sequence
@@ -51,20 +51,22 @@ PATIENCE: Final = Patience(again=False, ticks=200)
 
 
 class Move(NamedTuple):
-    """What can be done next: one of Simulation's events, or a fault.
+    """An event of the simulation, or a fault.
 
-    step: node. answer: node, client. client: client. tick. Then the faults: late: time passes although the node has
-    something to do. gone: the node goes away. back: it is there again. new-medium: it is given up, for an empty medium
-    is in the place of its own. read-error, write-error, sync-error, full: a step of the node, of which a read, write
-    or sync fails, or finds the device full. no-room: a step that finds the volume full.
-    cancel: the client's operation is cancelled. power-loss: the node goes away, and loses its device's cache.
+    Events: ``step`` (a node runs), ``answer`` (a node's message reaches a client), ``client`` (a client resumes),
+    ``tick`` (time passes) and ``back`` (a node reconnects).
+
+    Faults: ``late`` (time passes although the node has work), ``gone`` (it disconnects), ``power-loss`` (it also loses
+    its cache), ``new-medium`` (its disk is replaced by an empty one), ``cancel`` (a client's operation is cancelled),
+    ``no-room`` (a step finds the volume full), and ``read-error``, ``write-error``, ``sync-error`` and ``full`` (a
+    device call fails during a step).
     """
 
     what: str
     node: int = 0
     client: Hashable = None
     after: int = 0
-    """So many of the reads, writes or syncs of the step go well before the fault strikes."""
+    """The number of the step's device calls that succeed before the fault."""
 
     def __str__(self) -> str:
         match self.what:
@@ -81,7 +83,7 @@ class Move(NamedTuple):
 
     @classmethod
     def read(cls, text: str) -> "Move":
-        """The move that is written like this. Raises ValueError."""
+        """Parse a move. Raise ValueError if it is invalid."""
         if text.isdigit():
             return cls("step", int(text))
         what, _, whom = text.partition(":")
@@ -114,7 +116,7 @@ FAULTS: Final = (
     "power-loss",
 )
 ANY: Final = ("late", "gone", "write-error", "sync-error", "cancel")
-"""A node that is full fails as one that cannot write; that, and media that are replaced, are explored apart."""
+"""The default faults. A full device fails like an unwritable one; it and replaced media have their own scenarios."""
 _DEVICE_FAULTS: Final = {
     "read-error": partial(Fault, Kind.READ_ERROR, times=1),
     "write-error": partial(Fault, Kind.WRITE_ERROR, times=1),
@@ -122,67 +124,70 @@ _DEVICE_FAULTS: Final = {
     "full": partial(Fault, Kind.FULL, times=1),
 }
 STRIKES: Final = (*_DEVICE_FAULTS, "no-room")
-"""Faults that strike in a step of a node."""
+"""Faults that occur during a node's step."""
 MOST_CALLS: Final = 24
-"""Of its device, and of one kind, that a step may make where each of them is made to fail."""
+"""The most device calls of one kind that a step may make under ``every_call``."""
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """What is explored, and how far."""
+    """A workload and the bounds of its exploration."""
 
     name: str
     programs: tuple[tuple[str, ...], ...]
-    """The operations of each client: "write", "replace" (a write too: another file takes its place), "read",
-    "lock" or "lock twice" (the root, and nothing else), "record" (that media are new), or one of MARKS."""
+    """Each client's operations: "write", "replace" (write by replacing the file), "read", "lock" or "lock twice" (the
+    root only), "record" (replaced media), or a key of MARKS.
+    """
     faults: int = 0
-    """How many there may be."""
+    """The most faults in a run."""
     kinds: tuple[str, ...] = ANY
-    """Which."""
+    """The kinds of faults."""
     every_call: bool = False
-    """Any read, write or sync of a step may fail, and not only the first of its kind."""
+    """Any read, write or sync of a step may fail, not only the first of its kind."""
     watched: bool = False
-    """Every node has its synchronization thread, and comes back when it was away."""
+    """Every node has a resync worker, and disconnected nodes return."""
     struck_only: bool = False
-    """Only a node that a fault has struck does: the synchronization threads of those that lag never get their turn."""
+    """Only nodes that had a fault are resynchronized; those that merely lag are not."""
     in_flight: bool = False
-    """Answers are on their way for a while, and who sleeps may wake up late, instead of both at once."""
+    """Message delivery and timeouts are separate moves, which others can overtake."""
     pausing: bool = False
-    """A client may let others go on before each of its operations, and not only while it waits for answers."""
+    """Others may run before each operation of a client, not only while it waits for answers."""
     told_apart: int | None = None
-    """So many writes alone are told apart by the control state; None for all."""
+    """The number of writes that the control state distinguishes; None for all."""
     again: bool = False
-    """A client that has lost its quorum waits for it, finds out what became of its write, and may make it again."""
+    """A client that loses its quorum waits for it, determines the outcome of its write, and may retry."""
     masters: int = 3
     delays: int | None = None
-    """How often the plainest choice may be passed over, each time by one; None as often as there are others."""
+    """The delay bound: choosing the nth move instead of the first costs n delays, and faults cost none. None is
+    unbounded.
+    """
     without: str = ""
-    """A repair that is switched off: of the operations, or of the protocol."""
+    """A repair of the operations, or a protocol mechanism, to disable."""
     reduced: bool = True
-    """A step that nobody waits for is taken at once, before all others."""
+    """Use partial-order reduction: a step that no client waits for runs first."""
 
     slaves: int = 0
     restarts: bool = False
-    """In every state, the power of all nodes fails, and the real code restarts on each majority."""
+    """In every state, cut the power of all nodes and restart the real code on each majority."""
 
     @property
     def bounds(self) -> str:
-        """In words."""
+        """The bounds in words."""
         clients = "; ".join(f"client {c}: {', '.join(program)}" for c, program in enumerate(self.programs))
         kinds = f" ({', '.join(self.kinds)})" if self.faults else ""
         more = [
-            f"{self.masters} nodes",
+            f"{self.masters} masters",
             clients,
             f"{self.faults} fault{'' if self.faults == 1 else 's'}{kinds}",
-            ("" if self.watched else "no ") + "synchronization threads" + " of struck nodes" * self.struck_only,
-            "answers in flight" if self.in_flight else "answers at once",
+            ("" if self.watched else "no ") + "resync" + " of failed nodes only" * self.struck_only,
+            "answers in flight" if self.in_flight else "instant answers",
         ]
-        more += ["at every call of a device"] if self.every_call else []
-        more += [f"slaves besides: {self.slaves}"] if self.slaves else []
+        more += ["a fault at every device call"] if self.every_call else []
+        more += [f"slaves: {self.slaves}"] if self.slaves else []
         more += ["a power loss and restart in every state"] if self.restarts else []
         more += ["pauses between operations"] if self.pausing else []
-        more += ["writes that are made again"] if self.again else []
-        more += [] if self.told_apart is None else [f"writes told apart: {self.told_apart}"]
+        more += ["retries"] if self.again else []
+        more += [] if self.told_apart is None else [f"distinguished writes: {self.told_apart}"]
         more += [f"without {self.without}"] if self.without else []
         more += [] if self.delays is None else [f"{self.delays} delay{'' if self.delays == 1 else 's'}"]
         return ", ".join(more)
@@ -190,16 +195,16 @@ class Scenario:
 
 @dataclass(slots=True)
 class Void(Exception):
-    """A fault had nothing to strike: this is no run of its own."""
+    """Raised when an injected fault had no effect, so that the run repeats another."""
 
     move: Move
 
 
 class Watcher(SynchronizationThread):
-    """A synchronization thread that gets its turn where the bounds allow it."""
+    """A resync worker that runs only where the scenario allows it."""
 
     def __init__(self, resync: Resync, is_within_bounds: Callable[[], bool]) -> None:
-        """is_within_bounds: whether its node may be resynchronized."""
+        """``is_within_bounds`` returns whether the node may be resynchronized."""
         super().__init__(resync)
         self.is_within_bounds: Final = is_within_bounds
 
@@ -209,7 +214,7 @@ class Watcher(SynchronizationThread):
 
 @dataclass(slots=True)
 class Client:
-    """One client: its program, and what came of it."""
+    """The parts of one client."""
 
     on: FrontEnd
     session: Session
@@ -219,10 +224,10 @@ class Client:
 
 
 class World:
-    """One run of a scenario, at some moment."""
+    """The current state of one run of a scenario."""
 
     def __init__(self, scenario: Scenario) -> None:
-        """At its beginning: every client has begun its program, and waits."""
+        """Start every client's program, and run it until it first waits."""
         self.scenario: Final = scenario
         masters = scenario.masters
         self.sim = Simulation(masters + scenario.slaves, instant_answers=not scenario.in_flight)
@@ -266,13 +271,13 @@ class World:
         for c, program in enumerate(scenario.programs):
             self.sim.start(c, self._program(c, program))
 
-    # ---- what it consists of
+    # ---- setup
 
     def _client(self, c: int, straight: Straight) -> Client:
         journal = Journal(cast("ChainLayer", self.chains))
         numbers = iter(range(1000 * (c + 1), 1000 * (c + 2)))
-        # So that they do not depend on what the other clients do.
-        journal.kmalloc = lambda: Cluster(next(numbers))  # type: ignore[attr-defined]  # as the layer below
+        # Cluster ids must not depend on what other clients do.
+        journal.kmalloc = lambda: Cluster(next(numbers))  # type: ignore[attr-defined]  # overrides the layer below
         on = self.sim.client(c, cast("ChainLayer", journal), self.semantics)
         root = straight.run(life_cycle.copy(straight, self.root))
         on.keep(root)
@@ -292,7 +297,7 @@ class World:
         if isinstance(client, int):
             self.clients[client].journal.spoil(n)
 
-    # ---- the programs
+    # ---- client programs
 
     async def _program(self, c: int, program: tuple[str, ...]) -> None:
         patience = PATIENCE._replace(again=self.scenario.again)
@@ -307,7 +312,7 @@ class World:
             }
             if operation in MARKS:
                 work[operation] = self._writing(c, j, partial(_marked, operation))
-            self.clients[c].on.begin()  # a cancel ends one operation, and not the rest of the program
+            self.clients[c].on.begin()  # a cancellation ends one operation, not the whole program
             if self.scenario.pausing:
                 self.pausing.add(c)
                 await suspended(Suspended(partial(self._goes_on, c), "its next operation"))
@@ -345,17 +350,17 @@ class World:
 
     async def _lock(self, c: int, times: int) -> None:
         client = self.clients[c]
-        for _ in range(times):  # how often it was done stands on the value stack alone
+        for _ in range(times):  # the loop count is on the value stack only, which tests the fingerprint
             await lookup_done(client.on, await lock_again(client.on, client.root, 0))
 
-    # ---- what can happen
+    # ---- moves
 
     def moves(self) -> list[Move]:
-        """Everything that can come next, the plainest first."""
+        """Return every possible move, the default first."""
         events = self.sim.events()
         for event in events:
             if not self.scenario.in_flight and (event.what == "answer" or self.sim.wakes_up(event)):
-                return [Move(event.what, event.node, event.client)]  # news of a node, or time is over
+                return [Move(event.what, event.node, event.client)]  # a node's disconnection or return, or a timeout
             if self.scenario.reduced and self.sim.is_silent(event):
                 return [Move("step", event.node), *self._strikes(("no-room", "read-error"), [event])]
         moves = [Move(event.what, event.node, event.client) for event in events]
@@ -368,9 +373,9 @@ class World:
         return moves
 
     def _begins_at_once(self) -> Move | None:
-        """The synchronization thread of a node that has just come back: if it waited, its node might as well be away.
+        """Return the start of the resync worker of a node that has just returned.
 
-        Not where others have given up, and the return is news for them.
+        Delaying it is equivalent to a longer absence, unless the return wakes workers that have given up.
         """
         last = self.moves_made[-1] if self.moves_made else None
         if last is None or last.what != "back" or any(watcher.has_given_up for watcher in self.watchers):
@@ -396,7 +401,7 @@ class World:
         return moves
 
     def _strikes(self, of: Sequence[str], events: Sequence[Event]) -> list[Move]:
-        """Faults that could strike in these steps."""
+        """Return the faults that could occur during these steps."""
         kinds = [kind for kind in of if self.left_faults and kind in self.scenario.kinds]
         return [
             Move(kind, event.node, after=after)
@@ -407,10 +412,7 @@ class World:
         ]
 
     def make(self, move: Move, *, judged: bool = True) -> None:
-        """Let it happen. Raises Violation, or Void.
-
-        judged: False where the same was judged before.
-        """
+        """Make a move. Raise Violation or Void. ``judged=False`` skips the checks, for replaying a checked prefix."""
         self.moves_made.append(move)
         if move.what in FAULTS and move.what != "cancel":
             self.struck.add(move.node)
@@ -420,7 +422,7 @@ class World:
             self._happen(move)
         except (Violation, Void):
             raise
-        except Exception as error:  # raised outside of any client, as where a node goes away
+        except Exception as error:  # raised outside any client, for example during a disconnection
             raise Violation(self.control.broken or f"{type(error).__name__}: {error}") from error
         finally:
             self.control.judged = True
@@ -461,20 +463,20 @@ class World:
                 if fault.times:
                     raise Void(move)
                 if move.after == MOST_CALLS:
-                    raise Violation("a step makes more calls of its device than are made to fail")
+                    raise Violation("a step makes more device calls than MOST_CALLS")
                 self.devices[move.node].faults.clear()
             case "step" if self.sim.is_silent(Event("step", move.node)):
                 before = self._seen_beyond_nodes()
                 self.sim.take(Event("step", move.node))
                 if self._seen_beyond_nodes() != before:
-                    raise Violation("a step that may be taken before all others is seen beyond its node")
+                    raise Violation("a silent step has an effect outside its node")
             case _:
                 if move.what == "client":
                     self.pausing.discard(move.client)
                 self.sim.take(Event(move.what, move.node, move.client))
 
     def _seen_beyond_nodes(self) -> Hashable:
-        """What no step may change that is taken at once: the control state, the media, and where the clients are."""
+        """Return the state that a silent step must not change: control state, media and the clients' positions."""
         counts = [(device.count.writes, device.count.syncs) for device in self.devices]
         return len(self.control.actions), tuple(counts), self.sim.waits_of_clients()
 
@@ -490,8 +492,8 @@ class World:
             raise Void(move)
 
     def close(self) -> None:
-        """Let go of all that is under way: where a coroutine is collected instead, it complains."""
-        self.control.judged = False  # what ends here has been judged
+        """Close all coroutines, which would warn if they were garbage collected."""
+        self.control.judged = False  # their cleanup is not part of the run
         for node in self.sim.nodes:
             node.disconnect()
         self.sim.close()
@@ -503,7 +505,7 @@ class World:
             raise Violation(f"client {me}: {type(raised).__name__}: {raised}") from raised
 
     def end(self) -> None:
-        """Nothing can happen any more: whoever waits is stuck; locks and references balance. Raises Violation."""
+        """Check a final state: no client is stuck, and locks and references balance. Raise Violation."""
         all_ended = all(self.sim.has_ended(c) for c in range(len(self.clients)))
         self.judge.nobody_is_stuck("" if all_ended else self.sim.who_waits())
         roots = [self.failures.root(n) for n in range(len(self.media))]
@@ -512,7 +514,7 @@ class World:
         self.judge.nobody_is_left_behind(tried)
 
 
-# ---- what clients do with the file; k: the byte that tells of a write
+# ---- file operations; write k sets byte k
 
 
 async def _content_of(filesystem: Filesystem) -> bytes:
@@ -537,7 +539,7 @@ async def _marked(operation: str, filesystem: Filesystem, k: int) -> None:
 
 
 async def _replace(filesystem: Filesystem, k: int) -> None:
-    """Another file takes its place: it is too long for its inode, and then for its first block."""
+    """Replace the file by a new one that outgrows its inode, and then its first block."""
     writes = (await _content_of(filesystem))[:WRITES]
     size = WRITES + EMBEDDED_BYTES
     await filesystem.put(OTHER, [writes, FILLING * EMBEDDED_BYTES], size)
@@ -548,7 +550,7 @@ async def _replace(filesystem: Filesystem, k: int) -> None:
 
 
 def replayed(scenario: Scenario, moves: list[Move]) -> World:
-    """The world after these moves. Raises Violation, Void."""
+    """Return the world after these moves. Raise Violation or Void."""
     world = World(scenario)
     for move in moves:
         world.make(move)

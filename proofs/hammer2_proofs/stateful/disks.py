@@ -1,18 +1,23 @@
 """Disks in memory with a volatile write cache, on one power supply."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from random import Random
 from typing import Final, cast
 
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.media import Devices, Opened
 from hammer2_cluster.device.crash import Write, apply, random_losses
+from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import PROMISE_OFFSET
 from hammer2_cluster.store.promises import read_promise
 
 SIZE: Final = 1 << 20
+_SMALL_QUEUE_BYTES: Final = 1 << 15
+"""A lagging node overflows such a queue within a few changes."""
 
 
 class PowerCut(BaseException):
@@ -57,18 +62,52 @@ class Disk(MemoryDevice):
             content[:] = content.replace(marker, b"#" + marker[1:])
 
 
+class SimulatedQueue(QueuedDevice):
+    """The real queue without its thread and clock. If it lags, it moves only when a caller cannot do without it."""
+
+    def __init__(self, below: Device, name: str, chance: Random) -> None:
+        """Draw whether the queue lags, and its limit."""
+        super().__init__(below, name)
+        self._lags: Final = chance.random() < 0.4
+        self.limit = chance.choice((self.limit, self.limit, _SMALL_QUEUE_BYTES))
+
+    def _start(self) -> None:
+        """Start no thread."""
+
+    def send(self, *, needed: bool = False) -> None:
+        """Do the worker's job."""
+        while (needed or not self._lags) and self._items and not self._running:
+            is_read = self._items[0].is_awaited and callable(self._items[0].step)
+            self.advance()
+            if is_read and self._lags:
+                return
+
+    def may_resume(self) -> bool:
+        """Allow another attempt without a pause."""
+        return self.problem is not None and not self.backlog
+
+
 class Rack(Devices):
     """The disks of a store."""
 
-    def __init__(self, images: tuple[bytes, ...]) -> None:
-        """Start with these images."""
+    def __init__(self, images: tuple[bytes, ...], queue_chance: Random | None = None) -> None:
+        """Start with these images. With ``queue_chance``, open them behind queues, as a store on files does."""
         super().__init__([FaultyDevice(Disk(self, image)) for image in images])
+        self._queue_chance: Final = queue_chance
+        self.queues: list[SimulatedQueue] = []
         self.fuse: int | None = None
         """Writes and syncs left until the power fails."""
         self.meanwhile: Callable[[], None] = lambda: None
         """Runs during a write or sync, as other threads would."""
         self.repeated_promises = 0
         """Promises that were not above the one on their disk."""
+
+    @contextmanager
+    def open(self) -> Iterator[Opened]:
+        """Open the disks."""
+        if (chance := self._queue_chance) is not None:
+            self.queues = [SimulatedQueue(self.port(n), f"disk {n}", chance) for n in range(len(self.devices))]
+        yield Opened([*(self.queues or self.devices)], [""] * len(self.devices))
 
     def new_device(self, size: int) -> FaultyDevice:  # noqa: ARG002 - all disks have one size
         """Return an empty disk."""
@@ -88,4 +127,5 @@ class Rack(Devices):
             if not self.fuse:
                 raise PowerCut
             self.fuse -= 1
-        self.meanwhile()
+        if not self.queues:  # a queue's worker runs beside the engine, not inside one of its steps
+            self.meanwhile()

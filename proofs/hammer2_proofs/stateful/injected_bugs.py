@@ -1,6 +1,7 @@
 """Bugs that the machine must find with random programs alone. Each is a small edit of the real code."""
 
-from contextlib import ExitStack
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
 from typing import Final
 
 from hammer2_cluster.api import health
@@ -9,6 +10,7 @@ from hammer2_cluster.api.repair import Repair
 from hammer2_cluster.filesystem import catalog
 from hammer2_cluster.filesystem.replicas import Replicas
 from hammer2_cluster.replication import restores
+from hammer2_cluster.replication.barrier import Barrier
 from hammer2_cluster.replication.resync import Resync
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store import flush, promises
@@ -49,16 +51,29 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "status calls a store without a quorum writable": (
         (health, "assess", "len(writers) >= needed", "len(writers) > 0"),
     ),
+    "a write is acknowledged while its sync is queued": (
+        (Barrier, "reached", "if not any(self._queues):", "if True:"),
+    ),
 }
 
+FOUND_BY: Final = dict(zip(BUGS, (0, 0, 17, 19, 1, 1, 63, 4, 494, 36, 173, 1328, 37, 34, 18, 15, 0), strict=True))
+"""For each bug, the seed of a random program that has found it. Trying that one first saves the search."""
 
-def first_failure(bug: str, seeds: range) -> Program | None:
+
+@contextmanager
+def injected(bug: str) -> Iterator[None]:
+    """Inject a bug for the duration of a ``with`` block."""
+    with ExitStack() as stack:
+        for owner, function, old, new in BUGS[bug]:
+            stack.enter_context(edited(owner, function, ((old, new),)))
+        yield
+
+
+def first_failure(bug: str, seeds: Iterable[int]) -> Program | None:
     """Return the first random program that fails with the bug and passes without it."""
     for program in map(drawn, seeds):
         System(*program.setup).close()  # caches the first images before the bug can affect them
-        with ExitStack() as stack:
-            for owner, function, old, new in BUGS[bug]:
-                stack.enter_context(edited(owner, function, ((old, new),)))
+        with injected(bug):
             fails = program.failure() is not None
         if fails and program.failure() is None:
             return program

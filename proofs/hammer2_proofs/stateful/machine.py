@@ -56,7 +56,7 @@ class ClusterMachine(RuleBasedStateMachine):
         """Leave a change of another client half done."""
         self._take(step)
 
-    @rule(step=_steps("fail", "drop", "cut_power", "restart"))
+    @rule(step=_steps("fail", "glitch", "drop", "cut_power", "restart"))
     def fail(self, step: Step) -> None:
         """Break a disk, a link or the power."""
         self._take(step)

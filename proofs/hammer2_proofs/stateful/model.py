@@ -78,7 +78,8 @@ class Model:
     def _expand(self) -> None:
         waiting = [*self._states]
         for contents, done in waiting:  # grows meanwhile
-            for change in self._open.keys() - {change for change, _ in done}:
+            settled = [it for change, succeeded in done if succeeded for it in self._open.get(change, ())]
+            for change in self._open.keys() - {change for change, _ in done} - {*settled}:
                 after = change.applied(dict(contents))
                 state = _State(
                     contents if after is None else frozenset(after.items()), done | {(change, after is not None)}

@@ -13,6 +13,8 @@ SHAPES: Final = ((3, 0), (3, 0), (3, 1), (4, 0), (2, 1), (5, 0), (1, 1))
 _NAMES, _NODES, _EITHER = ("aa", "bb"), range(5), (False, True)
 _KINDS = ("put", "snapshot", "remove", "delete_snapshot")
 _SIZES = (700, 8, 3000, 66_000)
+_ALL_BUT_ONE = (0b11110, 0b11101, 0b11011)
+"""Sets of nodes whose damage leaves a single good copy."""
 
 RULES: Final[dict[str, tuple[Sequence[object], ...]]] = {
     "change": (("put", *_KINDS), _NAMES, _SIZES),
@@ -21,10 +23,11 @@ RULES: Final[dict[str, tuple[Sequence[object], ...]]] = {
     "unlock": (_EITHER,),
     "read": (),
     "fail": (_NODES, ("gone", "gone", "write", "full", "read"), range(30)),
+    "glitch": (_NODES, ("write", "full", "read", "flip"), range(30)),
     "drop": (_NODES, _EITHER, range(80)),
     "cut_power": (range(80),),
     "restart": (),
-    "rot": (_NAMES, range(1, 32)),
+    "rot": (_NAMES, (*range(1, 32), *_ALL_BUT_ONE * 10)),
     "back_up": (_NODES,),
     "restore": (_NODES,),
     "heal": (),
@@ -43,6 +46,7 @@ SMALL: Final[tuple[Step, ...]] = (
     ("read", ()),
     ("fail", (2, "gone")),
     ("fail", (0, "write", 12)),
+    ("glitch", (1, "read", 3)),
     ("drop", (1, False, 20)),
     ("cut_power", (45,)),
     ("restart", ()),

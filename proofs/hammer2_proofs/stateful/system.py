@@ -44,7 +44,9 @@ from hammer2_spec.vocabulary import PfsType
 Seen = dict[tuple[str, str], bytes | None]
 """Contents as read; None for a file reported as damaged."""
 _MARKER_BYTES: Final = 8
-_FAULTS: Final = {"write": Kind.WRITE_ERROR, "full": Kind.FULL, "read": Kind.READ_ERROR}
+_FAULTS: Final = {"write": Kind.WRITE_ERROR, "full": Kind.FULL, "read": Kind.READ_ERROR, "flip": Kind.CORRUPTION}
+_SHORT_QUEUE: Final = 60
+"""A stalled node overflows a queue of this length."""
 
 
 def _data(number: int, size: int) -> bytes:
@@ -95,6 +97,13 @@ def _shares_blocks(disk: Device) -> bool:
     return len({*map(identity, files)}) == len({file.data_off for file in files})
 
 
+def _versions(disk: Device) -> frozenset[tuple[int, int]]:
+    """Return the key and tid of every live file."""
+    view = View({0: peek(disk, NOTHING_CONFIRMED)})
+    files = at_once(view.replicas.children(view.live)).found
+    return frozenset((key, copies[0].mirror_tid) for key, copies in files.items())
+
+
 def _tid(disk: Device) -> int:
     return peek(disk, NOTHING_CONFIRMED).header.mirror_tid
 
@@ -107,12 +116,12 @@ class System:
     """A store on simulated disks, beside its model. Node numbers wrap around."""
 
     def __init__(self, masters: int = 3, slaves: int = 0, seed: int = 0) -> None:
-        """Start healthy. The seed decides schedules, torn writes, and whether lagging nodes catch up unasked."""
+        """Start healthy. The seed decides schedules, torn writes, write queues (if even) and automatic resync."""
         crowded = seed % 4 == 3
         self._masters, self._nodes, self._majority = masters, range(masters + slaves), masters // 2 + 1
         self._chance: Final = Random(seed)  # noqa: S311 - reproducible, not secret
         self._backups: Final = dict(enumerate(_images(masters, slaves, crowded)))
-        self._rack: Final = Rack(tuple(self._backups.values()))
+        self._rack: Final = Rack(tuple(self._backups.values()), None if seed % 2 else Random(seed))  # noqa: S311
         self._model: Final = Model(_first_contents(crowded))
         self._connection: Final = Connection(self._rack, clients=1 + len(CLIENTS))
         self._connection.patience = Patience(again=False, ticks=10_000)
@@ -145,7 +154,10 @@ class System:
                 self._model.unknown(change)
                 raise
             except ClusterError as error:
-                require(not must_work or isinstance(error, NoSpaceError), f"{kind} failed with a quorum: {error}")
+                # A node that was evicted for its lag, while the others had a quorum, is one more failure.
+                is_evicted = any(it.problem and not it.has_lost_writes for it in self._rack.queues)
+                is_excused = isinstance(error, NoSpaceError) or (is_evicted and isinstance(error, UnknownOutcomeError))
+                require(not must_work or is_excused, f"{kind} failed with a quorum: {error}")
                 (self._model.unknown if isinstance(error, UnknownOutcomeError) else self._model.refused)(change)
             else:
                 self._model.answered(change, succeeded=True)
@@ -169,6 +181,7 @@ class System:
         must_work, is_calm = self._must_work(), not self._is_disturbed
         if self._present() < self._majority:
             require(not self._cluster.status().writable, "status says writable without a majority of the masters")
+        kinds = {fault.kind for n in self._nodes for fault in self._rack.port(n).faults}
         with self._powered():
             try:
                 seen = _read_all(self._connection.view())
@@ -177,7 +190,7 @@ class System:
                 self._connection.reset()
                 return
             require(self._present() >= self._majority, "a read succeeded without a majority of the masters")
-            if any(fault.kind is Kind.READ_ERROR for n in self._nodes for fault in self._rack.port(n).faults):
+            if kinds & {Kind.READ_ERROR, Kind.CORRUPTION}:
                 return  # a listing may be incomplete, and says so
             self._observe(seen, self._rotted)
             for key in (key for key, data in seen.items() if data is None and is_calm):
@@ -200,6 +213,11 @@ class System:
         else:
             port.faults.append(Fault(_FAULTS[how], after=after))
 
+    def glitch(self, node: int, how: str, after: int = 0) -> None:
+        """Make a single call fail as in ``fail``, or "flip" a bit of one read."""
+        if not self._is_restored:
+            self._rack.port(node % len(self._nodes)).faults.append(Fault(_FAULTS[how], times=1, after=after))
+
     def drop(self, node: int, stall: bool, events: int) -> None:
         """Stall a node, or cut its link for a moment, in the middle of whatever runs."""
 
@@ -218,6 +236,8 @@ class System:
 
     def restart(self) -> None:
         """Lose all memory and the disks' caches, and open the store again."""
+        for queue in self._rack.queues:
+            queue.stop()
         self._connection.reset()
         self._rack.fuse, self._is_disturbed = None, False
         for n in self._nodes:
@@ -280,20 +300,22 @@ class System:
             self.unlock()
         self.read()
         self.heal()
-        reports = self._cluster.resync()
+        self._check_reports(reports := self._cluster.resync())
         self._observe(seen := _read_all(self._connection.view()), self._doomed)
         if lost := {(label, "" if label else name) for (label, name), data in seen.items() if data is None}:
             require(len({_tid(self._rack.disk(n)) for n in self._nodes}) == 1, "a lost file blocks the resync")
             for label, name in sorted(lost):
                 self.change("delete_snapshot" if label else "remove", label or name)
-            reports = self._cluster.resync()
+            self._check_reports(reports := self._cluster.resync())
         require(all(it.in_step for it in reports), f"resync failed: {[it.why for it in reports]}")
-        self._check_reports(reports)
+        trees = {_versions(self._rack.disk(n)) for n in self._nodes}
+        require(len(trees) == 1, "nodes in sync differ in the versions of their files")
         status = self._cluster.status()
         require(all(it.problem in ("", "it is full") for it in status.nodes), f"unhealthy after resync: {status}")
 
     def close(self) -> None:
         """Release everything."""
+        self._rack.fuse = None
         self._cluster.close()
 
     # ---- checks
@@ -318,6 +340,8 @@ class System:
             engine = self._connection.engine
             if self._clients is None or self._clients.engine is not engine:
                 self._clients = Clients(engine, self._model, self._chance)
+                for node in engine.runner.nodes if self._chance.random() < 0.25 else ():
+                    node.limit = _SHORT_QUEUE
             self._rack.meanwhile = self._clients.interleave
             try:
                 act(self._clients)

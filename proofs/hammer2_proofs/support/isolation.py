@@ -1,4 +1,4 @@
-"""Work in a process of its own: what it breaks, loads or allocates is gone with it."""
+"""Run work in a forked process, which isolates its crashes, imports and memory."""
 
 import contextlib
 import os
@@ -14,23 +14,23 @@ from hammer2_proofs.support.cpu_timer import cpu_limit
 Result = TypeVar("Result")
 
 AT_A_TIME: Final = 32
-"""Things that are handed over together."""
+"""Items per message."""
 
 
 class Died(ChildProcessError):
-    """The process ended before its work did."""
+    """Raised when the process ends without a result."""
 
     def __init__(self, how: str, cpu_seconds: float) -> None:
         super().__init__(f"the process {how} after {cpu_seconds:.1f} CPU-seconds")
         self.how = how
-        """``stopped``, such as when its time was over, or ``died``."""
+        """``stopped`` (for example at its time limit) or ``died``."""
         self.cpu_seconds = cpu_seconds
 
 
 def apart(work: Callable[[], Result], cpu_seconds: int | None = None) -> Result:
-    """What the work returns, which must be fit for pickle, in a process forked for it.
+    """Run a function in a forked process, and return its picklable result.
 
-    cpu_seconds: how much CPU time the process may take; None for any. Raises Died if there is no result.
+    ``cpu_seconds`` limits the process, unless it is None. Raise Died if there is no result.
     """
     reading, writing = os.pipe()
     child = os.fork()
@@ -46,14 +46,14 @@ def apart(work: Callable[[], Result], cpu_seconds: int | None = None) -> Result:
     _, status, usage = os.wait4(child, 0)
     if not answer:
         raise Died("stopped" if os.WIFSIGNALED(status) else "died", usage.ru_utime + usage.ru_stime)
-    result: Result = pickle.loads(answer)  # noqa: S301 - written by ourselves a moment ago
+    result: Result = pickle.loads(answer)  # noqa: S301 - from our own child
     return result
 
 
 def ahead(work: Callable[[], Iterable[Result]]) -> Iterator[Result]:
-    """What the work yields, which must be fit for pickle, made in a process of its own while it is being used.
+    """Yield the picklable items that a forked process produces concurrently.
 
-    Raises what the work raises, and Died if the process ends before it. Ctrl-C ends both.
+    Re-raise its exception, or raise Died if it ends early. Ctrl-C ends both processes.
     """
     reading, writing = os.pipe()
     child = os.fork()
@@ -74,20 +74,20 @@ def ahead(work: Callable[[], Iterable[Result]]) -> Iterator[Result]:
 
 
 def _hand_over(work: Callable[[], Iterable[Result]], pipe: IO[bytes]) -> None:
-    """Write lists of some, an empty list or what was raised at the end."""
+    """Write batches of items, then an empty list or the exception."""
     try:
         rest = iter(work())
         while some := list(islice(rest, AT_A_TIME)):
             pickle.dump(some, pipe)
             pipe.flush()
         pickle.dump([], pipe)
-    except Exception as error:  # noqa: BLE001 - whoever waits for the work raises it
+    except Exception as error:  # noqa: BLE001 - the parent re-raises it
         pickle.dump(error, pipe)
 
 
 def _taken(pipe: IO[bytes]) -> list[Any]:
     try:
-        some = pickle.load(pipe)  # noqa: S301 - written by ourselves a moment ago
+        some = pickle.load(pipe)  # noqa: S301 - from our own child
     except EOFError:
         raise Died("died", 0.0) from None
     if isinstance(some, Exception):

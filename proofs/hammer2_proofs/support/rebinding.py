@@ -1,4 +1,4 @@
-"""Functions of several modules as they are when one of them, or a constant, is another: the modules are not touched."""
+"""Copy the functions of several modules with one function or constant replaced, leaving the modules unchanged."""
 
 from collections.abc import Mapping, Sequence
 from inspect import isfunction
@@ -6,7 +6,7 @@ from types import FunctionType, ModuleType
 from typing import Any, TypeAlias
 
 Name: TypeAlias = tuple[str, str]
-"""A module's and a function's."""
+"""The names of a module and a function."""
 
 
 def rebound(
@@ -14,12 +14,12 @@ def rebound(
     functions: Mapping[Name, FunctionType] | None = None,
     constants: Mapping[str, Any] | None = None,
 ) -> dict[Name, FunctionType]:
-    """All functions of some modules, by module and name, calling each other as they do.
+    """Return copies of all functions of these modules, by module and name, which call each other.
 
     Args:
-        modules: what they import from each other is replaced, what they import from others is shared.
-        functions: those that run another text.
-        constants: names that stand for another value, in all of them.
+        modules: their imports from each other are rebound; other imports are shared.
+        functions: the replacement functions.
+        constants: the replacement values, in all the modules.
     """
     spaces = {module.__name__: dict(vars(module)) for module in modules}
     result = {}

@@ -569,7 +569,7 @@ explore()
     command = [sys.executable, "-c", program, "calibration", "--memory", "16384"]
     refused = subprocess.run(command, capture_output=True, text=True, check=False)
     assert refused.returncode == 2
-    assert "16384 MiB cannot be had here: give a smaller limit of memory" in refused.stderr
+    assert "16384 MiB cannot be allocated; give a smaller memory limit" in refused.stderr
 
 
 @pytest.mark.slow

@@ -115,8 +115,8 @@ CALIBRATION = Sentences(
     {"everything is committed", "two resynchronizations at once", "no master is left"},
 )
 CHECKED = {
-    "every node for itself": CALIBRATION,
-    "like nodes alike": CALIBRATION,
+    "without symmetry": CALIBRATION,
+    "with symmetry": CALIBRATION,
     "one client, faults unlimited": one_client(REPLACED, OVERTAKEN, STALLED, OUTAGE),
     "one client, from a cold start": one_client(REPLACED, OVERTAKEN, STALLED, OUTAGE),
     "a slave": one_client(REPLACED, OVERTAKEN, STALLED, OUTAGE),
@@ -165,7 +165,7 @@ CHECKED = {
     "the quorum is lost and regained": one_client(REPLACED, STALLED, OUTAGE, REGAINED),
     "media is lost a second time": one_client(REPLACED, REPLACED_TWICE, STALLED, OUTAGE),
     "a soft master": one_client(REPLACED, STALLED, OUTAGE, DIVERGED, steps=frozenset({SOFT})),
-    "the sentences of the induction": two_clients(REPLACED, STALLED, states=frozenset(STRENGTHENED))._replace(
+    "the inductive invariants": two_clients(REPLACED, STALLED, states=frozenset(STRENGTHENED))._replace(
         steps=STEPS | STRENGTHENED_STEPS
     ),
     "progress, two masters and two clients": two_clients(OUTAGE, goal=SYNCHRONIZED),

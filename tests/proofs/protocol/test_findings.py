@@ -114,7 +114,7 @@ def test_the_matrix_is_all_that_is_taken_away_and_nothing_else() -> None:
         (lambda rows, at: rows.append(rows[at]), "stored 2 times: without promise, one client"),
         (
             lambda rows, at: rows.append(rows[at] | {"without": ["luck"]}),
-            "nobody asked for: without luck, one client",
+            "stored, but not an ablation: without luck, one client",
         ),
         (lambda rows, at: rows[at].update(bounds={"writes": 1}), "stored 0 times: without promise, one client"),
     ],
@@ -135,8 +135,8 @@ def test_what_is_explored_anew_must_be_what_is_stored() -> None:
     other = held | {"states": held["states"] + 1}
     assert list(differences([held], [held])) == []
     assert [line.partition(":")[0] for line in differences([held], [other])] == [
-        "explored anew, and not stored",
-        "stored, and not found again",
+        "found, but not stored",
+        "stored, but not found again",
     ]
 
 
@@ -148,7 +148,7 @@ def test_exploring_again_is_red_where_it_finds_something_else(
     monkeypatch.setattr(protocol_ablations, "rows", lambda: anew)
     result = CliRunner().invoke(protocol_ablations.main, ["--again"])
     assert result.exit_code == status
-    assert ("stored, and not found again: without promise, one client: holds" in result.stderr) == bool(status)
+    assert ("stored, but not found again: without promise, one client: holds" in result.stderr) == bool(status)
 
 
 def test_fair_cycles_are_stored_with_what_recurs() -> None:
@@ -193,9 +193,9 @@ def test_another_way_that_proves_nothing_is_noticed(change: dict[str, Any], obje
 @pytest.mark.parametrize(
     ("change", "objection"),
     [
-        (lambda cycle: cycle[:-1], "what recurs does not come back to where it began"),
+        (lambda cycle: cycle[:-1], "the cycle does not return to its start"),
         (lambda cycle: [*cycle, cycle[0], cycle[0]], "what recurs: "),
-        (lambda _: [["LoseMedia", [0]]], "what recurs has faults in it: LoseMedia"),
+        (lambda _: [["LoseMedia", [0]]], "the cycle contains faults: LoseMedia"),
     ],
 )
 def test_what_does_not_recur_for_ever_is_noticed(change: Callable[[list[Any]], list[Any]], objection: str) -> None:

@@ -55,7 +55,7 @@ def test_a_witness_that_is_not_reached_or_an_action_never_taken_is_red_unless_it
     assert "never: two resynchronizations at once" in result.stdout
     result = verified(monkeypatch, replace(SMALL, never=frozenset({"no quorum is connected"})))
     assert result.exit_code == verification.REFUTED
-    assert "not expected, and there: no quorum is connected" in result.stdout
+    assert "occurs unexpectedly: no quorum is connected" in result.stdout
 
 
 def test_progress_is_checked_where_it_is_promised(monkeypatch: pytest.MonkeyPatch) -> None:

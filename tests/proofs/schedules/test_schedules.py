@@ -22,7 +22,7 @@ from hammer2_proofs.schedules.abstraction import never_taken, visited
 from hammer2_proofs.schedules.counterexample import run, shortened
 from hammer2_proofs.schedules.fingerprint import Canon, fingerprint
 from hammer2_proofs.schedules.frames import live_after
-from hammer2_proofs.schedules.injected_bugs import HALVES, PLANTS, without_halves
+from hammer2_proofs.schedules.injected_bugs import PLANTS, without_halves
 from hammer2_proofs.schedules.judge import Violation
 from hammer2_proofs.schedules.mounting import mount
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, GUIDED, STANDARD, WALKS
@@ -228,7 +228,7 @@ def test_a_step_that_is_taken_at_once_and_is_seen_beyond_its_node_is_a_violation
     monkeypatch.setattr(FrontEnd, "ignores", lambda *_: True)
     found = search(Scenario("", (("write",),), masters=2))
     assert found.counterexample is not None
-    assert found.counterexample.what == "a step that may be taken before all others is seen beyond its node"
+    assert found.counterexample.what == "a silent step has an effect outside its node"
 
 
 @pytest.mark.slow
@@ -245,7 +245,7 @@ def test_a_story_ends_badly_without_its_repair_and_well_with_it(repair: str) -> 
     with without_halves(repair):
         assert story.told() is None, "the guard is enough"
         assert story.told(without=repair) is not None
-    assert (story.told(without=repair) is None) == (repair in HALVES), "what the code does besides is enough too"
+    assert (story.told(without=repair) is None) == (repair == "check_predecessor"), "the code repeats that guard"
 
 
 def test_what_a_fault_itself_breaks_is_a_counterexample_too(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -310,7 +310,7 @@ def test_a_step_with_more_calls_than_are_made_to_fail_is_told(monkeypatch: pytes
     monkeypatch.setattr("hammer2_proofs.schedules.world.MOST_CALLS", 2)
     found = search(EVERY["every-call-fails"]).counterexample
     assert found is not None
-    assert found.what == "a step makes more calls of its device than are made to fail"
+    assert found.what == "a step makes more device calls than MOST_CALLS"
 
 
 def test_several_scenarios_at_once_are_the_same_as_one_after_the_other() -> None:
@@ -325,7 +325,7 @@ def test_a_run_without_an_end_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(searching, "NO_END", 10)
     found = search(PLANTS["early-acknowledgement"].scenario).counterexample
     assert found is not None
-    assert (len(found.moves), found.what) == (10, "a run without an end"), "the eleventh is like the tenth"
+    assert (len(found.moves), found.what) == (10, "an endless run"), "the eleventh is like the tenth"
     assert run(PLANTS["early-acknowledgement"].scenario, found.moves) == found
 
 
@@ -338,7 +338,7 @@ def test_a_run_that_goes_on_and_on_with_one_step_is_told_up_to_that() -> None:
     answer:2/sync1 answer:2/sync2 0 1
     """
     moves = tuple(Move.read(step) for step in steps.split())
-    assert run(scenario, moves) == Counterexample(moves, "a run without an end")
+    assert run(scenario, moves) == Counterexample(moves, "an endless run")
 
 
 def test_a_fingerprint_that_leaves_out_what_coroutines_hold_is_caught() -> None:
@@ -357,7 +357,7 @@ def test_equal_runs_have_equal_fingerprints_wherever_their_objects_are() -> None
 
 def test_a_world_that_is_copied_is_one_that_was_mounted(monkeypatch: pytest.MonkeyPatch) -> None:
     copied = World(TWO_CLIENTS)
-    monkeypatch.setattr("hammer2_proofs.schedules.world.mounted", mount)
+    monkeypatch.setattr("hammer2_proofs.schedules.world.mounted", lambda devices, nodes, _: mount(devices, nodes))
     fresh = World(TWO_CLIENTS)
     assert fingerprint(copied) == fingerprint(fresh)
     copied.close()
@@ -365,7 +365,7 @@ def test_a_world_that_is_copied_is_one_that_was_mounted(monkeypatch: pytest.Monk
 
 
 def test_an_object_of_a_kind_that_nobody_has_thought_of_is_refused() -> None:
-    with pytest.raises(TypeError, match="nobody has thought of objects of"):
+    with pytest.raises(TypeError, match="no handler for objects of"):
         Canon()(memoryview(b""))
 
 
@@ -432,7 +432,7 @@ def test_bad_usage_is_told_in_a_line() -> None:
 @pytest.mark.parametrize(
     ("steps", "status", "said"),
     [
-        ("0 1", 0, "these steps break nothing"),
+        ("0 1", 0, "these steps violate nothing"),
         ("0 9 1", 3, "step 2 (9) cannot be made"),
         ("0 1 sync-error:2", 3, "step 3 (sync-error:2) cannot be made"),  # a promise that comes late syncs nothing
     ],

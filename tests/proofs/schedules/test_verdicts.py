@@ -42,14 +42,14 @@ WRONG: dict[str, dict[str, object]] = {
     "not found: a write is acknowledged when one node has flushed it": {
         "__main__.PLANTS": {"early": EARLY, "nothing": replace(EARLY, changes=(), scenario=SMALL)},
     },
-    "media_agree: no planted mistake breaks it": {
+    "media_agree: no injected bug violates it": {
         "__main__.SENTENCES": (Judge.media_agree,),
     },
-    "small: something else is met if nothing is taken at once": {
+    "small: the unreduced search reaches other states": {
         "soundness.REDUCED": (SMALL,),
         "soundness.reduction_agrees": lambda _: False,
     },
-    "small: the pruned search misses 7 states": {
+    "small: the pruned search misses 7 of": {
         "soundness.SMALL": (SMALL,),
         "soundness.against": lambda *_: Comparison(Found(SMALL), Found(SMALL), missed=7, missed_ends=0, invented=0),
     },
@@ -57,7 +57,9 @@ WRONG: dict[str, dict[str, object]] = {
         "soundness.SMALL": (SMALL,),
         "soundness.PLANTED": {"clients": fingerprint},
     },
-    "small: 7 states are none of the protocol's": {"__main__.compared": lambda _: Visited(1, 0, 9, 9, 7, "")},
+    "small: 7 states are unreachable in the protocol model": {
+        "__main__.compared": lambda _: Visited(1, 0, 9, 9, 7, "")
+    },
     "small: never succeeds: 0: lock 0": {"world.World._lock": fails},
     "Read, an action of the protocol, was never taken": {"__main__.never_taken": lambda _: ["Read"]},
 }
@@ -100,7 +102,7 @@ def test_a_scenario_that_is_not_compared_with_the_protocol_says_why(
     monkeypatch: pytest.MonkeyPatch, name: str, changed: object, why: str
 ) -> None:
     _, lines = explored(monkeypatch, {f"__main__.{name}": changed})
-    assert f"  protocol not compared: {why}; each action was, when it was taken" in lines
+    assert f"  protocol not compared: {why}; every action was still checked when taken" in lines
 
 
 @pytest.mark.parametrize(("standard", "deep", "status"), [((SMALL,), (), 3), ((), (SMALL,), 0)])

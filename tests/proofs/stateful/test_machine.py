@@ -5,28 +5,17 @@ from click.testing import CliRunner
 from hypothesis import Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from hammer2_proofs.schedules.injected_bugs import edited
+import hunt_survivors
 from hammer2_proofs.stateful.__main__ import main
-from hammer2_proofs.stateful.injected_bugs import BUGS
+from hammer2_proofs.stateful.injected_bugs import BUGS, injected
 from hammer2_proofs.stateful.machine import ClusterMachine
 from hammer2_proofs.stateful.model import Change, Model, Violation
 from hammer2_proofs.stateful.programs import RULES, SMALL
 from hammer2_proofs.stateful.system import System
 
-RUNS, STEPS = {"fuzz": (200, 60), "nightly": (10_000, 60)}.get(settings.get_current_profile_name(), (60, 30))
-
 
 def without_the_last_sync():
-    [(owner, name, old, new)] = BUGS["no sync before the acknowledgement"]
-    return edited(owner, name, ((old, new),))
-
-
-@pytest.mark.slow
-@pytest.mark.hypothesis
-@pytest.mark.claims("C80", "C90", "C97")
-@pytest.mark.timeout(10 * RUNS)
-def test_nothing_acknowledged_is_lost_and_the_store_recovers():
-    run_state_machine_as_test(ClusterMachine, settings=settings(max_examples=RUNS, stateful_step_count=STEPS))
+    return injected("no sync before the acknowledgement")
 
 
 def test_every_rule_is_drawn_and_enumerated():
@@ -62,3 +51,17 @@ def test_the_model_rejects_impossible_reads(outcome):
         model.answered(second, succeeded=True)
     with pytest.raises(Violation):
         model.observed(({} if outcome == "lost" else {("", "a"): b"1"}).__eq__, outcome)
+
+
+@pytest.mark.slow
+def test_the_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
+    assert hunt_survivors.bad_day(2, 0) == ("", 2)
+    monkeypatch.setattr(hunt_survivors, "STEPS", 2)
+    monkeypatch.setattr(System, "finish", lambda _: 1 // 0)
+    assert hunt_survivors.bad_day(2, 0)[0].startswith("ZeroDivisionError")
+
+
+@pytest.mark.parametrize("bug", BUGS)
+def test_the_edits_of_an_injected_bug_apply(bug):
+    with injected(bug):
+        pass

@@ -1,1 +1,1 @@
-"""The dialect of the models, and how each part of it becomes text of kernels."""
+"""The translation of each construct of the models' dialect into kernel source."""

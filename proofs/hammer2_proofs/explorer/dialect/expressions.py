@@ -1,4 +1,4 @@
-"""Expressions: each is a number, or a record as the text of its fields, or the state, or a part of these."""
+"""Translate expressions. A value is a scalar, a record, the state, the setup, or a tuple in one of them."""
 
 import ast
 import inspect
@@ -46,15 +46,15 @@ COMPARISONS: dict[type, str] = {
 
 
 class Expressions(Signatures, ABC):
-    """Translates expressions. What functions and generators become is said further up."""
+    """Translates expressions. Subclasses translate functions and generators."""
 
     @abstractmethod
     def function(self, function: Callable[..., object]) -> Translated:
-        """The translation of a function."""
+        """Translate a function."""
 
     @abstractmethod
     def _reduction(self, scope: Scope, name: str, generator: ast.GeneratorExp, keywords: list[ast.keyword]) -> Scalar:
-        """any, all, sum, max or min over a generator."""
+        """Translate any, all, sum, max or min over a generator."""
 
     def _scalar(self, scope: Scope, node: ast.expr) -> Scalar:
         value = self._expression(scope, node)
@@ -148,7 +148,7 @@ class Expressions(Signatures, ABC):
                     raise scope.refusal(node, f"the setup has no field {node.attr}")
                 if node.attr in self.setup_places:
                     return NumberTuple(vector, self.setup_places[node.attr], len(getattr(self.setup, node.attr)))
-                # A bound or a switch is a number in the text, so that what it leaves out costs nothing.
+                # Bounds and switches become constants, so that disabled code costs nothing.
                 value = getattr(self.setup, node.attr)
                 flag = is_flag(self.setup_hints[node.attr])
                 return Scalar(str(bool(value) if flag else int(value)), flag)
@@ -166,7 +166,7 @@ class Expressions(Signatures, ABC):
                 raise scope.refusal(node, "no index of the dialect")
 
     def _index(self, scope: Scope, node: ast.expr, many: int) -> str:
-        """An index; a constant one is known to be within its tuple, and counts from the front."""
+        """Translate an index. A constant one is range-checked and made non-negative."""
         text = self._integer(scope, node)
         constant = text.strip("()")
         if constant.removeprefix("-").isdigit() and int(constant) not in range(many):

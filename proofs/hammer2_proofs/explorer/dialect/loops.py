@@ -1,4 +1,4 @@
-"""Loops, and any, all, sum, max, min: a loop in a function of its own for each generator."""
+"""Translate loops, and any, all, sum, max and min over generators."""
 
 import ast
 
@@ -7,10 +7,10 @@ from hammer2_proofs.explorer.dialect.terms import INDENT, RecordTuple, Result, S
 
 
 class Loops(Expressions):
-    """Translates the heads of loops, and generators."""
+    """Translates loop headers and generators."""
 
     def _loop(self, scope: Scope, target: ast.expr, source: ast.expr) -> bool:
-        """Emit the head of a loop and bind its variables; whether it runs over the records of a state."""
+        """Emit a loop header and bind its variables. Return whether it iterates over the records of a state."""
         match source:
             case ast.Call(func=ast.Name(id="range"), args=arguments) if isinstance(target, ast.Name):
                 bounds = ", ".join(self._integer(scope, argument) for argument in arguments)
@@ -40,7 +40,7 @@ class Loops(Expressions):
         return True
 
     def _reduction(self, scope: Scope, name: str, generator: ast.GeneratorExp, keywords: list[ast.keyword]) -> Scalar:
-        """A function of its own for each generator, so that it is only run where Python would run it."""
+        """Translate a generator into its own function, so that it runs only where Python would run it."""
         default = next((k.value for k in keywords if k.arg == "default"), None)
         if len(keywords) != (default is not None) or (name in ("max", "min")) != (default is not None):
             raise scope.refusal(generator, "max and min over a generator take a default, nothing else does")
@@ -88,6 +88,6 @@ class Loops(Expressions):
 
     @staticmethod
     def _captured(scope: Scope, generator: ast.GeneratorExp, bound: set[str]) -> list[str]:
-        """The local names that a generator reads."""
+        """Return the local names that a generator reads."""
         names = {n.id for n in ast.walk(generator) if isinstance(n, ast.Name) and n.id not in bound}
         return sorted(name for name in names if name in scope.locals)

@@ -1,7 +1,4 @@
-"""The heads of functions: what a function takes and gives, in the dialect and in the text.
-
-A record is passed field by field, and only those fields that the function reads.
-"""
+"""Translate function signatures. A record is passed as those of its fields that the function reads."""
 
 import ast
 from collections.abc import Iterable
@@ -14,7 +11,7 @@ from hammer2_spec.transition_system import Model
 
 
 def setup_vector(setup: Any) -> tuple[dict[str, int], list[int]]:  # noqa: ANN401  # of any model
-    """The members of the setup's tuples, one tuple after the other, and where each begins."""
+    """Concatenate the tuples of a setup. Return the offset of each, and the values."""
     places: dict[str, int] = {}
     numbers: list[int] = []
     for name, value in zip(setup._fields, setup, strict=True):
@@ -25,7 +22,7 @@ def setup_vector(setup: Any) -> tuple[dict[str, int], list[int]]:  # noqa: ANN40
 
 
 def attribute_uses(tree: ast.AST) -> dict[str, set[str] | None]:
-    """For each name: the attributes read from it, or None if it is also used as a whole."""
+    """Return the attributes read from each name, or None if the name is also used as a whole."""
     uses: dict[str, set[str] | None] = {}
     inside: set[int] = set()
     for node in ast.walk(tree):
@@ -43,13 +40,13 @@ def attribute_uses(tree: ast.AST) -> dict[str, set[str] | None]:
 
 
 class Signatures:
-    """The classes of one model, and the names that are taken in its text.
+    """Holds the classes of one model and the generated names in use.
 
     Args:
         model: the model.
-        layout: where the fields of its states lie.
-        prefix: what the names in the text begin with.
-        global_numbers: numbers that are global in the text, by name.
+        layout: the layout of its states.
+        prefix: the prefix of generated names.
+        global_numbers: the names of global integers in the kernels.
     """
 
     def __init__(
@@ -67,12 +64,12 @@ class Signatures:
         self._names: set[str] = set()
 
     def _head(self, scope: Scope, name: str, parameters: Iterable[str], result: str) -> str:
-        """The first line of a function in the text."""
+        """Return the first line of a generated function."""
         typed = [part for parameter in parameters for part in self._typed(scope, parameter)]
         return f"def {name}({', '.join(typed)}) -> {result}:"
 
     def _given(self, result: Result) -> str:
-        """The type of a result in the text."""
+        """Return the kernel type of a result."""
         if result.record is None:
             return "int" if result.kind == "int" else "bool"
         return "(" + ", ".join(self._field_type(result.record, name) for name in fields_of(result.record)) + ")"
@@ -81,7 +78,7 @@ class Signatures:
         return "bool" if (record, name) in self.layout.flags else "int"
 
     def _typed(self, scope: Scope, name: str) -> list[str]:
-        """A local name as parameters in the text: a record is one for each of its fields."""
+        """Return the kernel parameters for a local name: one per field for a record."""
         match scope.locals[name]:
             case Scalar(text=text, flag=flag):
                 return [f"{text}: {'bool' if flag else 'int'}"]

@@ -1,4 +1,4 @@
-"""Statements: if, match, for, assignments and return."""
+"""Translate statements: if, match, for, assignment and return."""
 
 import ast
 

@@ -1,4 +1,4 @@
-"""What there is while a function is translated: values, results, and the function itself so far."""
+"""The values, results and scopes of the translator."""
 
 import ast
 from collections.abc import Callable
@@ -8,12 +8,12 @@ INDENT = "    "
 
 
 class NotInDialect(Exception):
-    """A model uses something that the three readers do not read alike."""
+    """Raised for a construct that CPython, the explorer and the SMT lift might not interpret alike."""
 
 
 @dataclass(frozen=True)
 class Scalar:
-    """An int or a bool: the text that computes it."""
+    """An int or bool, as the source that computes it."""
 
     text: str
     flag: bool
@@ -21,7 +21,7 @@ class Scalar:
 
 @dataclass(frozen=True)
 class RecordValue:
-    """A record: the text of each of its fields."""
+    """A record, as the source of each field."""
 
     record: type
     fields: dict[str, str]
@@ -29,14 +29,14 @@ class RecordValue:
 
 @dataclass(frozen=True)
 class StateValue:
-    """A whole state: the vector that holds it."""
+    """A state, as the name of its vector."""
 
     vector: str
 
 
 @dataclass(frozen=True)
 class SetupValue:
-    """The setup: the vector of its tuples' members."""
+    """The setup, as the vector of its tuples' members."""
 
     vector: str
 
@@ -63,17 +63,17 @@ Value = Scalar | RecordValue | StateValue | SetupValue | RecordTuple | NumberTup
 
 @dataclass(frozen=True)
 class Result:
-    """What a function returns: "int", "bool", "state" or a record class."""
+    """A return type: "int", "bool", "state" or a record class."""
 
     kind: str
     record: type | None = None
     guarded: bool = False
-    """Whether a changed state may be None instead: the action cannot happen."""
+    """Whether the function may return None instead of a state, because the action is disabled."""
 
 
 @dataclass(frozen=True)
 class Translated:
-    """A translated function: its name and what its arguments are: (name, kind, fields of a record)."""
+    """A translated function: its name, and (name, kind, record fields) for each parameter."""
 
     name: str
     parameters: tuple[tuple[str, str, tuple[str, ...]], ...]
@@ -82,7 +82,7 @@ class Translated:
 
 @dataclass
 class Scope:
-    """One function while it is translated."""
+    """The function being translated."""
 
     function: Callable[..., object]
     line: int
@@ -104,11 +104,11 @@ class Scope:
         self.lines.append(INDENT * self.depth + text)
 
     def temporary(self) -> str:
-        """A new local name."""
+        """Return a fresh local name."""
         self.temporaries += 1
         return f"_t{self.temporaries}"
 
     def refusal(self, node: ast.AST, why: str) -> NotInDialect:
-        """What to raise: it says where and what is outside the dialect."""
+        """Return the error for a construct outside the dialect, with its location."""
         line = self.line + getattr(node, "lineno", 1) - 1
         return NotInDialect(f"{self.path}:{line}: {why}: {ast.unparse(node).splitlines()[0]}")

@@ -1,7 +1,7 @@
-"""Changes of the state: ``s = ...`` and ``return ...`` become stores into the vector that holds it.
+"""Translate ``s = ...`` and ``return ...`` into stores to the state's vector.
 
-That is the same thing because a changed state always takes the place of the old one under the same name; anything that
-would need the old one again is refused.
+Updating in place is equivalent because the new state always replaces the old one under the same name. Code that needs
+the old state afterwards is refused.
 """
 
 import ast
@@ -13,10 +13,10 @@ from hammer2_spec.transition_system import replaced
 
 
 class Updates(Loops):
-    """Translates expressions whose value is a changed state."""
+    """Translates expressions whose value is an updated state."""
 
     def _update(self, scope: Scope, node: ast.expr) -> None:
-        """Emit the stores that make the vector hold the new state."""
+        """Emit the stores that turn the vector into the new state."""
         match node:
             case ast.Name(id=name) if name == scope.state:
                 return
@@ -52,7 +52,7 @@ class Updates(Loops):
             if value.flag != ((self.state_class, name) in self.layout.flags):
                 raise scope.refusal(keyword.value, f"{name} is an int here and a bool there")
             stores.append(f"{scope.state}[{self.layout.scalar_slots[name]}] = {self._hoisted(scope, value)}")
-        # What is computed record by record is stored at once, so it comes last, and there is one such tuple at most.
+        # An elementwise update stores immediately, so it comes last, and at most one is allowed.
         later.sort(key=self._is_elementwise)
         if sum(map(self._is_elementwise, later)) > 1:
             raise scope.refusal(node, "two tuples of records rebuilt in one step")
@@ -62,7 +62,7 @@ class Updates(Loops):
             scope.emit(store)
 
     def _record_stores(self, scope: Scope, keyword: ast.keyword) -> list[str]:
-        """The stores for one tuple of records, its values computed beforehand."""
+        """Return the stores for one tuple of records, after emitting the code for their values."""
         name = keyword.arg or ""
         match keyword.value:
             case ast.Call(func=ast.Name(id=function), args=[inner, index, record]) if (
@@ -111,7 +111,7 @@ class Updates(Loops):
             whole = isinstance(part, ast.Name) and part.id == scope.state and id(part) not in scalars
             if whole or (isinstance(part, ast.Attribute) and self._own(scope, name, part)):
                 raise scope.refusal(element, "a record's new value may depend on itself and on scalars only")
-        # The loop is emitted at once; it reads no record but its own, and scalars are stored after it.
+        # The loop can be emitted now: it reads only its own record, and scalars are stored after it.
         kept = dict(scope.locals)
         self._loop(scope, loop.target, loop.iter)
         index = loop.target.elts[0].id if isinstance(loop.target, ast.Tuple) else f"_t{scope.temporaries}"  # type: ignore[attr-defined]  # _loop has checked it

@@ -1,1 +1,1 @@
-"""How the text of kernels becomes LLVM's intermediate language."""
+"""The compiler from kernel source to LLVM IR."""

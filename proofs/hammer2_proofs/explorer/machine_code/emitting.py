@@ -1,4 +1,4 @@
-"""One function on its way: its lines so far, its labels, and the places of its local names."""
+"""The function being compiled: its instructions, labels and local variables."""
 
 import ast
 from dataclasses import dataclass, field
@@ -8,7 +8,7 @@ from hammer2_proofs.explorer.machine_code.language import MACHINE, NUMBER, NotCo
 
 @dataclass
 class Loop:
-    """Where continue and break go to."""
+    """The targets of continue and break."""
 
     again: str
     after: str
@@ -16,7 +16,7 @@ class Loop:
 
 @dataclass
 class Emitting:
-    """What is emitted, and the names in it."""
+    """Collects instructions and generates their names."""
 
     node: ast.FunctionDef
     signatures: dict[str, Signature]
@@ -29,13 +29,13 @@ class Emitting:
     loops: list[Loop] = field(default_factory=list)
     numbers: int = 0
     dead: bool = False
-    """Whether the place in the text that is being compiled cannot be reached."""
+    """Whether the current position is unreachable."""
 
     def _emit(self, line: str) -> None:
         self.lines.append("  " + line)
 
     def _new(self, line: str) -> str:
-        """Emit what computes a value; returns its name."""
+        """Emit an instruction, and return the name of its value."""
         self.numbers += 1
         self._emit(f"%t{self.numbers} = {line}")
         return f"%t{self.numbers}"

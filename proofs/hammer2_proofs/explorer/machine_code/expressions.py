@@ -1,4 +1,4 @@
-"""Expressions and conditions, calls, and the elements of vectors."""
+"""Compile expressions, conditions, calls and vector elements."""
 
 import ast
 import re
@@ -12,7 +12,7 @@ ORDERS = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "lt", ast.LtE: "le", ast.Gt: "g
 
 
 class Expressions(Emitting):
-    """Compiles what has a value."""
+    """Compiles expressions."""
 
     def _value(self, node: ast.expr) -> Operand:
         match node:
@@ -49,7 +49,7 @@ class Expressions(Emitting):
                 raise self._refusal(node, "an expression outside the language")
 
     def _truth(self, node: ast.BoolOp) -> Operand:
-        """The value of and, or: what comes later is only evaluated where Python would do so."""
+        """Compile ``and`` or ``or`` with short-circuit evaluation."""
         yes, no, after = self._label(), self._label(), self._label()
         self._branch(node, yes, no)
         self._begin(yes)
@@ -60,7 +60,7 @@ class Expressions(Emitting):
         return Operand("bool", self._new(f"phi i1 [ true, %{yes} ], [ false, %{no} ]"))
 
     def _branch(self, test: ast.expr, then: str, other: str) -> None:
-        """Go to one label or the other."""
+        """Emit a conditional branch."""
         match test:
             case ast.UnaryOp(op=ast.Not(), operand=operand):
                 self._branch(operand, other, then)
@@ -121,7 +121,7 @@ class Expressions(Emitting):
         return Operand(kind, text)
 
     def _divided(self, remainder: bool, kind: str, one: str, other: str) -> str:
-        """// or %, rounded down; the divisor is never 0."""
+        """Compile // or % with floor semantics. The divisor is never 0."""
         if other.isdigit() and int(other).bit_count() == 1:
             if remainder:
                 return self._new(f"and i64 {one}, {int(other) - 1}")
@@ -164,7 +164,7 @@ class Expressions(Emitting):
                 raise self._refusal(node, "a call of nothing that came before")
 
     def _moved(self, name: str, value: str, mask: int) -> str:
-        """The bits in a mask gathered, or spread."""
+        """Compile gather or spread with a constant mask."""
         if language.MOVES_BITS:
             instruction = {"gather": "pext", "spread": "pdep"}[name]
             return self._new(f"call i64 @llvm.x86.bmi.{instruction}.64(i64 {value}, i64 {mask})")
@@ -221,7 +221,7 @@ class Expressions(Emitting):
         return "", ""
 
     def _place(self, node: ast.Subscript) -> tuple[str, str]:
-        """The address of an element, and what vector it is of."""
+        """Return the address of an element, and the type of its vector."""
         if not isinstance(node.value, ast.Name) or node.value.id not in self.vectors:
             raise self._refusal(node, "no vector")
         kind = self.vectors[node.value.id]

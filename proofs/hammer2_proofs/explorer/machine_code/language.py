@@ -1,20 +1,17 @@
-"""The language of kernels: Python's syntax with fixed types.
+"""The kernel language: Python's syntax with static types, written as annotations.
 
-The types are written as annotations. Scalars: int (64 bits, signed), u64, bool. Vectors, by what an element is:
-``values`` (16 bits, signed, read and written as int), ``ints``, ``words`` (u64), ``links`` (32 bits, unsigned, read
-and written as int), ``marks`` (a byte, likewise). A function that takes ``words`` may be given ``values``: it sees
-four in each word. A local name has the type of its first value. Statements and operators are Python's and mean the
-same as long as 64 bits suffice; // and % round down. A shift by 64 or more gives 0 (or -1). A number that does not fit
-into ``values`` becomes the largest or smallest that does, so that it stays out of any range.
+Scalars are int (signed, 64 bits), u64 and bool. Vectors are ``values`` (signed, 16 bits), ``ints``, ``words`` (u64),
+``links`` (unsigned, 32 bits) and ``marks`` (bytes); narrow elements are read and written as int. ``values`` may be
+passed as ``words``, four to a word. A local variable has the type of its first value.
 
-``NAME = 7`` outside of functions is a global int, which a function that says ``global NAME`` may change.
+Statements and operators mean the same as in Python while 64 bits suffice; // and % round down. A shift by 64 or more
+gives 0 or -1. A store to ``values`` saturates, so that an overflow stays outside every field's range.
 
-``gather(x, mask)`` gives the bits of x that are in a mask, side by side; ``spread(x, mask)`` puts them back.
-
-An argument ``v[start:]`` is the rest of a vector, not a copy.
-
-Two vectors of one call never overlap. Nothing checks an index. ``@entry`` marks what Python calls, ``@apart`` what is
-called and never copied into its callers.
+- ``NAME = 7`` at the top level is a global int, which a function may change after ``global NAME``.
+- ``gather(x, mask)`` packs the bits of x under a mask together; ``spread(x, mask)`` is its inverse.
+- An argument ``v[start:]`` is a view, not a copy.
+- The vectors of one call must not overlap. Indices are not checked.
+- ``@entry`` marks a function that Python calls, and ``@apart`` one that is never inlined.
 """
 
 import ast
@@ -40,18 +37,18 @@ declare i64 @llvm.x86.bmi.pdep.64(i64, i64)
 declare void @llvm.prefetch.p0(ptr, i32, i32, i32)
 """
 MOVES_BITS = bool(llvm.get_host_cpu_features().get("bmi2")) and llvm.get_host_cpu_name() not in ("znver1", "znver2")
-"""Whether the processor has instructions for gather and spread; two that have them take hundreds of cycles for one."""
+"""Whether the processor has fast instructions for gather and spread. Zen 1 and 2 take hundreds of cycles for them."""
 NUMBER = "number"
-"""The type of a number in the text: int or u64, as its neighbour is."""
+"""The type of a literal, which becomes int or u64 like the other operand."""
 
 
 class NotCompiled(Exception):
-    """The text of a kernel is outside the language: a fault of what generated it."""
+    """Raised when kernel source is outside the language: a bug in its generator."""
 
 
 @dataclass(frozen=True)
 class Operand:
-    """A value: its type, and its name or number in the intermediate language."""
+    """A value: its type, and its name or literal in LLVM IR."""
 
     type: str
     text: str
@@ -59,28 +56,28 @@ class Operand:
 
 @dataclass(frozen=True)
 class Signature:
-    """What a function takes and gives: a type, several, or none."""
+    """The types of a function's parameters and results."""
 
     parameters: tuple[tuple[str, str], ...]
     results: tuple[str, ...]
 
     @property
     def machine(self) -> str:
-        """The type of its result for the machine."""
+        """The LLVM type of the result."""
         types = [MACHINE[result] for result in self.results]
         return "void" if not types else types[0] if len(types) == 1 else f"{{{', '.join(types)}}}"
 
 
 def marks_of(node: ast.FunctionDef) -> set[str]:
-    """Its decorators."""
+    """Return the names of a function's decorators."""
     return {mark.id for mark in node.decorator_list if isinstance(mark, ast.Name)}
 
 
 def signature_of(node: ast.FunctionDef) -> Signature:
-    """What its annotations say.
+    """Read a signature from a function's annotations.
 
     Raises:
-        NotCompiled: an argument has no type of the language.
+        NotCompiled: a parameter has no type of the language.
     """
     parameters = []
     for argument in node.args.args:

@@ -1,4 +1,4 @@
-"""Statements, and whole functions."""
+"""Compile statements and functions."""
 
 import ast
 
@@ -17,7 +17,7 @@ class Function(Expressions):
     """Compiles one function."""
 
     def text(self) -> str:
-        """The function in the intermediate language."""
+        """Return the function in LLVM IR."""
         self.signature = signature_of(self.node)
         marks = marks_of(self.node)
         if "entry" in marks and "bool" in (*(kind for _, kind in self.signature.parameters), *self.signature.results):
