@@ -1,4 +1,4 @@
-"""Break what a step of `make verify` looks at, and the step says so: each with a mistake in a copy of the sources."""
+"""Every step of `make verify` fails when a bug is injected into a copy of the sources that it checks."""
 
 import lzma
 import os
@@ -17,7 +17,7 @@ from tests.support.paths import ROOT
 
 
 class Plant(NamedTuple):
-    """A mistake, the step's command narrowed to where it shows, and what that says of it."""
+    """A bug, the step's command narrowed to where the bug shows, and the expected output."""
 
     file: str
     before: str
@@ -31,12 +31,12 @@ def program(*words: str) -> list[str]:
 
 
 def narrowed(module: str, *statements: str) -> list[str]:
-    """A step's module whose lists are cut short before it begins."""
+    """Return the arguments that run a step's module after shortening its lists."""
     return ["-c", f"import {module} as m; {'; '.join(statements)}; raise SystemExit(m.main())"]
 
 
 def first_run(number: int) -> list[str]:
-    """One run of the explorer's list."""
+    """Return the arguments for one of the explorer's runs."""
     return narrowed("hammer2_proofs.protocol.verification", f"m.STANDARD = m.STANDARD[{number}:{number + 1}]")
 
 
@@ -78,7 +78,7 @@ PLANTS = {
         "proofs/hammer2_proofs/mutation/mutants.py",
         "in _functions(statement):",
         "in list(_functions(statement))[1:]:",
-        program("prove", "--teeth"),
+        program("prove", "--mutation"),
         "expected",
     ),
     "operations": Plant(
@@ -148,7 +148,7 @@ TAKES_LONG = (
     "proofs",
     "mutation",
 )
-"""Are not run without the mistake as well: what they complain of can only be that."""
+"""Too slow to also run without the bug. Their expected output can only come from it."""
 
 
 def test_there_is_a_mistake_for_every_step() -> None:
@@ -157,7 +157,7 @@ def test_there_is_a_mistake_for_every_step() -> None:
 
 @pytest.fixture(scope="module")
 def copy(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The sources, and a few hundred of the recorded calls and traces."""
+    """Copy the sources, with a few hundred of the recorded calls and traces."""
     made = tmp_path_factory.mktemp("copy")
     for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "tests"):
         shutil.copytree(ROOT / name, made / name, ignore=shutil.ignore_patterns("__pycache__"))
@@ -168,7 +168,7 @@ def copy(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def run(copy: Path, command: Sequence[str]) -> tuple[int, str]:
-    """Exit status and output of a command on the copy."""
+    """Run a command on the copy, and return its exit status and output."""
     paths = os.pathsep.join(str(copy / name) for name in ("spec", "impl", "proofs", "oracle", "tools"))
     done = subprocess.run(
         [sys.executable, *command],

@@ -36,7 +36,7 @@ class Original(DecisionMachine):
 
 
 class ErrorsForgotten(Right):
-    """No member's error is looked at."""
+    """Ignores the members' errors."""
 
     def decide(self, configuration: Configuration) -> Verdict:
         slots = tuple(slot._replace(error=0) for slot in configuration.slots)

@@ -1,4 +1,4 @@
-"""Random lives of a store on files: commands, services in between, failures, new images and old ones put back."""
+"""A state machine for the layers that the packaged one omits: the commands, image files and the threaded service."""
 
 import shutil
 import tempfile
@@ -24,24 +24,24 @@ from tests.support.store_command_kit import good, run
 NAMES = st.sampled_from([b"a", b"b", b"c"])
 LABELS = st.sampled_from([b"daily", b"weekly"])
 Content = bytes | None
-"""Of a file; None if there is none."""
+"""A file's content; None if it does not exist."""
 
 
 class Frozen(NamedTuple):
-    """What is known of a snapshot."""
+    """The model of a snapshot."""
 
     files: dict[bytes, set[Content]]
-    """What each may contain."""
+    """The possible contents of each file."""
     is_certain: bool
-    """Whether it was acknowledged, and everybody who has it has kept it since."""
+    """Whether it was acknowledged, and no node has dropped it since."""
 
 
 SAID: Counter[tuple[str, int]] = Counter()
-"""How often each command came to which exit status."""
+"""How often each command ended with each exit status."""
 
 
 def said_by(command: str, store: Path, *arguments: str | bytes, stdin: bytes = b"") -> Result:
-    """What a command has to say."""
+    """Run a command, and count its exit status."""
     said = run(command, store, *arguments, stdin=stdin)
     SAID[command, said.exit_code] += 1
     assert said.exit_code in (0, 1, 2, 3), said.output
@@ -49,7 +49,7 @@ def said_by(command: str, store: Path, *arguments: str | bytes, stdin: bytes = b
 
 
 class Lives(RuleBasedStateMachine):
-    """What was acknowledged stays, and what was deleted stays away, whoever works with the store."""
+    """Acknowledged data stays, and deleted data stays deleted, across commands and services."""
 
     @initialize(masters=st.sampled_from([2, 3, 5]), slaves=st.sampled_from([0, 1]))
     def begin(self, masters: int, slaves: int) -> None:
@@ -59,7 +59,7 @@ class Lives(RuleBasedStateMachine):
         self.masters, self.nodes, self.count = masters, masters + slaves, 0
         self.failing: set[int] = set()
         self.replaced: set[int] = set()
-        """Nodes of whose image there is an old copy."""
+        """Nodes with an old copy of their image."""
         self.stale: set[int] = set()
         """Nodes whose image is an old one."""
         self.files: dict[bytes, set[Content]] = {}
@@ -81,7 +81,7 @@ class Lives(RuleBasedStateMachine):
 
     @rule(name=NAMES, size=st.sampled_from([None, 5, 700, 70000]))
     def write(self, name: bytes, size: int | None) -> None:
-        """A new file, or none."""
+        """Put or remove a file."""
         if size is None:
             self.change(name, None, "rm", name)
         else:
@@ -92,13 +92,13 @@ class Lives(RuleBasedStateMachine):
         return (b"%d." % self.count * size)[:size]
 
     def found(self, files: dict[bytes, set[Content]], name: bytes, content: Content) -> None:
-        """What is found once stays, until it is changed."""
+        """Check a read, which fixes the file's content until its next change."""
         assert content in files.get(name, {None}), f"{name!r} is {content and content[:20]!r}"
         files[name] = {content}
 
     @rule(name=NAMES, label=st.one_of(st.none(), LABELS))
     def read(self, name: bytes, label: bytes | None) -> None:
-        """A file, or what a snapshot has of it."""
+        """Read a live file, or one in a snapshot."""
         if label is None:
             self.get(name)
         else:
@@ -110,7 +110,7 @@ class Lives(RuleBasedStateMachine):
             assert self.failing or self.is_behind(), said.stderr
 
     def is_found(self, name: bytes, said: Result) -> bool:
-        """Whether a file could be looked at; what is found is right."""
+        """Check the result of ``get``, and return whether it answered."""
         if said.exit_code == 0:
             self.found(self.files, name, said.stdout_bytes)
         elif "there is no" in said.stderr:
@@ -120,14 +120,14 @@ class Lives(RuleBasedStateMachine):
         return True
 
     def is_behind(self) -> bool:
-        """Whether a node has something to catch up with, and may be missed."""
+        """Return whether a node cannot be brought in sync."""
         return said_by("resync", self.store).exit_code != 0
 
     # ---- snapshots
 
     @rule(label=LABELS, is_over=st.booleans())
     def snapshot(self, label: bytes, is_over: bool) -> None:
-        """Make one, or take it away."""
+        """Create or delete a snapshot."""
         if is_over:
             self.thaw(label)
         else:
@@ -164,7 +164,7 @@ class Lives(RuleBasedStateMachine):
 
     @rule(nodes=st.sets(st.integers(0, 5), max_size=2), how=st.sampled_from([how.value for how in How]))
     def strike(self, nodes: set[int], how: str) -> None:
-        """Let these nodes fail, and the others be well."""
+        """Fail these nodes, and reconnect the others."""
         while self.failing:
             self.reconnect()
         for n in {n % self.nodes for n in nodes}:
@@ -186,7 +186,7 @@ class Lives(RuleBasedStateMachine):
 
     @rule(n=st.integers(0, 5))
     def replace(self, n: int) -> None:
-        """A new image; of the old ones there are copies, all of one moment."""
+        """Replace an image, after copying all images once."""
         n %= self.nodes
         if not self.replaced:
             shutil.copytree(self.store, self.old, dirs_exist_ok=True)
@@ -200,7 +200,7 @@ class Lives(RuleBasedStateMachine):
     @precondition(lambda self: self.replaced and not self.stale | self.failing)
     @rule(for_good=st.booleans())
     def put_back(self, for_good: bool) -> None:
-        """Somebody takes an old image for the right one: that costs a medium. Or several, and takes them away again."""
+        """Restore one old image permanently, or several temporarily."""
         if self.is_behind():
             return
         right = Path(self.place.name) / "right"
@@ -222,7 +222,7 @@ class Lives(RuleBasedStateMachine):
 
     @rule(names=st.lists(NAMES, min_size=1, max_size=3), lost=st.integers(0, 9))
     def serve(self, names: list[bytes], lost: int) -> None:
-        """Threads write and read; a node may be lost in the middle."""
+        """Write and read through a service, which may lose a node meanwhile."""
         with members_in(self.store, must_write=True) as members:
             devices = [None if why else device for device, why in zip(members.devices, members.trouble, strict=True)]
             try:
@@ -258,10 +258,10 @@ class Lives(RuleBasedStateMachine):
             return
         self.found(self.files, name, found)
 
-    # ---- the end
+    # ---- final check
 
     def teardown(self) -> None:
-        """When failures have stopped, everything is there and every node in step."""
+        """Once failures stop, all data is there and every node is in sync."""
         if not hasattr(self, "place"):
             return
         with self.place:

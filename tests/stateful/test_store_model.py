@@ -1,4 +1,4 @@
-"""What is stored is what a dictionary would hold: chains on one node, files on 1 to 8 of them."""
+"""The store behaves as a dictionary: chains on one node, and files on 1 to 8 nodes."""
 
 import random
 from collections.abc import Awaitable, Callable, Iterator
@@ -37,7 +37,7 @@ from tests.support.store_kit import content_of, make, memory, problems, put, rea
 KEYS = st.one_of(st.integers(0, 120), st.integers(0, 2**64 - 1), st.sampled_from([0, KEY_MAX, KEY_MAX - 1, 1 << 63]))
 COUNTS = st.sampled_from([1, 9, 30, 100])
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
-"""Under the profile ``fuzz``: more of everything."""
+"""True under the ``fuzz`` profile."""
 STEPS = settings(max_examples=500 if THOROUGH else 25, stateful_step_count=60)
 pytestmark = pytest.mark.hypothesis
 
@@ -191,7 +191,7 @@ class ChainsAreADictionary(RuleBasedStateMachine):
 
     @rule(choice=st.randoms(use_true_random=False), what=st.sampled_from([flush_one, mark_one]))
     def flush_without_sync(self, choice: random.Random, what: Callable[[StoredChain], Awaitable[None]]) -> None:
-        """What is written, or marked, and not yet part of any generation."""
+        """Write or mark an element without committing a generation."""
 
         async def at_an_element() -> None:
             item = await self._parent()
@@ -339,7 +339,7 @@ class FilesAreADictionary(RuleBasedStateMachine):
         self.synchronized_nodes_are_equal()
 
     def synchronized_nodes_are_equal(self) -> None:
-        """By key, not by block. Masters are in step, and slaves if they are written, or nothing has changed yet."""
+        """Compare by key, not by block. Slaves count only if they are written, or nothing has changed yet."""
         tids = [deref(node.root).mirror_tid for node in self.store.status()]
         synchronized = [n for n, tid in enumerate(tids) if tid == max(tids)]
         must_be = [n for n, kind in enumerate(self.types) if kind == PfsType.MASTER]

@@ -1,6 +1,6 @@
-"""The stored chain layer beside the model: the same calls of ChainLayer to both, and all that can be seen is compared.
+"""Make the same ChainLayer calls on the stored layer and on its model, and compare everything observable.
 
-The model is asked on a good day, so that nothing is left open; it also sees to it that the calls are legal.
+The model runs without faults, so its answers are determined. It also checks that the calls are legal.
 """
 
 import random
@@ -48,7 +48,7 @@ Items = tuple[ClusterItem, ...]
 
 @dataclass(eq=False)
 class Pair:
-    """One chain as either layer has it, and what the test holds of it."""
+    """One chain in both layers, with the test's references and locks on it."""
 
     model: Chain
     stored: Chain
@@ -60,7 +60,7 @@ class Pair:
 
 
 def seen(chain: Chain, root: Chain, held_by_flags: int) -> dict[str, object]:
-    """What the contract lets a caller see of a chain."""
+    """Return the parts of a chain that the contract lets a caller observe."""
     return {
         "type": BrefType(chain.bref.type).name,
         "key": chain.bref.key,
@@ -108,13 +108,13 @@ class StoredBesideModel(RuleBasedStateMachine):
         self.stored.unlock(deref(item.chain))
         return chain
 
-    # ---- the same to both
+    # ---- calls on both layers
 
     def _both(self, call: Callable[[ChainLayer, Callable[[Pair], Chain]], Result]) -> tuple[Result, Result]:
         return call(self.model, lambda pair: pair.model), call(self.stored, lambda pair: pair.stored)
 
     def _same(self, call: Callable[[ChainLayer, Callable[[Pair], Chain]], Result]) -> Result:
-        """What both answer, which must be the same."""
+        """Call both layers, and return their answer, which must be equal."""
         by_model, by_store = self._both(call)
         assert by_model == by_store
         return by_store
@@ -150,7 +150,7 @@ class StoredBesideModel(RuleBasedStateMachine):
         return known
 
     def _let_go_of_what_is_shared(self) -> None:
-        """Before an exclusive lock, which would wait for its own caller's shared one."""
+        """Release shared locks, which an exclusive lock of the same caller would wait for."""
         for pair in [pair for pair in self.held if pair.model in self.model.shared]:
             for _ in range(pair.locks):
                 self._unlock(pair)
@@ -195,7 +195,7 @@ class StoredBesideModel(RuleBasedStateMachine):
         flags = pair.stored.flags
         by_flags = bool(flags & ChainFlag.MODIFIED) + bool(flags & ChainFlag.UPDATE)
         of_model, of_store = seen(pair.model, self.root.model, 0), seen(pair.stored, self.root.stored, by_flags)
-        if pair is self.root or pair.gone:  # whether there is anything left to be written is each layer's own business
+        if pair is self.root or pair.gone:  # the layers may differ in what remains to be written
             of_model |= {name: of_store[name] for name in ("modified", "initial")}
         assert of_model == of_store
         if pair is not self.root:
@@ -452,7 +452,7 @@ class StoredBesideModel(RuleBasedStateMachine):
         at_once(self.stored.sync(self.root.stored))
         assert problems([self.device]) == []
 
-    # ---- all of it
+    # ---- invariants
 
     @invariant()
     def all_elements_are_alike(self) -> None:

@@ -60,7 +60,7 @@ STEPS: tuple[Step, ...] = (
         ("cvc5",),
     ),
     Step("properties", _module("decision.matrix"), 60, Kind.PROVED, "resolve, 0 to 8 slots"),
-    Step("mutation", (*PROVE, "--teeth"), 90),
+    Step("mutation", (*PROVE, "--mutation"), 90),
     Step("operations", _module("operations"), 130, Kind.EXPLORED),
     Step("contracts", _module("contracts.check"), 90, Kind.PROVED, "CrossHair"),
     Step("calibration", _module("protocol.verification", "calibration"), 8, needs=LLVM, quick=True),

@@ -1,6 +1,6 @@
 """Explore every schedule by re-execution: a run is a list of moves, and each move is tried once in each state.
 
-Replaying a prefix is the largest cost. A run that reaches a known state therefore continues to the nearest untried move.
+Replaying a prefix is the largest cost. So a run that reaches a known state continues with an untried move there.
 """
 
 import gc
@@ -42,7 +42,7 @@ class Found:
 
     scenario: Scenario
     schedules: int = 0
-    """Runs. Each ends where no untried move can be reached."""
+    """Runs. Each ends in a final state, or in one without untried moves."""
     states: int = 0
     moves: int = 0
     replayed: int = 0
@@ -84,24 +84,6 @@ class _State:
     delays: int | None
     """The most delays that were left on any arrival."""
     untried: list[Choice]
-    edges: list[tuple[list[Move], "_State"]] = field(default_factory=list)
-    """The tried moves to other stored states, while those may lead to untried ones."""
-
-
-def _nearest_untried(start: _State) -> tuple[list[Move], _State | None]:
-    """Return a state with untried moves that known edges lead to, and the moves to get there."""
-    ways: dict[_State, list[Move]] = {start: []}
-    queue = [start]
-    for state in queue:  # grows meanwhile
-        if state.untried:
-            return ways[state], state
-        for moves, target in state.edges:
-            if target not in ways:
-                ways[target] = ways[state] + moves
-                queue.append(target)
-    for state in queue:
-        state.edges.clear()
-    return [], None
 
 
 @contextmanager
@@ -258,15 +240,9 @@ class _Search:
         def go_on(world: World) -> None:
             state = begin or self._arrive(world, found.scenario.delays)
             while state is not None and state.untried:
-                choice, start = state.untried.pop(0), len(world.moves_made)
+                choice = state.untried.pop(0)
                 self._make(world, choice.move, state.untried)
-                if (target := self._arrive(world, choice.delays)) is None:
-                    return
-                state.edges.append((world.moves_made[start:], target))
-                moves, state = _nearest_untried(target)
-                for move in moves:
-                    world.make(move, judged=False)
-                found.replayed += len(moves)
+                state = self._arrive(world, choice.delays)
 
         found.counterexample = what_breaks(world, go_on)
         found.deepest = max(found.deepest, len(world.moves_made))

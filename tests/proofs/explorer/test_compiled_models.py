@@ -1,4 +1,4 @@
-"""What the explorer's compiled code computes is what plain Python computes, sentence by sentence."""
+"""The explorer's compiled code agrees with plain Python on every invariant and witness."""
 
 import random
 from collections.abc import Callable, Iterator, Sequence
@@ -45,7 +45,7 @@ from tests.proofs.protocol.test_tree_resync import end_pass_without_a_flush, los
 MEMORY = 2**28
 WALKS, WALK = 20, 30
 SEEDS = {"tree": 3}
-"""Of the walks, where not 1: so that they come by every witness."""
+"""Seeds of the random walks, where seed 1 would miss a witness."""
 
 
 def agreed(
@@ -56,7 +56,7 @@ def agreed(
     workers: int = 1,
     kernels: Kernels | None = None,
 ) -> Reference:
-    """What both twins say of a model, to the last count."""
+    """Check that the compiled and the reference search agree on all counts, and return the result."""
     found = search(
         model, symmetry=symmetry, workers=workers, depth=depth, kernels=kernels, keep_going=True, memory=MEMORY, few=0
     )
@@ -70,11 +70,11 @@ def agreed(
     return twin
 
 
-# ---------------------------------------------------------------- the sentences of the protocol
+# ---------------------------------------------------------------- the protocol's invariants
 
 
 def tamper_with_a_node(m: Setup, s: State, i: int, k: int) -> State | None:
-    """Something happens to a node that no action of the protocol does."""
+    """Change a node as no protocol action does."""
     if not fault_possible(m, s):
         return None
     node = s.nodes[i]
@@ -95,7 +95,7 @@ def tamper_with_a_node(m: Setup, s: State, i: int, k: int) -> State | None:
 
 
 def tamper_with_a_client(m: Setup, s: State, c: int) -> State | None:
-    """A client takes its first session for its second one, and for another version what it recovers."""
+    """Give a client a wrong epoch and a wrong recovered version."""
     if not fault_possible(m, s):
         return None
     s = after_fault(m, s)
@@ -103,7 +103,7 @@ def tamper_with_a_client(m: Setup, s: State, c: int) -> State | None:
 
 
 def forget(m: Setup, s: State) -> State | None:
-    """What was known is known no more, and what soft masters wrote is lost."""
+    """Drop the known writes, and the soft masters' writes."""
     if not fault_possible(m, s) or s.known == 0:
         return None
     s = after_fault(m, s)
@@ -111,7 +111,7 @@ def forget(m: Setup, s: State) -> State | None:
 
 
 def acknowledge_forgetfully(m: Setup, s: State, c: int) -> State | None:
-    """A write is acknowledged, and, after one failure, nobody knows of it."""
+    """Acknowledge a write without recording it as known, after one failure."""
     client = s.clients[c]
     if client.phase != Phase.WRITE or replies(m, s, c) < majority(m):
         return None
@@ -122,14 +122,14 @@ def acknowledge_forgetfully(m: Setup, s: State, c: int) -> State | None:
 
 
 def read_uncounted(m: Setup, s: State) -> State | None:
-    """A read tells news, and nobody knows of it."""
+    """Read without recording the result as known."""
     if not any(tells_news(m, s, i) for i in range(m.masters)):
         return None
     return s
 
 
 def read_end_uncounted(m: Setup, s: State) -> State | None:
-    """A read is done, and nobody knows of it."""
+    """End a read without recording the result as known."""
     if not s.reading or sum(1 for node in s.nodes if node.read) < majority(m):
         return None
     s = s._replace(nodes=tuple(node._replace(read=False) for node in s.nodes))
@@ -137,21 +137,21 @@ def read_end_uncounted(m: Setup, s: State) -> State | None:
 
 
 def read_start_uncounted(_m: Setup, s: State) -> State | None:
-    """A read begins, and nobody notes what is known."""
+    """Begin a read without recording the known writes."""
     if s.reading:
         return None
     return s._replace(reading=True, read_since=0)
 
 
 def give_up_for_nothing(_m: Setup, s: State, c: int) -> State | None:
-    """A session that is writing ends."""
+    """End a session in the middle of a write."""
     if s.clients[c].phase != Phase.WRITE:
         return None
     return s._replace(clients=replaced(s.clients, c, Client()))
 
 
 def planted(model: Model[Any, Any], name: str, step: Callable[..., Any]) -> Model[Any, Any]:
-    """The model, another function in an action's place."""
+    """Return the model with one action's function replaced."""
     actions = tuple(replace(action, step=step) if action.name == name else action for action in model.actions)
     assert actions != model.actions
     return replace(model, actions=actions)
@@ -169,7 +169,7 @@ def without(*names: str) -> frozenset[str]:
 
 
 def two_front_ends() -> Model[Any, Any]:
-    """Much is taken away, and the front ends see different nodes."""
+    """Build a model with many mechanisms disabled, and clients that see different nodes."""
     missing = without(
         "fixed_majority", "read_flushed", "flush_before_ack", "unique_tids", "stamp_last", "never_lower",
         "check_predecessor", "disable_on_disconnect", "resync_before_eligible",
@@ -183,7 +183,7 @@ def two_front_ends() -> Model[Any, Any]:
 
 
 def tampered() -> Model[Any, Any]:
-    """Nothing is taken away, and what no ablation breaks is tampered with."""
+    """Build a model with actions that violate the invariants which no ablation violates."""
     switches = frozenset({"strengthened", "space", "late-finish", "partitions", "history", "rank"})
     model = build("protocol", {"faults": 5, "soft_masters": 1}, switches)
     model = planted(model, "Acknowledge", acknowledge_forgetfully)
@@ -191,7 +191,7 @@ def tampered() -> Model[Any, Any]:
 
 
 def tree() -> Model[Any, Any]:
-    """And a pass may end without a flush, and lose what it does not copy."""
+    """Build a tree model in which a resync may end without a flush, and lose what it does not copy."""
     model = build("tree", {}, without("stamp_last", "flush_between_writes"))
     model = planted(model, "LoseSource", lose_what_was_written_since)
     return planted(model, "EndPass", end_pass_without_a_flush)
@@ -211,7 +211,7 @@ def prepared(name: str) -> tuple[Model[Any, Any], Kernels]:
 
 
 def walked(model: Model[Any, Any], rng: random.Random) -> list[Any]:
-    """The states along random walks."""
+    """Return the states of random walks."""
     states = []
     for _ in range(WALKS):
         state = model.initial[0]
@@ -223,9 +223,9 @@ def walked(model: Model[Any, Any], rng: random.Random) -> list[Any]:
 
 
 def disturbed(layout: Layout, state: Any, rng: random.Random) -> Any:  # a state of any model
-    """The state, a few of its fields changed to anything within their range."""
+    """Set a few fields of a state to random values within their ranges."""
     flat = layout.flatten(state)
-    # Which leaf is being copied is left alone: plain Python takes offence at a directory there.
+    # Keep the leaf that is being copied: plain Python raises if it is a directory.
     fields = [field for key in layout.keys for field in key.fields if field.name != "copying"]
     for field in rng.sample(fields, rng.randint(0, 3)):
         flat[field.slot] = rng.randint(0, field.high)
@@ -234,7 +234,7 @@ def disturbed(layout: Layout, state: Any, rng: random.Random) -> Any:  # a state
 
 @cache
 def judged(name: str) -> tuple[frozenset[str], frozenset[str]]:
-    """The sentences broken, and the witnesses reached, in random states and their steps: of each both twins agree."""
+    """Compare both searches on random states, and return the violated invariants and the reached witnesses."""
     model, kernels = prepared(name)
     rng = random.Random(SEEDS.get(name, 1))
     broken: set[str] = set()
@@ -304,7 +304,7 @@ def test_each_witness_of_the_models_is_reached_somewhere() -> None:
     assert witnesses == frozenset().union(*(judged(name)[1] for name in EXPLORED))
 
 
-# ---------------------------------------------------------------- a line to walk along
+# ---------------------------------------------------------------- a walk along a line
 
 
 class Bounds(NamedTuple):
@@ -358,7 +358,7 @@ def no_step_leads_out(m: Bounds, _before: Place, after: Place) -> bool:
 
 
 def line(last: int, **changes: object) -> Model[Bounds, Place]:
-    """Steps of one to three along a line; what is beyond its end is outside the bounds."""
+    """Build a model that takes steps of one to three along a bounded line."""
     forward: Action[Bounds, Place] = Action("GoOn", go_on, ("strides",), fair_over="strides")
     arguments: dict[str, object] = {
         "name": "line",
@@ -378,7 +378,7 @@ def line(last: int, **changes: object) -> Model[Bounds, Place]:
 
 @pytest.mark.parametrize("start", range(6))
 def test_of_two_workers_the_one_that_was_nearer_tells_the_way(start: int) -> None:
-    # The states are dealt out by their hash: from another start the other worker is nearer.
+    # States are partitioned by hash, so another start puts the nearest state on the other worker.
     ways = {"seven": 7, "sixteen": 16, "thirty": 30}
     found = agreed(line(40, initial=(Place(start),)), workers=2)
     assert {
@@ -406,7 +406,7 @@ def test_a_number_below_zero_is_refused_and_so_no_state_has_one() -> None:
     assert not no_number_is_negative(model.setup, negative)
 
 
-# ---------------------------------------------------------------- full buffers, equal tags, kept code
+# ---------------------------------------------------------------- full buffers, equal tags, cached code
 
 
 @pytest.mark.parametrize("workers", [1, 2])
@@ -486,7 +486,7 @@ def jump(m: Target, s: Word) -> Word | None:
 
 
 def word_of(h: int) -> int:
-    """The word with this hash: what ``mix`` does, undone."""
+    """Invert ``mix`` for a state of one word."""
     h ^= (h >> 29) ^ (h >> 58)
     h = h * pow(SECOND, -1, 2**64) % 2**64
     h ^= h >> 32
@@ -525,7 +525,7 @@ def one() -> int:
 
 @pytest.fixture
 def compiled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str]]:
-    """The texts that were compiled, not found on the disk."""
+    """Record the sources that are compiled instead of loaded from the cache."""
     texts: list[str] = []
     make = machine.made
 
@@ -542,7 +542,7 @@ def compiled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[s
 
 
 def compiled_anew(compiled: list[str]) -> bool:
-    """Whether a new start compiles what is on the disk."""
+    """Return whether a new start recompiles cached code."""
     before = len(compiled)
     machine._stamp.cache_clear()  # noqa: SLF001 - what a new start does
     machine.kept(TEXT)

@@ -1,4 +1,4 @@
-"""The explorer counts right, refuses what it cannot do exactly, and says so when it did not finish."""
+"""The explorer counts exactly, refuses what it cannot translate, and reports an incomplete search."""
 
 import json
 import os
@@ -69,7 +69,7 @@ def test_the_planted_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> 
     broken = traces(search(calibration.model(3, 1, 3, bug=True), symmetry=symmetry, workers=workers))
     assert list(broken) == ["a quorum of an unlocked cluster has what is committed"]
     titles = [step.title for step in next(iter(broken.values())).steps]
-    # Which of several shortest ways is kept depends on who was first.
+    # The workers may find different traces of the same length.
     assert sorted(title.partition("(")[0] for title in titles) == sorted(t.partition("(")[0] for t in SIX_STEPS)
     if workers == 1 and not symmetry:
         assert titles == SIX_STEPS
@@ -270,7 +270,7 @@ def test_progress_is_refused_where_a_cycle_avoids_the_goal_and_holds_where_none_
         "no way leads to: an item is at nine",
         "nothing has to happen any more short of: an item is at nine",
     ]
-    # Item 0 may be toggled for ever; whether item 1 must be in turn depends on fairness for each item.
+    # Item 0 can be toggled forever. Item 1 must be toggled only under fairness per item.
     toggled = counter(0, 0, goal=all_items_are_on)
     unfair: Action[Bounds, Counter] = Action("Toggle", goes_both_ways, ("items",), fair=False)
     fair_in_all: Action[Bounds, Counter] = Action("Toggle", goes_both_ways, ("items",))
@@ -303,7 +303,7 @@ def test_a_way_out_of_a_cycle_is_taken_at_last_only_if_it_is_fair(fair: bool) ->
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("fair", [True, False])
 def test_a_state_that_only_a_choice_leaves_is_an_end(fair: bool, symmetry: bool) -> None:
-    """Nothing recurs, and a way leads to the goal: but for as long as nobody chooses to go there, nobody is there."""
+    """The goal is reachable and there is no cycle, but no fair action leads there."""
     leave: Action[Bounds, Counter] = Action("Leave", leaves, fair=fair)
     found = search(counter(1, 0, actions=(leave,), goal=nothing_is_left), symmetry=symmetry)
     stuck = check(found)
@@ -579,7 +579,7 @@ def test_ctrl_c_ends_the_command_undecided_with_what_was_found() -> None:
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=terminal, text=True)
     os.close(terminal)
     with process, os.fdopen(ours, "rb", 0) as seen:
-        while b" states, " not in seen.read(1024):  # until it says how far the search is
+        while b" states, " not in seen.read(1024):  # until it reports progress
             pass
         process.send_signal(signal.SIGINT)
         printed, _ = process.communicate()

@@ -1,4 +1,4 @@
-"""Kernels compute what CPython computes from the same text; what is outside their language is refused."""
+"""Kernels compute the same as CPython on the same source, and source outside their language is refused."""
 
 from itertools import product
 from pathlib import Path
@@ -32,7 +32,7 @@ EXPRESSIONS = (
 
 
 def in_python(text: str) -> dict[str, Any]:
-    """The functions of a text as CPython runs them; its marks and types mean nothing there."""
+    """Run kernel source in CPython, ignoring its decorators and types."""
     names: dict[str, Any] = {name: name for name in ("values", "ints", "words", "links", "marks")}
     names |= {"entry": lambda function: function, "apart": lambda function: function}
     names |= {"popcount": int.bit_count, "u64": lambda x: x % WORD, "prefetch": lambda *_: None}

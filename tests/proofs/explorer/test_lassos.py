@@ -1,4 +1,4 @@
-"""A fair cycle that avoids the goal is shown: it comes back to where it began, and forgets no fair action."""
+"""A reported cycle avoids the goal, returns to its start, and is fair."""
 
 import json
 from collections.abc import Sequence
@@ -32,7 +32,7 @@ STARVED = [
 
 
 def forgotten(model: Model[Any, Any], cycle: Trace) -> set[tuple[str, int | None]]:
-    """What fairness owes and a cycle does not pay: fair actions that are possible all along it and never taken."""
+    """Return the fair actions that are enabled throughout a cycle and never taken."""
 
     def fair_index(action: Action[Any, Any], index: Sequence[int]) -> int | None:
         return index[action.over.index(action.fair_over)] if action.fair_over else None

@@ -1,4 +1,4 @@
-"""Each exploration checks the sentences that stand here, by their names: none is deleted, or left out, unnoticed."""
+"""Each exploration checks the properties that are named here, so that none is dropped unnoticed."""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -13,7 +13,7 @@ from hammer2_spec.transition_system import Model, StepInvariant, sentence
 
 
 class Sentences(NamedTuple):
-    """What an exploration checks: in every state, in every step, that it reaches, and at last."""
+    """An exploration's state invariants, step invariants, witnesses and goal."""
 
     states: set[str]
     steps: set[str]
@@ -21,7 +21,7 @@ class Sentences(NamedTuple):
     goal: str | None = None
 
     def told(self) -> set[str]:
-        """All of them, so that a difference is named."""
+        """Return all names, for a readable diff."""
         return {
             *(f"in every state: {name}" for name in self.states),
             *(f"in every step: {name}" for name in self.steps),
@@ -99,12 +99,12 @@ COMPLETE = "no write is under way"
 
 
 def one_client(*witnesses: str, steps: frozenset[str] = frozenset(), goal: str | None = None) -> Sentences:
-    """What every exploration of the protocol checks, and what more it has to reach."""
+    """Return the properties of every protocol exploration, with further witnesses."""
     return Sentences(STATES, STEPS | steps, {*WITNESSES, *witnesses}, goal)
 
 
 def two_clients(*witnesses: str, states: frozenset[str] = frozenset(), goal: str | None = None) -> Sentences:
-    """The same with two clients, which have two sessions at once."""
+    """Return the properties for two clients with simultaneous sessions."""
     checked = one_client(*witnesses, TWO_SESSIONS, goal=goal)
     return checked._replace(states=STATES | {SHARED} | states)
 
@@ -194,7 +194,7 @@ ONLY_AND_EXEMPT: dict[str, tuple[set[str], set[str]]] = {
     "no promise is taken back": (set(), {"LoseMedia"}),
     "a node that is away stays as it is": (set(), {"Reconnect", "ComeBack", "LoseMedia", "Crash"}),
 }
-"""The only actions that a sentence of steps speaks of (all if none are named), and those that it does not speak of."""
+"""For each step invariant: the actions that it covers (all if empty), and those that it excludes."""
 
 
 FAULTS = {
@@ -204,7 +204,7 @@ FAULTS = {
     },
     "tree": {"Crash", "GoAstray", "LoseSource", "Interrupt"},
 }
-"""The actions that progress must not count on: what it says holds once these stop."""
+"""The faults. Liveness is required once these stop."""
 
 
 def model_of(run: Run) -> Model[Any, Any]:
@@ -246,7 +246,7 @@ def test_a_sentence_of_steps_speaks_of_the_actions_that_stand_here() -> None:
 
 
 def test_what_strengthens_where_media_is_lost_is_all_but_what_only_speaks_of_kept_promises() -> None:
-    """Of the twenty inductive sentences one is checked anyway, and four say nothing where media is lost."""
+    """Of the twenty inductive invariants, one is always checked, and four do not apply with lost media."""
     left_out = {sentence(one) for one in INDUCTIVE} - STRENGTHENED - STATES
     assert left_out == {
         "no media is blank or torn",
@@ -257,7 +257,7 @@ def test_what_strengthens_where_media_is_lost_is_all_but_what_only_speaks_of_kep
 
 
 def test_what_each_sentence_says_at_more_length_needs_no_other_sentence() -> None:
-    """It is printed below a counterexample, as what was expected."""
+    """The docstring is printed below a counterexample, as the expected behaviour."""
     models = [model_of(run) for run in (*STANDARD, *DEEP)]
     judged: set[Callable[..., object]] = {one for model in models for one in model.invariants}
     judged |= {step.holds for model in models for step in model.step_invariants}

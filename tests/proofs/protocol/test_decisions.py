@@ -1,4 +1,4 @@
-"""What the protocol says about quorums, focus and synchronization is what the implemented decision answers."""
+"""The protocol model agrees with the implemented resolve on quorums, focus and synchronization."""
 
 from collections.abc import Callable, Iterator
 
@@ -33,7 +33,7 @@ def compared(model: Model[Setup, State], states: list[State]) -> decisions.Compa
 
 @pytest.fixture
 def decided_anew() -> Iterator[None]:
-    """What is asked while a mistake is planted is not remembered."""
+    """Keep the results under an injected bug out of the caches."""
     for when in ("before", "after"):
         decisions.agreed.cache_clear()
         decisions.decided.cache_clear()

@@ -1,4 +1,4 @@
-"""The protocol's stored counterexamples: each is run again by plain Python, and one that proves nothing is noticed."""
+"""The protocol's stored counterexamples replay in plain Python, and an invalid one is detected."""
 
 import re
 from collections.abc import Callable
@@ -42,7 +42,7 @@ def test_each_ingredient_is_a_finding_or_is_not_needed_at_this_level() -> None:
 
 
 def told_in(rows: list[dict[str, Any]], situation: str) -> str:
-    """What the page's table has in a column: nothing where it was not looked for."""
+    """Return the expected cell of the page's table; empty if that situation was not explored."""
     its = [row for row in rows if row["situation"] == situation]
     return "".join("holds" if row["standing"] == HOLDS else str(len(row["steps"])) for row in its)
 

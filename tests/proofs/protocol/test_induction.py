@@ -1,4 +1,4 @@
-"""The sentences that every action keeps: true in every reachable state, proved, and refuted when they should be."""
+"""The inductive invariants hold in every reachable state, are proved, and are refuted without their mechanisms."""
 
 from collections.abc import Callable
 from dataclasses import replace

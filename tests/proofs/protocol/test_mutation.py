@@ -1,4 +1,4 @@
-"""Mutants of the protocol share kernels: what is chosen is what runs, and the sentences that judge stay as they are."""
+"""Mutants of the protocol share kernels: only the selected one runs, and the invariants are not mutated."""
 
 import ast
 import inspect

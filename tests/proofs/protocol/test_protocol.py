@@ -1,4 +1,4 @@
-"""The protocol holds within its bounds, with counts that another program found too; without an ingredient it breaks."""
+"""The protocol holds within its bounds, with pinned state counts, and fails without each mechanism."""
 
 import ast
 import inspect
@@ -42,7 +42,7 @@ ONE_CONTENT = "a tid has one content"
 
 
 def setup(*, masters: int = 3, views: tuple[int, ...] = (0b111,), **changes: object) -> Setup:
-    """The bounds of the study whose counts are pinned here: without the rules that only progress needs."""
+    """Return the bounds of the pinned counts, without the mechanisms that only liveness needs."""
     values: dict[str, object] = {
         "masters": masters,
         "views": views,
@@ -205,7 +205,7 @@ def test_a_soft_master_is_no_part_of_the_protocol() -> None:
 
 
 def follow_over_its_own_writes(_m: Setup, s: State, c: int, k: int) -> State | None:
-    """As in the protocol, but for the question whether the soft master was written."""
+    """Take the protocol's action without checking whether the soft master was written."""
     client, soft = s.clients[c], s.soft[k]
     if client.phase not in (Phase.READY, Phase.WRITE) or soft.tid == target_tid(client):
         return None
@@ -213,7 +213,7 @@ def follow_over_its_own_writes(_m: Setup, s: State, c: int, k: int) -> State | N
 
 
 def forget_that_it_was_written(_m: Setup, s: State, c: int, k: int) -> State | None:
-    """A session takes its mark from a soft master."""
+    """Clear a soft master's written mark."""
     client, soft = s.clients[c], s.soft[k]
     if client.phase not in (Phase.READY, Phase.WRITE) or not soft.written:
         return None
@@ -354,7 +354,7 @@ A_READ = [("ReadStart", []), ("ReadAnswer", [0]), ("ReadAnswer", [1])]
 def test_where_an_acknowledgement_or_a_read_is_forgotten_a_sentence_says_so(
     steps: list[tuple[str, list[int]]], forgets: str, noticed: str
 ) -> None:
-    """The invariants ask for what is known: were that forgotten, they would hold of anything."""
+    """The invariants refer to the known writes, and would be vacuous if those were forgotten."""
     model = protocol(setup(masters=2, views=(0b11,), reader=True))
     *_, before, after = followed(model, steps)
     forgetful = after._replace(known=before.known if forgets == "the last step" else 0)
@@ -363,7 +363,7 @@ def test_where_an_acknowledgement_or_a_read_is_forgotten_a_sentence_says_so(
 
 
 def asked_by(function: Any, seen: set[object]) -> set[str]:  # any function
-    """The fields of the setup that a function, or one that it calls, looks at."""
+    """Return the fields of the setup that a function or its callees read."""
     if function in seen:
         return set()
     seen.add(function)
@@ -374,7 +374,7 @@ def asked_by(function: Any, seen: set[object]) -> set[str]:  # any function
 
 
 def test_no_invariant_knows_what_is_taken_away_but_what_a_read_answers_and_how_many_masters_a_session_needs() -> None:
-    """An ablation changes what the nodes do; a sentence that changed with it would prove nothing."""
+    """An ablation changes the nodes' behaviour. An invariant that changed with it would prove nothing."""
     judged = (
         *protocol_model.INVARIANTS,
         *protocol_model.TWO_CLIENTS,
@@ -399,7 +399,7 @@ def two_sessions_may_write(m: Setup, s: State) -> bool:
 
 @pytest.mark.slow
 def test_never_may_two_sessions_write_at_once_and_where_they_may_they_need_not_share_a_master() -> None:
-    """What the protocol has is more than the sentence demands; it forbids something only without the majority."""
+    """The protocol is stronger than this invariant, which only matters without the majority rule."""
     bounds = setup(views=(0b011, 0b110), writes=1, elections=1, faults=1, losses=0, rank_tids=False)
     for present, steps in ((bounds, None), (without(bounds, "fixed_majority"), 7)):
         found = search(replace(protocol(present), witnesses=(two_sessions_may_write,)), symmetry=True, keep_going=True)

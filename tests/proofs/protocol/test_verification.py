@@ -1,4 +1,4 @@
-"""What `make verify` says of explorations: every way in which one can be wrong turns it red."""
+"""Every kind of wrong exploration result fails `make verify`."""
 
 from dataclasses import replace
 from typing import Any

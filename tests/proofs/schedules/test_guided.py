@@ -1,4 +1,4 @@
-"""Random runs that go on from where few have been: they come further than others, and break nothing."""
+"""Guided random runs reach more states than plain ones, and find no violation."""
 
 from collections.abc import Hashable
 from dataclasses import replace
@@ -17,7 +17,7 @@ from hammer2_proofs.schedules.world import Scenario, World
 
 RUNS = 50 if settings.get_current_profile_name() == "test" else 2000
 SEEDS = st.integers(0, 2**32).filter(bool)
-"""Not the simplest, which Hypothesis would begin every round with."""
+"""Excludes the simplest seed, with which Hypothesis would begin every round."""
 
 
 def first_wrong(scenario: Scenario, seed: int, runs: int) -> Counterexample | None:

@@ -1,4 +1,4 @@
-"""Every schedule of the code up to bounds: mistakes are found, pruning loses nothing, the protocol has every state."""
+"""The schedule explorer finds injected bugs, prunes soundly, and visits only states of the protocol model."""
 
 import json
 import re
@@ -212,7 +212,7 @@ def test_a_reduction_that_loses_something_is_caught(monkeypatch: pytest.MonkeyPa
     every = World.moves
 
     def hasty(world: World) -> list[Move]:
-        """As if nobody could tell how long a node was away."""
+        """Reduce unsoundly, as if the length of a node's absence did not matter."""
         moves = every(world)
         return [move for move in moves if move.what == "back" and world.scenario.reduced] or moves
 
@@ -330,7 +330,7 @@ def test_a_run_without_an_end_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_a_run_that_goes_on_and_on_with_one_step_is_told_up_to_that() -> None:
-    """Without it nobody ever has the version that a synchronization thread looks for."""
+    """Without restamping, no node ever has the version that the resync worker waits for."""
     scenario = Scenario("", (("write", "write"),), faults=1, watched=True, delays=0, without="restamp")
     steps = """
     0 1 0 answer:0/0 answer:0/sync0 answer:0/0 answer:0/sync0 answer:0/sync1 answer:0/sync1 answer:0/sync2

@@ -1,4 +1,4 @@
-"""A counterexample is minimal in steps, or it is said how far that is known."""
+"""A counterexample is the shortest, or comes with a lower bound on the length."""
 
 from dataclasses import replace
 
@@ -17,7 +17,7 @@ PLANTED = ["--plant", "failed-flush-counts"]
 
 
 def with_every_end_wrong(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> tuple[Counterexample, int]:
-    """The first run, which leaving out steps does not shorten; and the fewest steps of all runs, by no pruning."""
+    """Make every final state a violation. Return the first run, shrunk, and the true minimum length."""
     lengths: list[int] = []
     monkeypatch.setattr(World, "end", lambda world: lengths.append(len(world.moves_made)))
     search(scenario, prune=None)
@@ -44,7 +44,7 @@ def test_the_shortest_of_all_runs_is_found_though_it_takes_other_steps(
 
 @pytest.mark.parametrize("order", ["1", "1 0"])
 def test_a_shorter_run_is_found_that_takes_another_order(order: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Node 1 is a choice; node 0 after it is the only way on."""
+    """Node 1's step is a choice; node 0's step after it is forced."""
     scenario, wrong = Scenario("", (("write",),), masters=2), [Move.read(step) for step in order.split()]
     make = World.make
 

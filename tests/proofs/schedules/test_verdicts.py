@@ -1,4 +1,4 @@
-"""What the exploration of the code and its teeth must complain of: each thing alone, where all else is well."""
+"""The schedule explorer and its ablations fail on each kind of problem by itself."""
 
 from collections import defaultdict
 from collections.abc import Callable
@@ -37,7 +37,7 @@ WELL = {
     "__main__.PLANTS": {"early": EARLY},
     "__main__.SENTENCES": (Judge.nothing_is_lost,),
 }
-"""One scenario is explored, and the machine is tried on nothing but a planted mistake."""
+"""Reduces the run to one scenario, and the self-test to one injected bug."""
 WRONG: dict[str, dict[str, object]] = {
     "not found: a write is acknowledged when one node has flushed it": {
         "__main__.PLANTS": {"early": EARLY, "nothing": replace(EARLY, changes=(), scenario=SMALL)},
@@ -66,7 +66,7 @@ WRONG: dict[str, dict[str, object]] = {
 
 
 def explored(patch: pytest.MonkeyPatch, changes: dict[str, object], *arguments: str) -> tuple[int, list[str]]:
-    """Exit status, and what is said."""
+    """Run the explorer, and return its exit status and output."""
     for name, changed in (WELL | changes).items():
         patch.setattr(f"hammer2_proofs.schedules.{name}", changed)
     result = CliRunner().invoke(main, arguments)
@@ -114,7 +114,7 @@ def test_only_what_is_for_the_night_may_run_out_of_time(
 
 
 def bitten(patch: pytest.MonkeyPatch, verdict: Callable[[str], str]) -> int:
-    """Exit status of the teeth, where this comes of each repair."""
+    """Return the exit status of the ablations, given each one's verdict."""
     for name in ("bite", "bite_operations"):
         patch.setattr(ablation, name, lambda repair, *_: Tooth(repair, verdict(repair), "", "", 0, 0, 0))
     patch.setattr(ablation, "canaries", lambda *_: [])

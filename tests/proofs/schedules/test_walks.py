@@ -1,4 +1,4 @@
-"""Runs of the real code far beyond the bounds of the exploration: drawn at random, judged after every step."""
+"""Random runs of the real code, far beyond the exhaustive bounds, checked after every step."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""Work in another process: what it yields comes in order, and its end is known, whatever that is."""
+"""Work in a forked process delivers its items in order, and every way it can end is reported."""
 
 import os
 import signal

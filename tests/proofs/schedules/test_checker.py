@@ -19,7 +19,7 @@ from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.schedules import judge
 from hammer2_proofs.schedules.judge import MOST_COUNTED, MOST_IN_A_STEP, Outcome, Violation
-from hammer2_proofs.schedules.media import PAGE, new_image
+from hammer2_proofs.schedules.media import PAGE, SIZE, new_image
 from hammer2_proofs.schedules.world import Scenario, World
 
 
@@ -99,39 +99,45 @@ def write_when_disabled(world: World) -> None:
     world.sim.nodes[1].carry_on()
 
 
+def restart_on_an_erased_medium(world: World) -> None:
+    world.media[0].replace(bytes(SIZE))
+    world.judge.restart_loses_nothing()
+
+
+def restart_after_a_forgotten_epoch(world: World) -> None:
+    world.control.now.epochs[world.control.state.clients[0].epoch] += 5
+    world.judge.restart_loses_nothing()
+
+
 OBJECTIONS: dict[str, Callable[[World], object]] = {
-    "a step without an end": go_on_and_on,
-    "write 0 was begun, and no new content is promised": begin_nothing,
-    "write 1 is there, and is made once more": write_it_again,
-    "what is read lacks write 1, which was acknowledged or read": lambda it: it.judge.read(0, it.judge.known),
-    "what is read is writes 1, 2: with write 2, which was refused": read_what_was_refused,
+    "an endless step": go_on_and_on,
+    "write 0 began without new ghost content": begin_nothing,
+    "write 1 is applied twice": write_it_again,
+    "the read lacks write 1, which was acknowledged or read": lambda it: it.judge.read(0, it.judge.known),
+    "the read is writes 1, 2: with write 2, which was refused": read_what_was_refused,
     "every majority of intact media yields what was acknowledged": acknowledge_too_early,
-    "Acknowledge(0,) was taken, and its guard does not hold": lambda it: it.control.actions.append(
+    "Acknowledge(0,) was taken although its guard is false": lambda it: it.control.actions.append(
         ("Acknowledge", (0,))
     ),
-    "something that is no action of the protocol has changed": lambda it: setattr(
-        it.judge, "state", it.judge.state._replace(known=0)
-    ),
-    "node 1 is write-disabled, and writes to its medium": write_when_disabled,
-    "node 1 is write-disabled, and the control state says that it is not": lambda it: it.sim.disconnect(1),
-    "the medium of node 0 is new, and counts": replace_unnoticed,
-    "node 0 has tid 1.2 with write 1 on its media, and the control state says 1.2 with no write": (
+    "changed without a protocol action": lambda it: setattr(it.judge, "state", it.judge.state._replace(known=0)),
+    "node 1 is write-disabled but writes to its medium": write_when_disabled,
+    "node 1 is write-disabled but eligible in the control state": lambda it: it.sim.disconnect(1),
+    "the medium of node 0 is blank but counts as a voter": replace_unnoticed,
+    "node 0 has tid 1.2 with write 1 on its medium, but the control state says 1.2 with no write": (
         lambda it: it.judge.bits.clear()
     ),
-    "that the medium of node 0 is new is recorded, and not on that of node 0": lambda it: setattr(
+    "node 0 lacks the record that the medium of node 0 was replaced": lambda it: setattr(
         volume(it).header, "volume_id", bytes(16)
     ),
     "tid 1.2 is write 2, and on node 1 it is write 1": have_another_write,
-    "what is left on nodes 0, 1 lacks write 0, which was acknowledged or read": lambda it: setattr(
-        it.judge, "known", 0b11
-    ),
-    "what is left on nodes 0, 1 is write 1: with write 1, which was refused": lambda it: setattr(
-        it.judge, "refused", 0b10
-    ),
+    "the data on nodes 0, 1 lacks write 0, which was acknowledged or read": lambda it: setattr(it.judge, "known", 0b11),
+    "the data on nodes 0, 1 is write 1: with write 1, which was refused": lambda it: setattr(it.judge, "refused", 0b10),
+    "nodes (0, 1) cannot restart": restart_on_an_erased_medium,
+    "is used again after a restart": restart_after_a_forgotten_epoch,
     "stuck: client 0 waits for Godot": lambda it: it.sim.start(0, suspended(Suspended(lambda: False, "Godot"))),
-    "node 0 is out of step, and stays so": leave_behind,
-    "node 0 is being resynchronized, by nobody": copy_for_nobody,
-    "node 0 keeps a snapshot, for nobody": lambda it: volume(it).pin(it),
+    "node 0 stays out of sync": leave_behind,
+    "node 0 has a resync without a worker": copy_for_nobody,
+    "node 0 keeps a pinned snapshot without an owner": lambda it: volume(it).pin(it),
     ": 0 locks, ": lambda it: volume(it).ref(deref(it.failures.root(0))),
     ": 1 locks, ": lambda it: setattr(it.failures.root(0), "locks", 1),
 }
