@@ -73,8 +73,8 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
     type=click.IntRange(1),
     default=DEFAULT_MEMORY_MIB,
     show_default=True,
-    help="Stop when the states and their table fill this many MiB. The interpreter (about 100 MiB) and "
-    "the graph of --progress-property need more. With --scheduler the limit is per worker.",
+    help="Stop when the states and their table fill this many MiB; the interpreter, some 100 MiB, comes on top, "
+    "as does the graph of --progress-property. With --scheduler the limit is per worker.",
 )
 @click.option("--keep-going", is_flag=True, help="Continue beyond the depth of the first violation.")
 @click.option("--progress-property", "live", is_flag=True, help="Also check liveness, which is slower.")
