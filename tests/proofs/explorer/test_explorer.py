@@ -449,7 +449,7 @@ def test_what_never_happens_is_no_success_and_is_explained() -> None:
     told = CliRunner().invoke(explore, nothing_fails)
     assert told.exit_code == 1
     assert "NEVER: Disconnect" in told.stdout
-    assert "the bounds leave no room for it, or the model is wrong" in told.stdout
+    assert "the bounds are too small, or the model is wrong" in told.stdout
 
 
 @pytest.mark.parametrize(
@@ -475,7 +475,7 @@ AWAY = ["protocol", "--writes", "1", "--elections", "15", "--faults", "1", "--wi
 def test_progress_that_holds_is_said_and_what_is_not_checked_too(tmp_path: Path) -> None:
     itf = tmp_path / "none.itf.json"
     held = CliRunner().invoke(explore, [*AWAY, "--itf", str(itf)])
-    assert "holds: once faults stop, a way leads to: " in held.stdout
+    assert "holds: once faults stop, this is reachable: " in held.stdout
     assert "holds: no fair cycle avoids it" in held.stdout
     assert f"{itf} is not written: there is no counterexample" in held.stderr
     assert not itf.exists()
@@ -516,7 +516,7 @@ def test_where_progress_ends_is_drawn_and_written(tmp_path: Path) -> None:
     stuck = CliRunner().invoke(explore, [*AWAY, "--without", "disabled_is_evidence", "--itf", str(itf)])
     assert stuck.exit_code == 1
     assert "NO PROGRESS: no way leads to: " in stuck.stdout
-    assert "short of: all that is there is synchronized: the way there" in " ".join(stuck.stdout.split())
+    assert "short of: all that is there is synchronized: the trace that leads there" in " ".join(stuck.stdout.split())
     assert "at first" in stuck.stdout
     assert len(json.loads(itf.read_text())["states"]) > 1
 
@@ -590,7 +590,7 @@ def test_ctrl_c_ends_the_command_undecided_with_what_was_found() -> None:
 def test_a_refuted_model_prints_how_to_reproduce_it() -> None:
     printed = CliRunner().invoke(explore, ["calibration", "--tids", "3", "--bug"])
     assert printed.exit_code == 1
-    assert "broken after 6 steps" in printed.stdout
+    assert "violated after 6 steps" in printed.stdout
     assert f"Reproduce with: {program()} explore calibration --tids 3 --bug" in printed.stdout
 
 

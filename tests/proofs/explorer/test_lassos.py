@@ -70,7 +70,7 @@ def test_what_recurs_for_ever_is_drawn_and_written(tmp_path: Path) -> None:
     itf = tmp_path / "starved.itf.json"
     starved = CliRunner().invoke(explore, [*STARVED, "--without", "exclusive_pass", "--itf", str(itf)])
     assert starved.exit_code == 1
-    title = "what can recur from there for ever: 8 steps, and all is as at first"
+    title = "a cycle of 8 steps can repeat forever from there"
     before, _, recurring = " ".join(starved.stdout.split()).partition(title)
     assert "15 │ BeginAgain" in before
     assert "8 │ SyncFinish" in recurring
