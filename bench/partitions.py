@@ -93,8 +93,8 @@ class Run(NamedTuple):
     """The result of a run."""
 
     history: History
-    is_healthy: bool
-    """Whether a resync brought all nodes in sync at the end."""
+    problems: list[str]
+    """Why the final resync left a node out of sync."""
     growth: float
     """Of resident memory from the middle third to the last, in MiB: the larger of client 0 and node 0."""
 
@@ -169,13 +169,13 @@ def run(directory: Path, seconds: float, seed: int, log: Callable[[str], None] =
         for worker in workers:
             worker.result()
         with hammer2_cluster.open(directory / "store") as cluster:
-            is_healthy = all(node.in_step for node in cluster.resync())
+            problems = [node.why for node in cluster.resync() if not node.in_step]
             for key in KEYS:
                 history.invoke("last", "read", key)
                 history.complete("last", "ok", int(cluster.get(key)) if key in cluster.names() else None)
     third = len(memory) // 3
     growth = max(statistics.mean(it[-third:]) - statistics.mean(it[third:-third]) for it in zip(*memory, strict=True))
-    return Run(history, is_healthy, growth)
+    return Run(history, problems, growth)
 
 
 def figures(minutes: float = 1, seed: int = 0) -> Iterator[Figure]:
@@ -186,7 +186,7 @@ def figures(minutes: float = 1, seed: int = 0) -> Iterator[Figure]:
     for f in ("read", "write"):
         yield Figure(f"partitions: acknowledged {f}s", result.acknowledged[f], "", at_least=1)
     yield Figure("partitions: linearizable", bool(check_history(result.history).linearizable), "", at_least=1)
-    yield Figure("partitions: in sync after resync", result.is_healthy, "", at_least=1)
+    yield Figure("partitions: nodes out of sync after resync", len(result.problems), "", at_most=0)
     yield Figure("partitions: growth of memory", result.growth, "MiB", at_most=4)
 
 

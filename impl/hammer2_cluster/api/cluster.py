@@ -21,7 +21,6 @@ from hammer2_cluster.api.line import GROUP_FILE_BYTES, Line, Put
 from hammer2_cluster.api.reader import Name, Reader, encoded
 from hammer2_cluster.api.repair import NodeReport, Repair
 from hammer2_cluster.api.timed_device import deadline
-from hammer2_cluster.device.queued import LATE_SECONDS
 from hammer2_cluster.filesystem.directory import check_name
 from hammer2_cluster.filesystem.file_data import must_fit
 from hammer2_cluster.filesystem.filesystem import Filesystem
@@ -204,7 +203,7 @@ class Cluster(Reader):
     def status(self) -> Status:
         """Return the health of the store, without waiting for other operations."""
         if not self._is_busy:
-            self._connection.settle(LATE_SECONDS)
+            self._connection.settle(briefly=True)
         with observed(self._connection.media, pause=COMMIT_SECONDS * self._is_busy) as (_, status):
             return status
 

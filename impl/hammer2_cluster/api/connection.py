@@ -91,10 +91,12 @@ class Connection:
         for queue in self._queues.values():
             queue.drop_cache()
 
-    def settle(self, seconds: float = ANSWER_SECONDS) -> None:
-        """Let lagging nodes write their queues, as long as no single call takes them so many seconds."""
+    def settle(self, *, briefly: bool = False) -> None:
+        """Let lagging nodes write their queues. Unless ``briefly``, one that makes no progress is evicted."""
         for n, queue in self._queues.items():
-            queue.drain(LATE_SECONDS if n in self._turns.remote or queue.problem else seconds)
+            seconds = LATE_SECONDS if briefly or n in self._turns.remote or queue.problem else ANSWER_SECONDS
+            if not queue.drain(seconds) and not briefly:
+                queue.evict(f"did not answer within {seconds:g} s")
 
     def close(self) -> None:
         """Release the media."""
@@ -171,7 +173,7 @@ class Connection:
         if self._members is None:
             opened = deref(self._opened)
             local = opened.present() - len(self._turns.remote)
-            self._turns.take(len(opened.devices), local, self.poll, patient=self._needs_all)
+            self._turns.take(len(opened.devices), local, self.poll, patient=self._writes_through)
             self._members = opened.members()
         return self._members
 

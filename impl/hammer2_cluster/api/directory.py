@@ -92,7 +92,7 @@ def members_in(directory: Path, *, must_write: bool, observing: bool = False) ->
         for queue in queues.values():
             queue.writes_through = True
         try:
-            Turns(queues).take(len(opened.devices), opened.present() - len(queues), lambda: None, patient=False)
+            Turns(queues).take(len(opened.devices), opened.present() - len(queues), lambda: None, patient=True)
         except FilesystemError as error:
             raise StoreError(str(error)) from None
         yield opened.members()

@@ -200,8 +200,10 @@ class QueuedDevice:
             while self.backlog:
                 self.send(needed=True)
                 left = seconds + (self._began - time.monotonic() if self._running else 0)
-                if self.backlog and (self.has_lost_writes or not self._changed.wait(left)):
+                if self.backlog and (self.has_lost_writes or left <= 0):
                     return False
+                if self.backlog:
+                    self._changed.wait(min(left, IDLE_SECONDS))
             return True
 
     def may_resume(self) -> bool:

@@ -9,7 +9,7 @@ from typing import Final
 from hammer2_cluster.device.device import BusyError
 from hammer2_cluster.device.queued import SLICE_SECONDS, QueuedDevice
 from hammer2_cluster.filesystem.directory import TimedOutError
-from hammer2_cluster.network.remote import RemoteNode
+from hammer2_cluster.network.remote import RESEND_SECONDS, RemoteNode
 
 STRAGGLER_SECONDS: Final = 0.5
 """How long a mount waits for the other nodes once most are locked. Those that miss it need a resync."""
@@ -55,7 +55,7 @@ class Turns:
     def take(self, nodes: int, local: int, poll: Callable[[], None], *, patient: bool) -> None:
         """Lock the usable remote nodes, of a store with so many nodes and local images. Raises TimedOutError.
 
-        patient: wait for all of them, because most of the nodes need not be most of the masters.
+        patient: give every node its full time, for a repair or because most nodes were not most masters.
         """
         began, most_since = time.monotonic(), None
         locks: dict[int, Future[None]] = {}
@@ -71,7 +71,7 @@ class Turns:
             granted = [n for n, error in errors.items() if error is None]
             has_most = 2 * (local + len(granted)) > nodes
             most_since = (most_since or now) if has_most else None
-            if most_since and not patient and now > most_since + STRAGGLER_SECONDS:
+            if most_since and now > most_since + (sum(RESEND_SECONDS) if patient else STRAGGLER_SECONDS):
                 break
             if busy:
                 if now > began + BUSY_SECONDS:

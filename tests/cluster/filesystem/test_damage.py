@@ -10,6 +10,7 @@ from hammer2_cluster.core.outcomes import Fatal, deref
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.filesystem.catalog import RECORDS
 from hammer2_cluster.filesystem.directory import FilesystemError, NoSpaceError, UnavailableError
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.pfs import roots_of
@@ -81,7 +82,9 @@ def test_a_corrupt_block_gives_the_right_data_or_an_error_that_names_it() -> Non
                 assert "block" in found or "header" in found, found
                 noticed.add(at)
     in_files = [at for at in blocks if at >= RESERVED_BYTES]
-    assert noticed >= {*in_files}
+    view = reopen(devices).view()
+    (record,) = at_once(view.replicas.children(view.live, *RECORDS)).found.values()
+    assert {*in_files} - noticed == {record[0].offset}, "only the snapshot's catalog record belongs to no file"
 
 
 def test_fsck_notices_every_corrupt_block() -> None:

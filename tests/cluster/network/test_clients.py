@@ -87,6 +87,7 @@ def test_nodes_lost_during_a_read_are_no_damage():
 @pytest.mark.claims("C07", "C97")
 def test_histories_are_linearizable_when_messages_are_lost_delayed_and_repeated(run_seed, monkeypatch):
     monkeypatch.setattr("hammer2_cluster.network.turns.STRAGGLER_SECONDS", 0.02)
+    monkeypatch.setattr("hammer2_cluster.network.turns.RESEND_SECONDS", [0.5])
     network, history = Network(devices_with(3), run_seed, speed=20), History()
 
     def work(c):

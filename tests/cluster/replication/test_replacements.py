@@ -385,10 +385,10 @@ def test_an_image_that_has_been_replaced_does_not_vote_when_it_is_put_back(store
     good("reconnect", store, "0")
     (store / "1.img").write_bytes(old)
     there = (store / "2.img").rename(store / "away")
-    assert "too few masters" in refused("resync", store)
+    assert "no quorum" in refused("resync", store)
     there.rename(store / "2.img")
     result = run("resync", store)
-    assert (result.exit_code, f"node 1: not in step: {OLD_MEDIUM}" in result.stdout) == (1, True)
+    assert (result.exit_code, f"node 1: not in sync: {OLD_MEDIUM}" in result.stdout) == (1, True)
     assert (store / "1.img").read_bytes() == old
     assert run("get", store, "g").stdout_bytes == b"acknowledged"
     good("replace", store, "1")
@@ -421,6 +421,6 @@ def test_what_the_others_need_cannot_be_replaced_and_stays(store: Path) -> None:
     assert "node 1 cannot be replaced, the others need it" in refused("replace", store, "1")
     assert (store / "1.img").read_bytes() == before
     assert "there is no node 6" in refused("replace", store, "6")
-    assert "a volume has" in refused("replace", store, "0", "--size", "64K")
+    assert "a volume has" in refused("replace", store, "0", "--size", "128K")
     (store / "0.img").symlink_to(store / "elsewhere")
-    assert "is no plain file" in refused("replace", store, "0")
+    assert "is not a regular file" in refused("replace", store, "0")

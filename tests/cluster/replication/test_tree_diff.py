@@ -149,7 +149,7 @@ def test_where_nothing_can_be_written_nothing_is_copied_or_removed(failed: Write
 def test_what_does_not_fit_is_not_copied() -> None:
     pair = Pair()
     pair.target.volume.promised = pair.target.volume.freemap.free_bytes
-    with pytest.raises(FullError, match="no room for what is to be copied"):
+    with pytest.raises(FullError, match="no room for the copy"):
         pair.copy((), pair.missing)
     assert pair.is_missing(pair.missing)
 

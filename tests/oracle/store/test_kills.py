@@ -35,7 +35,7 @@ def test_nothing_acknowledged_is_lost_when_the_process_is_killed(tmp_path: Path)
     files: dict[bytes, bytes] = {}
     interrupted = flushes = 0
     for kill in range(KILLS):
-        begun, done = write_until_killed(directory, kill, chance.uniform(0.0, 0.1))
+        begun, done = write_until_killed(directory, kill, chance.randrange(3), chance.uniform(0.0, 0.03))
         assert begun - done in (0, 1)
         acknowledged = files | dict(file_of(kill, n) for n in range(done))
         in_progress = dict(file_of(kill, n) for n in range(done, begun))
@@ -57,13 +57,13 @@ def test_nothing_acknowledged_is_lost_when_the_process_is_killed(tmp_path: Path)
     assert flushes >= KILLS // 4
 
 
-def write_until_killed(directory: Path, run_: int, seconds: float) -> tuple[int, int]:
-    """How many files were begun, and how many of them were durable."""
+def write_until_killed(directory: Path, run_: int, flushes: int, seconds: float) -> tuple[int, int]:
+    """Kill the writer some time after so many flushes. Return how many files it began, and how many were durable."""
     ours, theirs = PROCESSES.Pipe(duplex=False)
     process = PROCESSES.Process(target=write_files, args=(directory, run_, theirs))
     process.start()
     theirs.close()
-    told = [ours.recv()]
+    told = [ours.recv() for _ in range(2 * flushes + 1)]
     time.sleep(seconds)
     process.kill()
     process.join()

@@ -166,5 +166,5 @@ def test_two_client_processes_stay_linearizable_under_kills_stops_and_partitions
     result = partitions.run(tmp_path, 0, int(run_seed))
     assert {fault.f for fault in result.history.faults} == {*partitions.FAULTS}
     assert min(result.acknowledged["read"], result.acknowledged["write"]) >= 5
-    assert result.is_healthy
+    assert result.problems == []
     assert check_history(result.history).linearizable

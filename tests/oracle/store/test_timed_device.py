@@ -177,6 +177,7 @@ def test_the_commands_of_a_store_go_on_without_a_node_whose_medium_hangs(
     monkeypatch.setattr(FileDevice, call, hangs)
     for name in ("answer_seconds", "sync_seconds"):
         monkeypatch.setitem(TimedDevice.__init__.__kwdefaults__ or {}, name, 0.2)
+        monkeypatch.setattr(f"hammer2_cluster.api.directory.{name.upper()}", 0.2)
 
     def while_it_hangs(*arguments: str | Path, stdin: bytes = b"") -> Result:
         result = run(*arguments, stdin=stdin)
