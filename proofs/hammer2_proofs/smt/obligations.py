@@ -79,6 +79,8 @@ class Obligation:
     """The solvers that must prove it."""
     instance: Callable[[Truth], Truth] | None = None
     """Instantiates a quantified hypothesis on a small example. None if the hypotheses have no quantifiers."""
+    refinement: tuple[Truth, ...] = ()
+    """Definitions that the hypotheses abstract from. They are added only if the abstract query has a model."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
@@ -132,6 +134,9 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
         return result(Status.PROVED)
     question = [*obligation.hypotheses, negation(obligation.goal)]
     found = _ask(solver, question, timeout)
+    if callable(found) and obligation.refinement:  # the model may be spurious
+        question += obligation.refinement
+        found = _ask(solver, question, timeout)
     if isinstance(found, str):
         return result(Status.UNDECIDED, found)
     if found is None:

@@ -104,9 +104,10 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
             else:
                 goal = lift(holds, call, result)
             # A counterexample needs the exact sums. A proof is valid without them, and much faster.
-            sums = counts.definitions() if repairs != REPAIRED or size <= 4 else True
-            hypotheses = (*domain, assumption, laws([*counts.known.values()]), sums)
-            yield Obligation(name_of(name, size), hypotheses, goal, partial(_reproduce, call, name, repairs))
+            sums, is_exact = counts.definitions(), repairs != REPAIRED or size <= 4
+            hypotheses = (*domain, assumption, laws([*counts.known.values()]), sums if is_exact else True)
+            reproduce = partial(_reproduce, call, name, repairs)
+            yield Obligation(name_of(name, size), hypotheses, goal, reproduce, refinement=() if is_exact else (sums,))
 
 
 def _reproduce(call: Call, name: str, repairs: Repairs, read: Read) -> str:

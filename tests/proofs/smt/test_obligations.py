@@ -122,3 +122,11 @@ def test_a_script_is_read_by_another_solver_and_always_the_same() -> None:
     while not (command := parser.nextCommand()).isNull():
         said += command.invoke(solver, parser.getSymbolManager())
     assert said.strip() == "sat"
+
+
+def test_a_spurious_model_of_an_abstraction_is_not_a_counterexample():
+    x, twice = z3.Ints("x twice")
+    exact = (twice == 2 * x,)
+    assert discharge(Obligation("even", (), twice != 1, refinement=exact)).status is Status.PROVED
+    refuted = discharge(Obligation("not six", (), twice != 6, lambda read: str(read(x)), refinement=exact))
+    assert (refuted.status, refuted.detail) == (Status.REFUTED, "3")
