@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.api.connection import Change, Connection
 from hammer2_cluster.api.content import Content, measured
 from hammer2_cluster.api.errors import (
+    ClusterError,
     DamagedError,
     ExistsError,
     NoSpaceError,
@@ -18,11 +19,12 @@ from hammer2_cluster.api.errors import (
 )
 from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
 from hammer2_cluster.api.line import GROUP_FILE_BYTES, Line, Put
+from hammer2_cluster.api.pacing import STEPS_AT_CLOSE, STEPS_PER_BLOCK, STEPS_PER_WRITE, Pacer
 from hammer2_cluster.api.reader import Name, Reader, encoded
 from hammer2_cluster.api.repair import NodeReport, Repair
 from hammer2_cluster.api.timed_device import deadline
 from hammer2_cluster.filesystem.directory import check_name
-from hammer2_cluster.filesystem.file_data import must_fit
+from hammer2_cluster.filesystem.file_data import BLOCK_BYTES, must_fit
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.replicas import leading
 from hammer2_cluster.filesystem.view import View
@@ -59,13 +61,19 @@ class Cluster(Reader):
         self._timeout: Final = timeout
         self._auto_resync: Final = auto_resync
         self._line: Final = Line()
+        self._pacer: Final = Pacer()
         self._is_busy = self._is_closed = False
 
     def close(self) -> None:
         """Wait for the running operation and for lagging nodes, and release the images."""
         with self._line.turn(math.inf):
-            self._is_closed = True
-            self._connection.close()
+            try:
+                if self._pacer.has_deferred_work:
+                    with suppress(ClusterError), self._busy(self._limit(None)):
+                        self._catch_up(STEPS_AT_CLOSE)
+            finally:
+                self._is_closed = True
+                self._connection.close()
 
     @property
     def warnings(self) -> dict[int, str]:
@@ -116,10 +124,10 @@ class Cluster(Reader):
         self._connection.write(change)
         self._catch_up()
 
-    def _catch_up(self) -> None:
+    def _catch_up(self, steps: int = STEPS_PER_WRITE) -> None:
         if self._auto_resync:
             try:
-                self._connection.engine.runner.catch_up()
+                self._pacer.catch_up(self._connection.engine, steps)
             except TimedOutError:  # the write is acknowledged; the next one resumes the copy from its checkpoint
                 self._connection.reset()
 
@@ -139,7 +147,8 @@ class Cluster(Reader):
                     with self._busy(limit):
                         with self._line.group(put) as group:
                             self._put_group(group)
-                        self._catch_up()
+                        blocks = sum(1 + it.size // BLOCK_BYTES for it in group)
+                        self._catch_up(STEPS_PER_WRITE + STEPS_PER_BLOCK * blocks)
 
     def _put_group(self, group: list[Put]) -> None:
         """Commit puts as one version. If one of them is refused, leave the others to their own turns."""

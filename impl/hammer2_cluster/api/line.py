@@ -24,8 +24,9 @@ class Put:
     may_join: bool
     """Whether another thread may read and commit it."""
     is_taken: bool = False
-    outcome: UnknownOutcomeError | bool = False
-    """True once another thread has committed it."""
+    is_done: bool = False
+    """Whether another thread has committed it, or has tried and left ``error``."""
+    error: UnknownOutcomeError | None = None
 
 
 class Line:
@@ -37,22 +38,21 @@ class Line:
         self._waiting: Final[deque[object]] = deque()
         self._owner: int | None = None
 
-    @property
-    def is_mine(self) -> bool:
-        """Whether the calling thread has the turn."""
+    def _is_mine(self) -> bool:
+        """Return whether the calling thread has the turn."""
         return self._owner == threading.get_ident()
 
     @contextmanager
     def turn(self, seconds: float, put: Put | None = None) -> Iterator[bool]:
         """Yield True in this thread's turn, or False if another thread has committed the put meanwhile."""
-        if self.is_mine:
+        if self._is_mine():
             raise StoreError("a callback cannot use its cluster")
         me = put or object()
         try:
             with self._changed:
                 self._waiting.append(me)
                 is_due = self._changed.wait_for(
-                    lambda: (put is not None and put.outcome) or self._waiting[0] is me,
+                    lambda: (put is not None and put.is_done) or self._waiting[0] is me,
                     min(seconds, threading.TIMEOUT_MAX),
                 )
                 if not is_due:
@@ -62,15 +62,14 @@ class Line:
                             f"unknown outcome, the change may still take effect: timed out after {seconds:g} s"
                         )
                     raise TimedOutError(f"timed out after {seconds:g} s while another thread used the cluster")
-                outcome = False if put is None else put.outcome
-                if isinstance(outcome, UnknownOutcomeError):
-                    raise outcome
-                if not outcome:
+                if put is not None and put.error is not None:
+                    raise put.error
+                if put is None or not put.is_done:
                     self._owner = threading.get_ident()
-            yield not outcome
+            yield self._is_mine()
         finally:
             with self._changed:
-                if self.is_mine:
+                if self._is_mine():
                     self._owner = None
                 if me in self._waiting:
                     self._waiting.remove(me)
@@ -85,17 +84,18 @@ class Line:
             for put in taken:
                 put.is_taken = True
         group: list[Put] = [first, *taken]
-        outcome: UnknownOutcomeError | bool = False
+        is_done, unknown = False, None
         try:
             yield group
-            outcome = True
+            is_done = True
         except (UnknownOutcomeError, KeyboardInterrupt) as error:
-            outcome = UnknownOutcomeError(str(error) or "unknown outcome, the commit was interrupted")
+            is_done, unknown = True, UnknownOutcomeError(str(error) or "unknown outcome, the commit was interrupted")
             raise
         finally:
             with self._changed:
                 for put in taken:
-                    put.is_taken, put.outcome = False, put in group and outcome
-                    if put.outcome and put in self._waiting:
+                    put.is_taken = False
+                    if is_done and put in group and put in self._waiting:
+                        put.is_done, put.error = True, unknown
                         self._waiting.remove(put)
                 self._changed.notify_all()

@@ -7,6 +7,7 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.media import Devices
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.replication.barrier import Barrier
 from hammer2_cluster.service import Service
@@ -130,3 +131,21 @@ def test_a_put_without_room_fails_no_other_of_its_group():
             f"{n}" for n in range(30) if not errors[n]
         }
         assert errors[0] is None
+
+
+@pytest.mark.parametrize("then", ["write", "close"])
+def test_a_long_resync_is_spread_over_many_writes(monkeypatch, then):
+    monkeypatch.setattr("hammer2_cluster.api.cluster.STEPS_PER_WRITE", 0)
+    devices = devices_with(3)
+    with h2.Cluster(Connection(Devices([*devices[:2], None]))) as cluster:
+        for n in range(30):
+            cluster.put(f"{n}", b"x")
+    with h2.Cluster(Connection(Devices(devices))) as cluster:
+        healthy = []
+        for n in range(30 if then == "write" else 1):
+            cluster.put("later", b"%d" % n)
+            assert cluster.get("later") == b"%d" % n
+            healthy.append(cluster.status().healthy)
+    assert not healthy[0]
+    assert healthy[-1] == (then == "write")
+    assert cluster.status().healthy

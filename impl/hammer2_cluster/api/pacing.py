@@ -1,0 +1,38 @@
+"""Spread the resync of lagging nodes over many writes, so that no single write waits for a long copy.
+
+Work is counted in steps, not seconds, which keeps runs reproducible.
+"""
+
+from typing import Final
+
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.runners.inline import Inline
+
+STEPS_PER_WRITE: Final = 200
+STEPS_PER_BLOCK: Final = 20
+"""More than copying a block takes, so that slaves keep up with large files."""
+STEPS_AT_CLOSE: Final = 20_000
+_SKIPS_PER_STEP: Final = 10
+"""A pass compares every entry of the directory, which is cheaper than a step."""
+
+
+class Pacer:
+    """The budget of the resync workers."""
+
+    def __init__(self) -> None:
+        """Start without debt."""
+        self._debt = 0.0
+        self.has_deferred_work = False
+
+    def catch_up(self, engine: Engine[Inline], steps: int) -> None:
+        """Run the workers until they are done, or have used so many steps. An overrun is charged to later calls."""
+
+        def skipped() -> int:
+            return sum(worker.progress.skipped for worker in engine.watchers)
+
+        left, self.has_deferred_work = steps - self._debt, True
+        rounds, before = engine.runner.rounds(), skipped()
+        while left > 0 and self.has_deferred_work:
+            self.has_deferred_work = next(rounds, True) is None
+            left, before = left - 1 - max(0, skipped() - before) / _SKIPS_PER_STEP, skipped()
+        self._debt = max(0, -left)
