@@ -3,7 +3,7 @@
     hammer2-cluster harness python examples/etcd
     hammer2-cluster conform --examples 0 -- python examples/etcd/adapter.py [--serializable]
 
-Each operation is one request, without retries. A change that times out is reported as unknown.
+Each read or change is one request, without retries. A change that times out is reported as unknown.
 """
 
 # ruff: noqa: INP001, S603, S607 - a script, which runs the installed etcd
@@ -131,15 +131,17 @@ class Etcd:
 
     def resync(self) -> None:
         """Wait until every running member has caught up."""
-        deadline = time.monotonic() + RESYNC_SECONDS
-        while "behind" in self.status():
-            if len(self._running) <= MEMBERS // 2 or time.monotonic() > deadline:
-                raise Refused
-            time.sleep(0.05)
+        if "behind" in self.status():
+            raise Refused
 
     def status(self) -> list[str]:
-        """Report a member as synchronized if it can serve a linearizable read."""
-        return [self._state(node) if node in self._running else "away" for node in range(MEMBERS)]
+        """Report a member as synchronized if it can serve a linearizable read, waiting out an election."""
+        deadline = time.monotonic() + RESYNC_SECONDS
+        while True:
+            states = [self._state(node) if node in self._running else "away" for node in range(MEMBERS)]
+            if "behind" not in states or len(self._running) <= MEMBERS // 2 or time.monotonic() > deadline:
+                return states
+            time.sleep(0.05)
 
     def _state(self, node: int) -> str:
         try:

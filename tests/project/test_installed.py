@@ -29,6 +29,7 @@ PORTABLE = {
     "replay divergences": 1,
     "harness c": 0,
     "image info vectors.jsonl": 2,
+    "node keys k": 0,
     "store init s --size 1M": 0,
     "store put s vectors.jsonl": 0,
     "claims C36": 3,

@@ -50,19 +50,9 @@ class ClusterReport:
             return "no put was acknowledged, so safety was not tested"
         if self.scenarios and not self.faults_applied:
             return "every fault was skipped; implement fail or crash"
-        if run := self.concurrent:
-            if run.error or run.incomplete or run.verdict.limit:
-                return f"concurrent test: {run.error or run.incomplete or run.verdict.limit}"
-            if not run.acknowledged:
-                return "concurrent test: no change was acknowledged, so safety was not tested"
-            if not run.faults_applied:
-                return "concurrent test: every fault was skipped; implement crash, partition or pause"
+        if self.concurrent and self.concurrent.inconclusive:
+            return f"concurrent test: {self.concurrent.inconclusive}"
         return ""
-
-    @property
-    def failed(self) -> bool:
-        """Whether a verdict is a failure, or the cluster reported an error in the concurrent test."""
-        return FAILED in self.verdicts(complete=False).values() or bool(self.concurrent and self.concurrent.error)
 
     def verdicts(self, *, complete: bool) -> dict[str, str]:
         """Return both verdicts. Only a complete run can pass."""

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.faults import Phase, schedule
+from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.messages import Get, NemesisStep, Put, Remove, ScenarioQuestion, Step, StepResult
 from hammer2_oracle.history import History, Verdict, check_history
 
@@ -52,6 +53,24 @@ class ConcurrentResult:
     def acknowledged(self) -> int:
         """The number of acknowledged changes."""
         return sum(it.mutates and it.certain for it in self.history.operations)
+
+    @property
+    def inconclusive(self) -> str:
+        """The reason why the absence of violations proves nothing, or the empty string."""
+        if reason := self.error or self.incomplete or self.verdict.limit:
+            return reason
+        if not self.acknowledged:
+            return "no change was acknowledged, so safety was not tested"
+        return "" if self.faults_applied else "every fault was skipped; implement crash, partition or pause"
+
+    @property
+    def standing(self) -> CaseResult:
+        """The result of the whole test as one test case."""
+        if self.verdict.linearizable is False or self.outages:
+            return CaseResult.DIFFERS
+        if self.error:
+            return CaseResult.FAILED
+        return CaseResult.SKIPPED if self.inconclusive else CaseResult.AGREES
 
 
 class _Aborted(Exception):
@@ -121,7 +140,7 @@ class _Driver:
         """Raise _Aborted unless a step was performed."""
         if isinstance(reply, Skipped):
             self._result.skipped.append(reply.reason)
-            self._result.incomplete = f"the concurrent test needs a step that was skipped: {reply.reason}"
+            self._result.incomplete = f"a required step was skipped: {reply.reason}"
         elif not isinstance(reply, StepResult):
             self._result.error = reply.reason if isinstance(reply, Failed) else str(reply)
         if not isinstance(reply, StepResult):

@@ -79,8 +79,7 @@ def page(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence[Pa
     return ENVIRONMENT.get_template("page.html").render(
         report=report,
         campaigns=[
-            (campaign_title(name), in_counts(counts) or "no test cases")
-            for name, counts in report.tally.campaigns.items()
+            (campaign_title(name), in_counts(counts)) for name, counts in report.tally.campaigns.items() if counts
         ],
         pictures=[picture(it, path) for it, path in zip(divergences, paths, strict=True)],
     )

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from hammer2_cluster.core.program import from_here, pasted
-from hammer2_oracle.conform.cluster_report import ClusterReport
+from hammer2_oracle.conform.cluster_report import FAILED, ClusterReport
 from hammer2_oracle.conform.divergence import (
     AnyDivergence,
     Divergence,
@@ -32,6 +32,7 @@ from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.operations.picture import draw as draw_world
 from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.words import counted
 from hammer2_spec.notation import arguments, draw, format_flags, format_nmasters
 from hammer2_spec.semantics import Semantics, describe
 
@@ -80,10 +81,9 @@ class Report:
     @property
     def status(self) -> Status:
         """The exit status."""
-        if self.tally.bad or (self.cluster and self.cluster.failed):
+        if self.tally.bad or FAILED in self.verdicts.values():
             return Status.DIFFER
-        tested = self.tally.counts[CaseResult.AGREES] or (self.cluster and self.cluster.concurrent)
-        return Status.UNDECIDED if self.stopped or not tested else Status.AGREE
+        return Status.UNDECIDED if self.stopped or not self.tally.counts[CaseResult.AGREES] else Status.AGREE
 
     @property
     def matches(self) -> bool | None:
@@ -106,21 +106,18 @@ class Report:
         if self.tally.not_asked:
             parts.append(f"{self.tally.not_asked:,} not run, because the original asserts on them")
         others = any(name.startswith(("operations", "scenarios")) for name in self.tally.campaigns)
-        noun = "test cases" if others or self.cluster else "decisions"
-        cases = f"{counts.total():,} {noun}: {', '.join(parts) or 'nothing was run'}"
+        noun = "test case" if others else "decision"
+        cases = f"{counted(counts.total(), noun)}: {', '.join(parts) or 'nothing was run'}"
         if self.cluster is None:
             return cases
         verdicts = ", ".join(f"{name} {verdict}" for name, verdict in self.verdicts.items())
-        return f"{cases}; {verdicts}" if counts else verdicts
+        return f"{cases}; {verdicts}" if self.cluster.scenarios else verdicts
 
     @property
     def verdicts(self) -> dict[str, str]:
         """The verdicts on the safety and the availability of a cluster."""
-        return (
-            self.cluster.verdicts(complete=not self.stopped and not self.tally.counts[CaseResult.MISBEHAVED])
-            if self.cluster
-            else {}
-        )
+        errors = self.tally.counts[CaseResult.MISBEHAVED] + self.tally.counts[CaseResult.FAILED]
+        return self.cluster.verdicts(complete=not (self.stopped or errors)) if self.cluster else {}
 
 
 def campaign_title(name: str) -> str:

@@ -118,11 +118,12 @@ def _ask(examination: Examination, report: Report, plan: Plan, tell: Callable[[R
         if not plan.concurrent_only:
             _ask_scenarios(examination, report, report.cluster, plan, tell)
         if plan.fault_rounds and _is_concurrent(report.introduction):
-            report.tally.begin("concurrent test")
+            report.tally.begin("scenarios: the concurrent test")
             result = report.cluster.concurrent = ConcurrentResult()
             workload = Workload(plan.clients, plan.fault_rounds, plan.recovery_window, plan.seed)
             run_concurrent(examination, workload, result, lambda: tell(report))
-        if not report.tally.bad:
+            report.tally.count(result.standing)
+        if not report.tally.bad or (report.cluster.concurrent and report.cluster.concurrent.error):
             report.stopped = report.cluster.inconclusive
     tell(report)
 

@@ -162,7 +162,7 @@ def explain(lines: Lines, line: bytes, kind: RecordKind | None, error: Exception
 
 
 def _in_words(text: str) -> str:
-    if text.startswith("Invalid enum value"):
+    if text.startswith(("Invalid enum value", "Invalid value")):
         return "expected one of the values that the format lists"
     for word, words in TYPE_WORDS.items():
         text = text.replace(word, words)

@@ -440,7 +440,7 @@ def test_a_person_sees_the_slots_and_the_rules_and_can_do_it_again() -> None:
     assert f"    $ {program()} resolve --semantics seed " in text
     *_, sentence, last = text.splitlines()
     assert " differed" in sentence
-    assert last.startswith(f"Reproduce with: {program()} conform --slots 1 --lives 5 --timeout 30 -- ")
+    assert last.startswith(f"Reproduce with: {program()} conform --slots 1 --examples 5 --timeout 30 -- ")
     again = subprocess.run([PROGRAM, *shlex.split(last)[3:]], capture_output=True, text=True, check=False)
     assert again.returncode == Status.DIFFER
     assert again.stdout == text

@@ -52,8 +52,8 @@ def test_a_right_implementation_passes_all_test_cases(tmp_path: Path) -> None:
     assert (suite.get("failures"), suite.get("errors"), suite.get("skipped")) == ("0", "0", "0")
     names = [case.get("name") for case in suite.findall("testcase")]
     assert names == [
-        "introduction", "smoke", "all clusters of at most 1 member", "numbers at their edges",
-        "members of like worth", "5 random lives", "told to stop",
+        "handshake", "smoke", "all clusters of at most 1 member", "boundary values",
+        "ties between members", "5 random call sequences", "shutdown",
     ]  # fmt: skip
     said = [case.findtext("system-out", "") for case in suite.findall("testcase")]
     assert (

@@ -329,7 +329,7 @@ def test_a_trace_is_the_same_as_it_was_when_it_comes_back_from_the_open_format(n
 
 
 def test_an_open_trace_has_no_form_in_the_open_format() -> None:
-    with pytest.raises(ValueError, match="event 0 of mine is open"):
+    with pytest.raises(ValueError, match="event 0 of mine is unspecified"):
         itf.export(ProtocolTrace("mine", SMALL, [Event()]))
 
 

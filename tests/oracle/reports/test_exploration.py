@@ -119,7 +119,7 @@ def test_what_two_sentences_break_by_the_same_steps_is_drawn_once_and_says_what_
     title = f"violated after 4 steps: {MEDIA}; {READ}"
     assert printed.stdout.count("│ at first") == printed.stdout.count(title) == 1
     assert "expected: An acknowledged write survives as long as a majority" in printed.stdout
-    assert "expected: Whatever a quorum would answer now has everything known" in printed.stdout
+    assert "expected: Any answer that a quorum could give now contains every known write" in printed.stdout
 
 
 def test_different_ways_are_drawn_by_themselves() -> None:
