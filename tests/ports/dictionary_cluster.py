@@ -42,14 +42,14 @@ class Cluster:
     def remove(self, name, client=0):
         self.put(name, None, client)
 
-    def get(self, name, client=0):  # noqa: ARG002
+    def get(self, name, client=0):  # noqa: ARG002 - passed by keyword
         self._require_majority()
         content = self.files.get(name)
         if self.delayed:
             self.files.update([self.delayed.pop()])
         return content
 
-    def crash(self, node, at="now"):  # noqa: ARG002
+    def crash(self, node, at="now"):  # noqa: ARG002 - passed by keyword
         if BEHAVIOUR == "skips-faults":
             raise NotImplementedError("a dictionary has no nodes")
         self.down.add(node)

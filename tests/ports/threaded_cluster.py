@@ -1,8 +1,8 @@
 """Our own cluster on real threads and memory devices, for the concurrent test.
 
-    threaded_cluster.py [MECHANISM]
+    threaded_cluster.py [quorum-of-one]
 
-MECHANISM is a protocol mechanism to disable; use python -O with it.
+quorum-of-one lets a single master stand for a majority; use python -O with it.
 The clients coordinate the nodes, so a partition is applied to the links between them and each node that it separates
 from the majority.
 """
@@ -26,6 +26,7 @@ from hammer2_cluster.local import Store
 from hammer2_cluster.operations import locking
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.service import Service
+from hammer2_spec.protocol import state
 from hammer2_spec.vocabulary import PfsType
 
 CLIENTS = 8
@@ -66,10 +67,6 @@ class Cluster:
         self.links = [Link() for _ in nodes]
         Store.make(self.links, [PfsType.MASTER] * len(nodes), lambda: uuid4().bytes)
         self.service = Service(self.links, clients=CLIENTS, grace=GRACE_TICKS)
-        control = self.service.control
-        control.setup = control.setup._replace(**dict.fromkeys(sys.argv[1:], False))
-        if not control.setup.fixed_majority:  # lookups count a quorum of their own
-            locking.nmasters_of = lambda *_: 1
 
     def _change(self, client, change):
         try:
@@ -126,6 +123,9 @@ class Cluster:
         self.links[node].running.set()
 
 
+if sys.argv[1:] == ["quorum-of-one"]:  # replacing the code also reaches the modules that imported these functions
+    state.majority.__code__ = (lambda _setup: 1).__code__
+    locking.nmasters_of.__code__ = (lambda _on, _cluster: 1).__code__
 conform.serve(
     "hammer2-cluster on threads", "1", "repaired", begin=Cluster, capabilities=["concurrent", "partition", "pause"]
 )

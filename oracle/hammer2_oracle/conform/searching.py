@@ -54,7 +54,9 @@ class Notes(Generic[J]):
         return judgement
 
 
-def smallest_bad(strategy: st.SearchStrategy[T], ask: Callable[[T], None], examples: int, seed_number: int) -> Any:  # noqa: ANN401
+def smallest_bad(
+    strategy: st.SearchStrategy[T], ask: Callable[[T], None], examples: int, seed_number: int,
+) -> Any:  # noqa: ANN401 - any kind of case
     """Run random examples through ``ask``, which raises Found, and return the smallest failure or None.
 
     Raise GivenUp if the implementation is abandoned before any failure.

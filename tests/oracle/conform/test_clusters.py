@@ -142,12 +142,12 @@ def assert_stale_read(report, verdicts):
 
 
 @pytest.mark.slow
-def test_our_cluster_fails_without_a_fixed_majority():
+def test_our_cluster_fails_with_a_quorum_of_one():
     # -O disables the contracts, which would otherwise stop the first commit on a minority.
-    command = [sys.executable, "-O", THREADED, "fixed_majority"]
+    command = [sys.executable, "-O", THREADED, "quorum-of-one"]
     options = "--concurrent-only --fault-rounds 2 --recovery-window 60 --timeout 60 --seed"
-    # The stale read depends on timing. About nine runs in ten show it.
-    runs = (conform(f"{options} {seed}", command) for seed in range(8))
+    # The stale read depends on timing, so allow a few runs.
+    runs = (conform(f"{options} {seed}", command) for seed in range(4))
     assert_stale_read(*next(it for it in runs if it[1][0] == "failed"))
 
 
