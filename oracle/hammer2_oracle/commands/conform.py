@@ -197,7 +197,9 @@ def conform(  # noqa: PLR0913 - one for each option
             return conform_votes.run(examination, plan, options, outputs, as_json)
         reject_options(SEED_DECISION, *OF_VOTES, *["profile"] * (profile == "one-node"))
         try:
-            given = None if semantics in ("claimed", "auto") else parse("seed" if semantics == "upstream" else semantics)
+            given = (
+                None if semantics in ("claimed", "auto") else parse("seed" if semantics == "upstream" else semantics)
+            )
         except ValueError as error:
             raise click.BadParameter(str(error), param_hint="--semantics") from None
         return conform_run.run(command, plan._replace(semantics=given), outputs, as_json, examination)

@@ -55,7 +55,10 @@ class Notes(Generic[J]):
 
 
 def smallest_bad(
-    strategy: st.SearchStrategy[T], ask: Callable[[T], None], examples: int, seed_number: int,
+    strategy: st.SearchStrategy[T],
+    ask: Callable[[T], None],
+    examples: int,
+    seed_number: int,
 ) -> Any:  # noqa: ANN401 - any kind of case
     """Run random examples through ``ask``, which raises Found, and return the smallest failure or None.
 
