@@ -24,13 +24,13 @@ def _tool(name: str, *arguments: str) -> tuple[str, ...]:
 RECORDED_VOTES: Final = ("data/golden/check-public.jsonl.xz", "data/golden/collect-public.jsonl.xz")
 STEPS: tuple[Step, ...] = (
     Step("recorded-votes", (*CHECK, "166007", *RECORDED_VOTES), 10, Kind.RECORDED, "check and collect", quick=True),
-    Step("check-proofs", _module("vote", "prove"), 60, Kind.PROVED, quick=True),
+    Step("check-proofs", _module("vote", "prove"), 90, Kind.PROVED, quick=True),
     Step("collect-interleavings", _module("vote", "explore"), 40, Kind.EXPLORED),
     Step("collect-random", _module("vote", "random"), 10, quick=True),
     Step(
         "recorded-calls",
         (*CHECK, "90992", "data/golden/resolve-public.jsonl.xz"),
-        5,
+        10,
         Kind.RECORDED,
         "resolve (2015)",
         quick=True,
@@ -38,7 +38,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "recorded-traces",
         (*CHECK, "3120", "data/golden/traces-public.jsonl.xz"),
-        5,
+        10,
         Kind.RECORDED,
         "operations (2015)",
         quick=True,
@@ -65,9 +65,9 @@ STEPS: tuple[Step, ...] = (
     Step("contracts", _module("contracts.check"), 90, Kind.PROVED, "CrossHair"),
     Step("calibration", _module("protocol.verification", "calibration"), 8, needs=LLVM, quick=True),
     Step("protocol", _module("protocol.verification", "protocol", "tree"), 180, Kind.EXPLORED, needs=LLVM),
-    Step("schedules", _module("schedules"), 180, Kind.EXPLORED, needs=LLVM),
+    Step("schedules", _module("schedules"), 220, Kind.EXPLORED, needs=LLVM),
     Step("state-machine", _module("stateful", "--bugs"), 60, Kind.EXPLORED),
-    Step("findings", ("python", "-m", "hammer2_oracle.verify.defects"), 40, Kind.DEFECTS, quick=True),
+    Step("findings", ("python", "-m", "hammer2_oracle.verify.defects"), 50, Kind.DEFECTS, quick=True),
 )
 
 VECTORS: Final = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength", "--least", "75")

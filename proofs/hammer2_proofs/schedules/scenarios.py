@@ -43,6 +43,9 @@ STANDARD: Final = (
     Scenario("a-file-is-removed", (("create", "remove"),), 1, ("write-error",), watched=True, delays=0),
     Scenario("a-snapshot-is-copied", (("snapshot",),), 1, ("write-error", "cancel"), watched=True, delays=0),
     Scenario("a-snapshot-is-deleted", (("snapshot", "delete snapshot"),), 1, ("write-error",), watched=True, delays=0),
+    Scenario(
+        "a-resync-saves-checkpoints", (("create",),), 1, ("write-error",), watched=True, delays=0, checkpoints=True
+    ),
     Scenario("two-writers-and-resync", (W, W), faults=1, watched=True, delays=0),
 )
 """Part of ``verify``."""

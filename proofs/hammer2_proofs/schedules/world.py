@@ -18,7 +18,7 @@ from hammer2_cluster.operations import life_cycle
 from hammer2_cluster.operations.lookups import lookup_done
 from hammer2_cluster.replication.engine import Served
 from hammer2_cluster.replication.failures import Cause, Failures
-from hammer2_cluster.replication.resync import Resync
+from hammer2_cluster.replication.resync import CHECKPOINT_EVERY, Resync
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
 from hammer2_cluster.replication.sessions import LOST, RECOVERIES, Session, Unwritten
 from hammer2_cluster.runners.front_end import FrontEnd
@@ -169,6 +169,8 @@ class Scenario:
     slaves: int = 0
     restarts: bool = False
     """In every state, cut the power of all nodes and restart the real code on each majority."""
+    checkpoints: bool = False
+    """A resync saves a checkpoint after every block."""
 
     @property
     def bounds(self) -> str:
@@ -185,6 +187,7 @@ class Scenario:
         more += ["a fault at every device call"] if self.every_call else []
         more += [f"slaves: {self.slaves}"] if self.slaves else []
         more += ["a power loss and restart in every state"] if self.restarts else []
+        more += ["a checkpoint after every block"] if self.checkpoints else []
         more += ["pauses between operations"] if self.pausing else []
         more += ["retries"] if self.again else []
         more += [] if self.told_apart is None else [f"distinguished writes: {self.told_apart}"]
@@ -288,7 +291,10 @@ class World:
         me = f"sync{n}"
         on = self.sim.client(me, self.chains)
         pmp = self.clients[0].filesystem.pmp
-        resync = Resync(on, n, pmp, self.chains, self.control, self.failures, RECOVERIES * GRACE)
+        every = 1 if self.scenario.checkpoints else CHECKPOINT_EVERY
+        resync = Resync(
+            on, n, pmp, self.chains, self.control, self.failures, RECOVERIES * GRACE, checkpoint_every=every
+        )
         watcher = Watcher(resync, lambda: n in self.struck or not self.scenario.struck_only)
         self.sim.serve(me, watcher.run())
         return watcher

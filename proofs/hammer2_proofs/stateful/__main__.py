@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import click
 
 from hammer2_proofs.stateful.injected_bugs import BUGS, FOUND_BY, first_failure
-from hammer2_proofs.stateful.programs import SMALL, Program, drawn, exhaustive
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, drawn, exhaustive
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import Status
@@ -43,7 +43,7 @@ def main(depth: int, runs: int, bugs: bool, seed: int) -> None:
     """Exit with status 1 if a program fails or a bug is missed."""
     short = [*exhaustive(depth)]
     try:
-        if not _all_pass([*short, *map(drawn, range(seed, seed + runs))]) or (
+        if not _all_pass([*short, RESYNC_WITHOUT_SPACE, *map(drawn, range(seed, seed + runs))]) or (
             bugs and not _finds_all_bugs(range(seed, seed + 2000))
         ):
             sys.exit(Status.DIFFER)

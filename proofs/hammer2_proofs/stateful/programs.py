@@ -93,6 +93,21 @@ class Program(NamedTuple):
         return best if best == self else best.shrunk()
 
 
+RESYNC_WITHOUT_SPACE: Final = Program(
+    (3, 0, 0),
+    (
+        ("change", ("snapshot", "aa")),
+        ("fail", (2, "gone")),
+        ("change", ("delete_snapshot", "aa")),
+        ("change", ("put", "bb")),
+        ("heal", ()),
+        ("glitch", (2, "full", 6)),
+        ("resync", ()),
+    ),
+)
+"""A resync must first free a deleted snapshot. Random programs seldom get there."""
+
+
 def exhaustive(depth: int) -> Iterator[Program]:
     """Yield every sequence of up to ``depth`` steps from SMALL, on three masters."""
     for length in range(1, depth + 1):

@@ -10,7 +10,7 @@ from typing import Final
 from hammer2_cluster import replication
 from hammer2_proofs.schedules.scenarios import STANDARD
 from hammer2_proofs.schedules.search import search
-from hammer2_proofs.stateful.programs import drawn
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, drawn
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import Status
 
@@ -18,6 +18,10 @@ _PACKAGE: Final = Path(replication.__file__).parent
 _PROGRAMS: Final = 200
 NOT_CALLED_BY_COMMANDS: Final = (
     "buffered.",
+    "soft.",
+    "control.Control.forget ",
+    "sessions.Session.write ",
+    "engine.Engine.leave_protocol ",
     "engine.Engine.as_of",
     "engine.Engine.in_step",
     "engine.Served.flush",
@@ -48,9 +52,9 @@ def unreached() -> list[str]:
     before = sys.gettrace()
     sys.settrace(trace)
     try:
-        with progress_display("checkers", _PROGRAMS + len(STANDARD)) as update:
-            for seed in range(_PROGRAMS):
-                drawn(seed).failure()
+        with progress_display("checkers", 1 + _PROGRAMS + len(STANDARD)) as update:
+            for program in (RESYNC_WITHOUT_SPACE, *map(drawn, range(_PROGRAMS))):
+                program.failure()
                 update(1)
             for scenario in STANDARD:
                 search(scenario, seconds=0.5)

@@ -121,7 +121,8 @@ class System:
         self._masters, self._nodes, self._majority = masters, range(masters + slaves), masters // 2 + 1
         self._chance: Final = Random(seed)  # noqa: S311 - reproducible, not secret
         self._backups: Final = dict(enumerate(_images(masters, slaves, crowded)))
-        self._rack: Final = Rack(tuple(self._backups.values()), None if seed % 2 else Random(seed))  # noqa: S311
+        queue_chance = None if seed % 2 else Random(seed)  # noqa: S311 - reproducible, not secret
+        self._rack: Final = Rack(tuple(self._backups.values()), queue_chance)
         self._model: Final = Model(_first_contents(crowded))
         self._connection: Final = Connection(self._rack, clients=1 + len(CLIENTS))
         self._connection.patience = Patience(again=False, ticks=10_000)
