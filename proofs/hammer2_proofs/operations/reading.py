@@ -216,6 +216,14 @@ class Reader(Judge):
             ),
         )
 
+    def _changed_meanwhile(self, parent: Cluster, before: Before, beg: int, end: int) -> Before | None:
+        """Return an updated record if another client removed a first element while the search waited for a lock."""
+        there = dict(before.there)
+        for i in there if self.noted("waits") else ():
+            first = self.first_of(self.model.nodes[i], parent.array[i].chain or deref(before.members[i]), beg, end)
+            there[i] = None if first is None else lookups.element(first)
+        return None if there == before.there else before._replace(there=there)
+
     def _judge_who_left(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
         """Check that exactly the outvoted members left the parent, and that the others are in the result."""
         if parent.error:
@@ -260,6 +268,8 @@ class Reader(Judge):
         if found is not None:
             locked = not flags & Lookup.NOLOCK
             self.demand(rules.is_locked(found) == locked, "A result is locked unless NOLOCK is given")
+        if changed := self._changed_meanwhile(parent, before, beg, end):
+            agreed, before = self.first_of_quorum(parent, beg, end), changed
         if not (parent_flags | parent.flags) & CLUSTER_RDOK:
             agreed = False, None  # an unreadable parent gives no answer
         self._judge_found(parent, found, self._unless_unread(agreed, parent, before, beg, end), before)
@@ -341,8 +351,7 @@ class Reader(Judge):
             agreed, before = (True, None), before._replace(there={})  # embedded data is the only element
         decides = self.who_decides(parent)
         held = [cluster.array[n.number].chain is not None for n, c in self.deciding(parent) if self.speaks(parent, c)]
-        if sum(held) < self.needed(decides):
-            agreed = False, None
+        is_held = sum(held) >= self.needed(decides)
         parent_flags, refs = parent.flags, cluster.refs
         found, after = self.perform(lookups.next, parent, cluster, key_next, beg & KEY_MAX, end, flags)
         self.flags_are_kept(parent_flags, parent, locked=True)
@@ -352,7 +361,9 @@ class Reader(Judge):
         self.demand(found is not None or cluster.refs == refs - 1, "A scan that ends gives its cluster back")
         self.is_gone(cluster, last=found is None and refs == 1)
         self.demand(found or refs == 1 or rules.is_not_locked(cluster), "A scan that ends leaves nothing locked")
-        agreed = self._unless_unread(agreed, parent, before, beg, end)
+        if changed := self._changed_meanwhile(parent, before, beg, end):
+            agreed, before = self.first_of_quorum(parent, beg, end), changed
+        agreed = self._unless_unread(agreed if is_held else (False, None), parent, before, beg, end)
         self._judge_found(parent, found, agreed, before, refs)
         self.judge_usable(parent)
         self._judge_key_next(parent, found, after)
@@ -471,6 +482,8 @@ class Reader(Judge):
             self.demand(cluster.array[iocb.lbase].chain is chain, "The control block says which member it was")
             self.demand(iocb.error == 0, "Delivered data has no error")
             written = cluster.focus is None or None in (cluster.focus.data, chain.data)
+            # A soft master that was unreadable during an unflushed write can become the focus again without it.
+            written = written or bool(chain.flags & ~deref(cluster.focus).flags & ChainFlag.MODIFIED)
             written = written or deref(chain.data)[EDITED] == deref(deref(cluster.focus).data)[EDITED]
             self.demand(written, "Delivered data includes the last write")
         if ready:
