@@ -10,8 +10,8 @@ from hammer2_proofs.stateful.machine import ClusterMachine
 PARTS, RUNS, LENGTH = {"fuzz": (1, 200, 200), "nightly": (50, 200, 200)}.get(
     settings.get_current_profile_name(), (2, 50, 30)
 )
-RARE = {"BeginAgain", "FreeSpace", "NoSpace", "NoSpaceForCopy", "Read", "SyncRefused"}
-"""Protocol actions that random runs seldom take. The schedule explorer must take all of them."""
+RARE = {"Begin", "FreeSpace", "NoSpace", "NoSpaceForCopy", "Read", "SyncRefused"}
+"""Protocol actions that random runs seldom or never take. The schedule explorer must take all of them."""
 FAULTS = {"FlushFail", "SyncInterrupt", "WriteFail"}
 """Actions that need a fault at one moment, which a few short runs may miss."""
 
