@@ -16,7 +16,7 @@ from hammer2_oracle.conform.messages import Crash, Fail, Put, Remove, Replace, S
 from hammer2_oracle.terminal.words import counted
 
 Reply: TypeAlias = StepResult | Skipped | Failed | ProtocolError
-RETRY_SECONDS: Final = 0.05
+RETRY_SECONDS: Final = 0.002
 """The delay before the first retry of a step. It doubles up to one second."""
 
 
