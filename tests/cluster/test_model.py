@@ -1,7 +1,4 @@
-"""The adversary's bad answers are what the contract of the chain layer permits: no less, or it would be too tame.
-
-Each is given on a day that is good otherwise. And each rule for callers is seen to be broken once.
-"""
+"""The model injects every fault that the chain layer's contract permits, and detects each broken rule for callers."""
 
 import ast
 import inspect
@@ -18,7 +15,7 @@ from hammer2_spec.vocabulary import INODE_BYTES, BrefType, ChainFlag, Error, Mod
 
 
 class Otherwise:
-    """A chooser that gives one question's bad answer, and else the good day's."""
+    """A chooser that injects one fault and no other."""
 
     def __init__(self, question: str, answer: str) -> None:
         self.bad = question, answer
@@ -219,7 +216,7 @@ MEANS: dict[tuple[str, str], Callable[[Node], bool]] = {
     ("getblk", "data, later"): the_buffer_comes_later,
     ("getblk", "read error, later"): the_error_comes_later,
 }
-"""What each answer that is not the good day's comes to."""
+"""The effect of each fault."""
 
 
 @pytest.mark.parametrize("bad", MEANS, ids=": ".join)

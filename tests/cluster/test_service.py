@@ -1,4 +1,4 @@
-"""A store in service: real threads on files, while whatever can fail does."""
+"""A service on real threads, with injected failures."""
 
 import threading
 import time
@@ -182,7 +182,7 @@ def test_a_node_that_hangs_in_the_middle_of_a_write_costs_only_itself() -> None:
 
 
 @pytest.mark.claims("C82", "C93")
-def test_a_full_node_waits_for_space_and_is_brought_into_step_when_there_is_some() -> None:
+def test_a_full_node_waits_for_space_and_is_brought_into_sync_when_there_is_some() -> None:
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
         device = service.devices[2]
@@ -202,7 +202,7 @@ def test_a_full_node_waits_for_space_and_is_brought_into_step_when_there_is_some
 
 
 @pytest.mark.claims("C90")
-def test_a_node_that_was_given_up_is_tried_again_though_nobody_does_anything() -> None:
+def test_a_node_that_was_evicted_is_tried_again_though_nobody_does_anything() -> None:
     service = Service(new_devices(), grace=GRACE)
     put(service, b"c", BIG)
     device = service.devices[1]
@@ -219,7 +219,7 @@ def test_a_node_that_was_given_up_is_tried_again_though_nobody_does_anything() -
     service.close()
 
 
-def test_a_single_node_that_failed_once_is_in_step_when_it_is_written_again() -> None:
+def test_a_single_node_that_failed_once_is_in_sync_when_it_is_written_again() -> None:
     with serving(new_devices(1)) as service:
         put(service, b"c", BIG)
         device = service.devices[0]
@@ -232,7 +232,7 @@ def test_a_single_node_that_failed_once_is_in_step_when_it_is_written_again() ->
         assert service.wait_for_nodes(20) == []
 
 
-def test_what_a_session_has_found_in_step_is_read_as_of_one_node_though_nobody_has_written() -> None:
+def test_what_a_session_has_found_in_sync_is_read_as_of_one_node_though_nobody_has_written() -> None:
     devices = new_devices()
     with serving(devices) as service:
         put(service, b"c", BIG)
@@ -271,7 +271,7 @@ def test_a_large_flush_takes_its_time_and_costs_nobody_anything() -> None:
     service.close()
 
 
-def test_nodes_that_are_in_step_have_the_last_version_on_their_media() -> None:
+def test_nodes_that_are_in_sync_have_the_last_version_on_their_media() -> None:
     devices = new_devices()
     with serving(devices) as service:
         slow = service.devices[2]
@@ -283,7 +283,7 @@ def test_nodes_that_are_in_step_have_the_last_version_on_their_media() -> None:
 
 
 def test_a_medium_that_nobody_has_made_for_the_store_does_not_vote_and_is_not_filled() -> None:
-    """Somebody has to say that it is to be: `store replace`."""
+    """A replacement has to be requested with `store replace`."""
     devices = new_devices()
     blank = devices[1] = MemoryDevice(1 << 21)
     with serving(devices) as service:
@@ -380,7 +380,7 @@ def test_clients_that_write_all_the_time_take_turns_and_none_of_them_fails() -> 
             assert get(service, b"%d" % n) == b"%d" % (count - 1), "nobody has ended before"
 
 
-def test_a_node_that_takes_too_long_with_the_last_step_of_the_opening_takes_no_part_until_it_is_mounted_anew(
+def test_a_node_that_takes_too_long_with_the_last_step_of_the_opening_takes_no_part_until_it_is_remounted(
     monkeypatch,
 ) -> None:
     monkeypatch.setattr("hammer2_cluster.device.queued.CACHE_BYTES", 0)  # so that every read can be slow
@@ -468,7 +468,7 @@ def test_a_service_that_is_closed_writes_nothing_more() -> None:
 
 
 @pytest.mark.slow
-def test_a_pass_that_is_given_up_while_its_source_begins_it_pins_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pass_that_is_evicted_while_its_source_begins_it_pins_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(new_devices(), grace=5) as service:
         put(service, b"c", BIG)
         assert service.wait_for_nodes(20) == []

@@ -1,4 +1,4 @@
-"""A filesystem on a single node runs straight through: no task, no queue (C08)."""
+"""A single-node filesystem uses no task and no queue (C08)."""
 
 import threading
 

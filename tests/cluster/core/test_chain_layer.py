@@ -1,7 +1,4 @@
-"""The contract of ChainLayer, kept alike by its three implementers: recorded, model and stored.
-
-What the recorded one answers from is written down while the model is asked the same.
-"""
+"""The ChainLayer contract, for all three implementations. The recorded one replays calls recorded from the model."""
 
 import inspect
 from collections.abc import Callable, Sequence
@@ -71,7 +68,7 @@ class World:
 
 
 class GoodDay:
-    """Whatever is left open goes well."""
+    """A chooser that injects no faults."""
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
         del question
@@ -85,7 +82,7 @@ def modelled(indirect: bool) -> World:
 
 
 class RecordedAsItHappens:
-    """The recorded layer: before each call the model is asked the same, and what it did is written down for it."""
+    """A recorded layer whose records come from asking the model just before each call."""
 
     def __init__(self, model: Model) -> None:
         self._model = model
@@ -116,7 +113,7 @@ class RecordedAsItHappens:
         return waiting if inspect.iscoroutinefunction(answer) else plain
 
     def _before(self, args: Sequence[object]) -> list[object]:
-        """The model's own objects, with what the caller wrote into data."""
+        """Return the model's objects, updated with the data that the caller wrote."""
         for theirs, ours in zip(self._model.chains, self._world.chains, strict=True):
             if theirs.data is not None and ours.data is not None:
                 theirs.data[:] = ours.data
@@ -140,7 +137,7 @@ class RecordedAsItHappens:
                 return thing
 
     def _written(self) -> AnyCall:
-        """The last call as a record that was written and read."""
+        """Return the last call as a record, after writing and reading it."""
         calls = self._recording._calls  # noqa: SLF001 - what was written down last
         return cast(AnyCall, msgspec.json.decode(msgspec.json.encode(calls.pop()), type=AnyCall))
 
@@ -151,7 +148,7 @@ def recorded(indirect: bool) -> World:
 
 
 def stored(others: int) -> World:
-    """others: how many elements stand beside those of KEYS, far above, so that there are indirect blocks."""
+    """Return a stored layer. others: further elements at high keys, which force indirect blocks."""
     store = make(memory(1), radixes=[10])
     layer, root = store.chains, deref(deref(store.volumes[0]).super_root)
     world = World(layer, root)

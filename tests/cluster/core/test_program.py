@@ -1,4 +1,4 @@
-"""Lines that are to be pasted name the program so that the shell finds it from where they were printed."""
+"""Printed commands name the program so that the shell finds it from the present directory."""
 
 import os
 import subprocess
@@ -27,7 +27,7 @@ def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def reproduction(command: str) -> str:
-    """What a command that finds a difference says that it is reproduced with."""
+    """Return the "Reproduce with" command of a run that finds a difference."""
     finished = subprocess.run(
         ["/bin/bash", "-c", command], input=ROW, capture_output=True, text=True, check=False
     )  # fmt: skip

@@ -1,4 +1,4 @@
-"""The public entry refuses what is no configuration, by the name of the field."""
+"""The public entry point rejects an invalid configuration, and names the field."""
 
 from typing import Any
 

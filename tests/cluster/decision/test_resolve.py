@@ -1,4 +1,4 @@
-"""The decision: exact to the recording, equal to its specification, true to the claims."""
+"""resolve matches the recordings, its specification and the claims."""
 
 import json
 import lzma
@@ -72,7 +72,9 @@ def test_every_property_holds_when_repaired() -> None:
 
     def check_pair(prop: PairProperty, first: Configuration, other: Configuration, number: int) -> bool:
         case, size = prop.cases[number % len(prop.cases)], min(len(first.slots), len(other.slots))
-        there = [ABSENT if i == case else slot for i, slot in enumerate(first.slots[:size])]  # where somebody may come
+        there = [
+            ABSENT if i == case else slot for i, slot in enumerate(first.slots[:size])
+        ]  # leave a slot for a joining member
         first = Configuration(tuple(there), first.pfs_nmasters, None, first.flags)
         other = Configuration(other.slots[:size], other.pfs_nmasters, None, other.flags)
         verdict = implementation.resolve(*first, REPAIRED)
@@ -185,7 +187,7 @@ def test_an_assertion_of_the_repaired_decision_does_not_leave_by_the_public_entr
     assert checked.decide(Configuration((MASTER,), 1, None, 0), SEED) == panics
 
 
-def test_a_foreign_focus_is_kept_by_the_seed_and_given_up_when_repaired() -> None:
+def test_a_foreign_focus_is_kept_by_the_seed_and_evicted_when_repaired() -> None:
     configuration = Configuration((MASTER,), 1, FOREIGN, 0)
     assert checked.resolve(configuration, SEED).focus == FOREIGN
     assert checked.resolve(configuration, REPAIRED).focus == 0

@@ -1,4 +1,4 @@
-"""Devices keep what they are given, refuse what is no block, and fail exactly as they are told."""
+"""Devices store blocks, reject invalid ones, and fail exactly as injected."""
 
 import errno
 import fcntl
@@ -131,7 +131,7 @@ def test_a_file_is_refused_in_one_line_when_it_is_missing_truncated_or_there_alr
 def test_a_sync_of_a_file_reaches_the_medium_and_says_so_if_it_does_not(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What the medium keeps cannot be seen from here: that the system is asked to, can."""
+    """Durability cannot be observed here, but the system calls can."""
     device = FileDevice.make(tmp_path / "image", SIZE)
     synced: list[bytes] = []
 
@@ -185,7 +185,7 @@ def test_a_file_opened_for_reading_is_read_and_never_written(tmp_path: Path, mon
             raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
         return system_open(path, flags, mode)
 
-    monkeypatch.setattr(os, "open", read_only)  # what a user who may not write sees; root may always
+    monkeypatch.setattr(os, "open", read_only)  # simulated, because root may always write
     with pytest.raises(DeviceError, match="image: Permission denied"):
         FileDevice(path)
     device = FileDevice(path, writable=False)

@@ -1,4 +1,4 @@
-"""Devices that are slow or never answer, with several callers, a clock, and turns that are the same in every run."""
+"""Slow and hung devices, with several callers on a deterministic schedule."""
 
 from collections.abc import Callable, Coroutine, Generator, Hashable
 from dataclasses import dataclass, field
@@ -45,7 +45,7 @@ class End(NamedTuple):
 
 @dataclass
 class Turns:
-    """The Waiting of a few callers, who go on in the order of their names whenever they can; then time passes."""
+    """A Waiting that resumes runnable callers in order of their names, and otherwise advances the clock."""
 
     now: int = 0
     who: Hashable = None

@@ -1,4 +1,4 @@
-"""Nothing that was flushed is lost in a crash: any write after the last sync lost, kept or torn, on any node."""
+"""Flushed data survives a crash in which any unsynced write on any node is lost, kept or torn."""
 
 import random
 from collections.abc import Iterator, Sequence
@@ -36,9 +36,9 @@ from hammer2_cluster.store.volume_header import generations
 from tests.support.store_kit import SIZE, Files, content_of, flush_half_way, make, memory, problems, put, reopen
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
-"""Under the profile ``fuzz``: more of everything."""
+"""The ``fuzz`` profile runs more cases."""
 SUBSETS_UP_TO = 6 if THOROUGH else 4
-"""So many writes after a sync are lost in all combinations, more at random."""
+"""Up to this many unsynced writes, all combinations of losses are tried; beyond it, random ones."""
 RANDOM_LOSSES = 16 if THOROUGH else 4
 
 
@@ -153,7 +153,7 @@ class SharedJournal:
         return JournalingDevice(device, bytes(device.content), Ordered())
 
     def images(self, happened: int, chance: random.Random) -> list[MemoryDevice]:
-        """What the devices hold after a crash when so many entries had happened, each with losses of its own."""
+        """Return the devices' contents after a crash at this journal position, each with its own losses."""
         images = []
         for node, device in enumerate(self.devices):
             durable, exposed = cut(device.journal, self.order[:happened].count(node))
@@ -256,7 +256,7 @@ def test_a_crash_and_a_resync_leave_a_snapshot_on_all_nodes_or_none_and_it_can_b
 
 
 def checked(images: Sequence[MemoryDevice], allowed: Sequence[Files], where: str) -> Files:
-    """What is found on devices after a crash: a majority in sync, one of the allowed contents, nothing wrong."""
+    """Check the devices after a crash: a majority in sync, an allowed content, and a clean fsck."""
     before = [MemoryDevice(SIZE, image.content) for image in images]
     assert problems(before) == [], where
     store = reopen(before)
@@ -349,7 +349,7 @@ def test_what_a_prepared_generation_gave_up_is_kept_until_it_is_confirmed() -> N
 
 @pytest.mark.claims("C87", "C97")
 def test_a_crash_while_a_flush_is_undone_leaves_a_volume_that_can_be_opened() -> None:
-    """The flush of a node that had been given up came to its end; it counts for nobody, and both its headers go."""
+    """A flush that completes after its node's eviction is undone, including both headers."""
     device = memory(1, SIZE)[0]
     store = make([device])
     filesystem = store.mount()

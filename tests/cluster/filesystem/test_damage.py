@@ -1,4 +1,4 @@
-"""Nothing wrong is read and nothing is lost: corruption, images that are none, full and failing devices."""
+"""Corrupt blocks, invalid images, and full or failing devices never yield wrong data."""
 
 import random
 from collections.abc import Callable
@@ -36,7 +36,7 @@ from tests.support.store_kit import (
 )
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
-"""Under the profile ``fuzz``: more of everything."""
+"""The ``fuzz`` profile runs more cases."""
 
 
 def used_blocks(device: MemoryDevice) -> list[int]:
@@ -331,8 +331,8 @@ def test_a_node_that_goes_away_in_the_middle_takes_nothing_with_it() -> None:
 
 
 @pytest.mark.parametrize("kind", [Kind.READ_ERROR, Kind.CORRUPTION])
-def test_a_node_that_missed_a_part_of_a_write_is_not_in_step(kind: Kind) -> None:
-    """It could not read what it had to change, once. The others go on; its tid must not say that it did the same."""
+def test_a_node_that_missed_a_part_of_a_write_is_not_in_sync(kind: Kind) -> None:
+    """A node that missed a change because of a read error must not get the new tid."""
     below, files, _ = small_cluster(3)
     left_out = 0
     for after in range(0, 30, 1 if THOROUGH else 2):

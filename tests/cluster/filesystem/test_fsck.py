@@ -1,4 +1,4 @@
-"""What fsck must see: wrong counts, tables in disorder, blocks that overlap, and what is no fault."""
+"""fsck finds wrong counts, unordered tables and overlapping blocks, and raises no false alarms."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""A resynchronization whose target crashes is taken up where it was, and what it leaves on the medium harms nobody."""
+"""A resync resumes from its checkpoint after a crash of the target, and the checkpoint is harmless."""
 
 import multiprocessing
 import random
@@ -40,12 +40,12 @@ BLOCKS = sum(3 if len(data) > 512 else 1 for data in FILES.values())
 EVERY = 4
 """So many blocks are copied between two checkpoints."""
 AGAIN = EVERY + 1
-"""So many may be copied again after a crash: those since the last checkpoint, and the inode whose blocks they are."""
+"""The most blocks copied twice after a crash: those since the last checkpoint, and their inode."""
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
 
 
 class Media(NamedTuple):
-    """What three nodes have: the first two all FILES, the last one the version before, with another file."""
+    """The images of three nodes: two with all FILES, and one with an older version."""
 
     old: list[bytes]
     """When all had that version."""
@@ -95,7 +95,7 @@ class Noted(list[Write | Sync]):
 def resynchronized(
     memories: Sequence[Device], journal: Noted | None = None, file: tuple[bytes, bytes] | None = None
 ) -> Cluster:
-    """A cluster on these media, when all that it had to do is done. file: one that is put meanwhile, and its data."""
+    """Return a cluster on these media after its resync. file: a name and data to put meanwhile."""
     cluster = Cluster(watched=True, memories=memories, checkpoint_every=EVERY)
     if journal is not None:
         journal.cluster = cluster
@@ -111,7 +111,7 @@ def tids_on(volume: Volume, entry: Entry) -> set[int]:
 
 
 def is_whole(cluster: Cluster) -> bool:
-    """Whether the last node is in step, with all files and their tids, and no checkpoint is left."""
+    """Return whether the last node is in sync, with all files and tids and no checkpoint."""
     assert equal_nodes(cluster, (0, 1, 2))
     root = cluster.failures.root(2)
     assert tids_below(root) == tids_below(cluster.failures.root(0))
@@ -121,7 +121,7 @@ def is_whole(cluster: Cluster) -> bool:
 
 
 class Run(NamedTuple):
-    """A resynchronization of the last node from its beginning to its end, which can be cut short anywhere."""
+    """A recorded resync of the last node, which can be cut at any point."""
 
     before: bytes
     """What the last node had."""
@@ -131,7 +131,7 @@ class Run(NamedTuple):
     """What the last node did."""
 
     def crashed(self, happened: int, seed: int) -> list[bytes]:
-        """All media when the last node has done so much, and has lost at random what was not durable."""
+        """Return the images after a crash of the last node at this point, with random losses."""
         durable, exposed = cut(self.journal, happened)
         image = bytearray(self.before)
         apply(image, durable, [whole(write) for write in durable])
@@ -328,7 +328,7 @@ MANY = 2 * CHECKPOINT_EVERY
 
 @pytest.mark.slow
 @pytest.mark.claims("C92")
-def test_a_resynchronization_that_is_killed_half_way_goes_on_from_there(tmp_path: Path) -> None:
+def test_a_resync_that_is_killed_half_way_goes_on_from_there(tmp_path: Path) -> None:
     devices = [FileDevice.make(tmp_path / f"{n}.img", 1 << 23) for n in range(3)]
     make(devices)
     store = reopen([*devices[:2], None])
@@ -347,7 +347,7 @@ def test_a_resynchronization_that_is_killed_half_way_goes_on_from_there(tmp_path
 
 
 def resynchronizing(directory: Path, until: int) -> int:
-    """How many blocks a process had copied when it was killed, which it is when it has copied so many, or has ended."""
+    """Kill a resync process after so many blocks, and return how many it had copied."""
     ours, theirs = PROCESSES.Pipe(duplex=False)
     process = PROCESSES.Process(target=resynchronize, args=(directory, theirs))
     process.start()

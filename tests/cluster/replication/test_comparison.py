@@ -1,4 +1,4 @@
-"""Nodes that are synchronized have the same, and where they have not, it is told what and where."""
+"""Comparison of synchronized nodes names each difference."""
 
 from pathlib import Path
 
@@ -22,7 +22,7 @@ def compared(devices: list[Device]) -> list[Difference]:
 
 
 def write_alone(devices: list[Device], name: bytes, data: bytes | None) -> None:
-    """As on all nodes, but only here: its tid is that of the others, who did something else."""
+    """Write on one node only, with the tid under which the others wrote something else."""
     store = Store.open(devices, Ids())
     filesystem = store.mount()
     if data is None:

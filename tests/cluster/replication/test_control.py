@@ -1,4 +1,4 @@
-"""The control state changes through the protocol's actions alone, and keeps its tids in order for ever."""
+"""The control state changes only by protocol actions, and renumbering keeps its tids in order."""
 
 import pytest
 
@@ -89,7 +89,7 @@ def media_of(control: Control, n: int) -> tuple[int, int]:
 
 
 def opened_by_the_others(control: Control, *, until: str) -> None:
-    """Two nodes of three in step, by a session of client 0 that may stop somewhere."""
+    """Return a state with two of three nodes in sync, after a session of client 0 that may stop early."""
     c = 0
     control.attempt("GiveUp", c)
     control.attempt("CrashClient", c)

@@ -1,4 +1,4 @@
-"""What a failure does to its node, where it hurts: under a pass, under a flush, under another session."""
+"""Node failures during a resync pass, a flush, or another session."""
 
 import threading
 from collections.abc import Callable, Container, Sequence
@@ -59,7 +59,7 @@ def test_what_a_pass_reads_is_not_overwritten_while_it_reads() -> None:
 
 
 class Gate:
-    """A device that is in the middle of a write for as long as somebody wants it to be."""
+    """A device that pauses in the middle of a write until it is released."""
 
     def __init__(self, below: Device, places: Container[int] = range(1 << 20)) -> None:
         self.below, self.places = below, places
@@ -89,7 +89,7 @@ class Gate:
 def given_up_in_the_middle(
     places: Container[int], meanwhile: Callable[[Cluster], None] = lambda _: None
 ) -> tuple[Cluster, int]:
-    """Node 1 is given up while its worker writes there, in a call that cannot be interrupted; and its tid before."""
+    """Evict node 1 during an uninterruptible write, and return its earlier tid too."""
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -142,10 +142,10 @@ def test_a_flush_that_is_under_way_when_its_node_is_disabled_writes_no_header() 
 
 @pytest.mark.claims("C86")
 @pytest.mark.parametrize("copies", [range(HEADER_COUNT), SECOND_COPIES])
-def test_a_flush_that_was_done_when_its_node_had_been_given_up_is_undone_when_it_is_mounted(
+def test_a_flush_that_was_done_when_its_node_had_been_evicted_is_undone_when_it_is_mounted(
     copies: Sequence[int],
 ) -> None:
-    """Nobody counted it; the node must be what the others believe that it is."""
+    """The flush was not counted, so the remount must undo it."""
     cluster, tid = given_up_in_the_middle([header_offset(copy) for copy in copies])
     newest = at_once(generations(cluster.devices[1])).newest
     assert newest.mirror_tid > tid, "too late to be stopped"
@@ -260,7 +260,7 @@ def spoil(cluster: Cluster, n: int, kind: BrefType) -> None:
 
 
 def forget(cluster: Cluster, n: int) -> None:
-    """What a node has in memory is forgotten; it is in step again afterwards."""
+    """Remount a node, and bring it back in sync."""
     cluster.failures.disconnected(n)
     cluster.failures.returned(n)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
@@ -268,7 +268,7 @@ def forget(cluster: Cluster, n: int) -> None:
 
 
 def with_spoiled_files(*names: bytes) -> Cluster:
-    """Node 1, resynchronized and in step, has big files whose data cannot be read there; nobody knows yet."""
+    """Return a cluster whose node 1 is in sync, and has undetected damage in its large files."""
     cluster = Cluster(tasks=3)
     for name in names:
         cluster.sim.run(0, cluster.put(0, name, BIG))
@@ -469,7 +469,7 @@ def test_a_node_that_is_needed_is_not_taken_out_of_service_to_be_mended() -> Non
 
 
 @pytest.mark.claims("C87", "C90")
-def test_one_of_two_masters_is_mended_between_two_writes_and_not_in_the_middle_of_one() -> None:
+def test_one_of_two_masters_is_repaired_between_two_writes_and_not_in_the_middle_of_one() -> None:
     cluster = Cluster(2, watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -524,7 +524,7 @@ def test_a_node_without_a_device_is_not_mounted() -> None:
         cluster.mount_again(1)
 
 
-def test_who_is_taken_out_of_service_to_be_mended_has_failed_to_read_and_nothing_else() -> None:
+def test_who_is_taken_out_of_service_to_be_repaired_has_failed_to_read_and_nothing_else() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()

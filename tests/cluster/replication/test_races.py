@@ -1,4 +1,4 @@
-"""What another thread can do between two lines, where the simulation has no choice: done there on purpose."""
+"""Thread races within one step, which the simulator cannot schedule, are forced here."""
 
 from collections.abc import Callable
 

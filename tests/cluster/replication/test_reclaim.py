@@ -1,4 +1,4 @@
-"""Space on a full node: snapshots that enough others have are given up for it, the oldest first (C94)."""
+"""A full node drops its oldest snapshots that a majority holds elsewhere (C94)."""
 
 from collections.abc import Sequence
 
@@ -110,7 +110,7 @@ def test_a_full_node_gives_up_its_checkpoint_before_any_snapshot() -> None:
 
 
 @pytest.mark.claims("C94")
-def test_a_node_that_was_full_makes_checkpoints_again_when_it_has_been_in_step() -> None:
+def test_a_node_that_was_full_makes_checkpoints_again_when_it_has_been_in_sync() -> None:
     cluster = filled(with_snapshots(), checkpoint_every=1)
     cluster.sim.run(0, cluster.sessions[0].write(lambda: cluster.filesystems[0].remove(b"new")))
     cluster.sim.settle()
@@ -251,7 +251,7 @@ def test_a_snapshot_that_is_mounted_is_not_given_up() -> None:
 
 
 @pytest.mark.claims("C57")
-def test_an_empty_pfs_where_a_snapshot_was_is_not_in_step_with_the_others() -> None:
+def test_an_empty_pfs_where_a_snapshot_was_is_not_in_sync_with_the_others() -> None:
     store = reopen(with_snapshots(lost_on={0: [b"first"]}))
     volume, other = store.volumes[0], store.volumes[1]
     assert volume is not None

@@ -1,4 +1,4 @@
-"""A new medium in the place of an old one: recorded without it, filled, and only then a voter (P10, P11)."""
+"""A replacement medium is recorded without its vote, and votes only once it is filled (P10, P11)."""
 
 import json
 from contextlib import suppress

@@ -88,7 +88,7 @@ def test_of_many_elements_a_node_looks_at_a_few_in_each_step(monkeypatch: pytest
 
 
 @pytest.mark.claims("C97")
-def test_who_begins_to_write_while_a_pass_waits_for_a_session_and_never_pauses_keeps_no_node_out_of_step() -> None:
+def test_who_begins_to_write_while_a_pass_waits_for_a_session_and_never_pauses_keeps_no_node_out_of_sync() -> None:
     cluster, pick = Cluster(watched=True), by_seed(0)
     cluster.sim.run(0, cluster.put(0, b"c", b"before"))
     cluster.sim.settle()
@@ -104,7 +104,7 @@ def test_who_begins_to_write_while_a_pass_waits_for_a_session_and_never_pauses_k
 
 
 @pytest.mark.claims("C97")
-def test_a_node_that_takes_longer_to_copy_than_a_write_may_is_in_step_though_its_client_writes_on() -> None:
+def test_a_node_that_takes_longer_to_copy_than_a_write_may_is_in_sync_though_its_client_writes_on() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -205,7 +205,7 @@ def test_a_pass_keeps_from_its_source_only_the_room_of_what_it_reads() -> None:
 
 
 @pytest.mark.parametrize(("clients", "has_begun"), [(1, 0), (2, 0), (2, 1)])
-def test_clients_that_write_without_a_pause_do_not_keep_a_node_out_of_step(clients: int, has_begun: int) -> None:
+def test_clients_that_write_without_a_pause_do_not_keep_a_node_out_of_sync(clients: int, has_begun: int) -> None:
     cluster, pick = fallen_behind(clients=clients), by_seed(0)
     cluster.sim.start("task 2", cluster.resync(2).run())
     while cluster.control.taken["SyncBegin"] < has_begun:
@@ -247,7 +247,7 @@ def test_nodes_that_nobody_tries_any_more_are_tried_again_when_a_session_misses_
 
 
 @pytest.mark.claims("C93")
-def test_a_node_that_has_never_been_brought_into_step_has_no_more_attempts_than_another() -> None:
+def test_a_node_that_has_never_been_brought_into_sync_has_no_more_attempts_than_another() -> None:
     cluster = fallen_behind()
     cluster.devices[2].faults.append(Fault(Kind.WRITE_ERROR))
     watcher = cluster.watch(2)
@@ -307,7 +307,7 @@ def test_the_sessions_that_serve_or_recover_are_known_the_latest_first() -> None
     assert sessions_by_epoch(cluster.control) == [0, 1], "one that is not elected yet does not count"
 
 
-def test_a_node_is_out_of_step_that_takes_no_writes_or_has_missed_some_of_the_latest_session() -> None:
+def test_a_node_is_out_of_sync_that_takes_no_writes_or_has_missed_some_of_the_latest_session() -> None:
     cluster = Cluster(clients=2)
     assert is_out_of_step(cluster.control, 0), "before anybody has a session"
     cluster.sim.run(0, cluster.put(0, b"c", b"x"))
@@ -406,7 +406,7 @@ def test_a_pass_whose_source_or_target_is_lost_can_be_begun_again(lost: int) -> 
 
 
 @pytest.mark.parametrize(("source", "target"), [(0, 2), (1, 0)])
-def test_a_source_that_does_not_answer_in_time_is_given_up_and_what_it_does_later_harms_nobody(
+def test_a_source_that_does_not_answer_in_time_is_evicted_and_what_it_does_later_harms_nobody(
     source: int, target: int
 ) -> None:
     cluster = fallen_behind(target=target)
@@ -425,7 +425,7 @@ def test_a_source_that_does_not_answer_in_time_is_given_up_and_what_it_does_late
     assert all_equal(cluster)
 
 
-def test_a_source_that_hangs_is_given_up_though_the_pass_waits_there_for_the_lock_of_another_client() -> None:
+def test_a_source_that_hangs_is_evicted_though_the_pass_waits_there_for_the_lock_of_another_client() -> None:
     cluster = Cluster(slaves=1, tasks=4)
     sim = cluster.sim
     sim.run(0, cluster.put(0, b"c", BIG))
@@ -477,7 +477,7 @@ def test_a_source_that_falls_silent_in_the_middle_of_a_pass_is_not_taken_for_one
 
 
 @pytest.mark.claims("C93", "C97")
-def test_a_pass_that_outlives_its_session_changes_nothing_on_a_node_that_a_later_one_has_taken_into_step() -> None:
+def test_a_pass_that_outlives_its_session_changes_nothing_on_a_node_that_a_later_one_has_taken_into_sync() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"a", b"one"))
     cluster.sim.settle()
@@ -518,7 +518,7 @@ def test_a_source_that_never_answers_keeps_no_node_out_of_step() -> None:
     assert equal_nodes(cluster, (1, 2))
 
 
-def test_a_target_that_does_not_answer_in_time_is_given_up_and_does_nothing_of_the_pass_later() -> None:
+def test_a_target_that_does_not_answer_in_time_is_evicted_and_does_nothing_of_the_pass_later() -> None:
     cluster = fallen_behind()
     task = cluster.resync(2)
     cluster.sim.start("task 2", task.run())
@@ -664,7 +664,7 @@ def test_a_node_that_hangs_while_it_is_mounted_is_tried_again() -> None:
 
 
 def behind_once_more() -> Cluster:
-    """Node 2 was brought into step, has taken writes since, and has missed some."""
+    """Return a cluster whose node 2 was resynchronized, took more writes, and lags again."""
     cluster = fallen_behind(clients=2)
     cluster.sim.run("task 2", cluster.resync(2).run())
     cluster.sim.run(0, cluster.put(0, b"c", b"x"))
@@ -679,7 +679,7 @@ def behind_once_more() -> Cluster:
     return cluster
 
 
-def test_a_node_that_has_missed_some_writes_is_brought_into_step_while_somebody_reads_there() -> None:
+def test_a_node_that_has_missed_some_writes_is_brought_into_sync_while_somebody_reads_there() -> None:
     cluster = behind_once_more()
     root = cluster.failures.root(2)
     at_once(root.volume.lock(root, Resolve.ALWAYS))

@@ -1,4 +1,4 @@
-"""What becomes of operations when the quorum is lost, or nobody waits for them, and of reads as of a moment."""
+"""Retry policies after a lost quorum, cancellation, and as-of reads."""
 
 from collections.abc import Callable, Coroutine
 from typing import Any

@@ -1,4 +1,4 @@
-"""Writing through failures: what is acknowledged stays, whoever fails, and the control state tells the truth."""
+"""Sessions keep acknowledged writes through failures, and the control state matches the media."""
 
 import random
 from collections.abc import Callable, Coroutine, Iterator, Sequence
@@ -96,7 +96,7 @@ def test_a_node_that_stalls_is_done_without_when_its_grace_is_over() -> None:
     assert equal_nodes(cluster, (0, 1))
 
 
-def test_only_a_silent_node_that_is_in_step_and_owes_the_last_write_is_given_up_for_it() -> None:
+def test_only_a_silent_node_that_is_in_sync_and_owes_the_last_write_is_given_up_for_it() -> None:
     cluster = Cluster(5)
     cluster.failures.disconnected(4)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
@@ -116,7 +116,7 @@ def test_a_session_begins_at_once_where_a_majority_is_there() -> None:
     assert cluster.sim.now == 0
 
 
-def test_a_node_that_is_silent_while_a_session_is_opened_is_not_given_up() -> None:
+def test_a_node_that_is_silent_while_a_session_is_opened_is_not_evicted() -> None:
     cluster = Cluster()
     cluster.sim.stalled.add(2)
     cluster.sim.run(0, cluster.sessions[0].open())
@@ -127,7 +127,7 @@ def test_a_node_that_is_silent_while_a_session_is_opened_is_not_given_up() -> No
     assert cluster.failures.is_mounted(2)
 
 
-def test_nodes_without_whose_promise_no_session_can_begin_are_given_up_if_they_are_silent() -> None:
+def test_nodes_without_whose_promise_no_session_can_begin_are_evicted_if_they_are_silent() -> None:
     cluster = Cluster()
     cluster.sim.stalled |= {1, 2}
     with pytest.raises(UnavailableError, match="too few masters promise"):
@@ -135,7 +135,7 @@ def test_nodes_without_whose_promise_no_session_can_begin_are_given_up_if_they_a
     assert cluster.failures.causes == {1: Cause.STALL, 2: Cause.STALL}
 
 
-def test_a_node_that_is_silent_and_has_to_be_resynchronized_anyway_is_not_given_up() -> None:
+def test_a_node_that_is_silent_and_has_to_be_resynchronized_anyway_is_not_evicted() -> None:
     cluster = Cluster(clients=2)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -172,7 +172,7 @@ def test_a_node_that_is_given_up_for_its_full_queue_does_not_count_as_having_the
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_where_too_few_are_in_step_but_have_the_last_version_a_new_session_goes_on_with_it() -> None:
+def test_where_too_few_are_in_sync_but_have_the_last_version_a_new_session_goes_on_with_it() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -357,7 +357,7 @@ def test_a_node_that_was_away_and_back_unnoticed_does_not_count_as_having_the_wr
     cluster.sim.settle()
 
     def unnoticed(events: Sequence[Event]) -> Event:
-        """Client 0 hears of node 2 when nothing else can happen, or when it has made its change."""
+        """Deliver node 2's messages to client 0 only when nothing else can happen, or after its change."""
         is_news = [(event.what, event.client, event.node) == ("answer", 0, 2) for event in events]
         return events[
             is_news.index(True in is_news and cluster.control.taken["Begin"] == 2 and cluster.ons[0].may_join)
@@ -445,7 +445,7 @@ def test_who_reads_for_so_long_that_a_new_medium_is_recorded_meanwhile_is_told_s
 
 
 @pytest.mark.parametrize("n", range(3))
-def test_a_node_that_did_something_else_than_the_majority_is_not_in_step_whoever_answers_first(n: int) -> None:
+def test_a_node_that_did_something_else_than_the_majority_is_not_in_sync_whoever_answers_first(n: int) -> None:
     cluster = Cluster()
 
     async def change() -> None:
@@ -465,7 +465,7 @@ def begin_to_write(cluster: Cluster, change: Callable[[], Coroutine[Any, Any, No
 
 
 async def until_somebody_else_is_elected(cluster: Cluster) -> None:
-    """What client 0 waits for in the middle of a change."""
+    """Wait, in the middle of a change, until another client wins an election."""
     elections = cluster.control.taken["Preempt"]
     await cluster.ons[0].wait(lambda: cluster.control.taken["Preempt"] > elections, "its end")
 
@@ -629,7 +629,7 @@ def test_a_client_that_was_cut_off_has_more_time_when_it_tries_again_until_it_ha
     cluster = Cluster(clients=2)
 
     def time_that_a_client_has() -> int:
-        cluster.sim.run(0, cluster.sessions[0].read(nothing))  # who only looks has had no more time for it
+        cluster.sim.run(0, cluster.sessions[0].read(nothing))  # a reader gets no extended grace period
         begun = cluster.sim.now
 
         async def change() -> None:
@@ -688,7 +688,7 @@ def test_only_masters_promise() -> None:
 @pytest.mark.claims("C87")
 @pytest.mark.parametrize("failing", [1, 2])
 def test_what_is_dirty_is_thrown_away_only_where_enough_nodes_remain_to_complete_the_write(failing: int) -> None:
-    """With too few, what they have stays: it is not acknowledged, and whoever has it brings it to the others."""
+    """A write on too few nodes is not acknowledged, but a later session may adopt it."""
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", b"before"))
     cluster.sim.settle()
@@ -974,7 +974,7 @@ def test_what_a_slow_node_has_of_a_cancelled_write_is_part_of_no_later_version(t
 
 
 def cancelled_in_the_middle(events: int) -> Cluster | None:
-    """A write in place was cancelled after so many events, when node 2 had become slow; None if it had ended before."""
+    """Cancel an in-place write after so many events, with node 2 slow. Return None if it ended earlier."""
     cluster = Cluster(clients=2, watched=True)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"c", b"old!" * 300))
@@ -1012,7 +1012,7 @@ def test_a_reader_that_was_overtaken_looks_again_though_no_node_comes_or_goes() 
 
 
 def test_who_waits_for_others_sees_that_they_have_written_however_often() -> None:
-    """The numbers of the control state begin anew now and then, and it is as it was before."""
+    """Renumbering may return the control state to an earlier value."""
     cluster = Cluster(writes=0)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
     cluster.sim.settle()
@@ -1024,7 +1024,7 @@ def test_who_waits_for_others_sees_that_they_have_written_however_often() -> Non
 
 
 @pytest.mark.claims("C02", "C85")
-def test_who_waits_for_a_quorum_goes_on_when_a_node_has_been_brought_into_step() -> None:
+def test_who_waits_for_a_quorum_goes_on_when_a_node_has_been_brought_into_sync() -> None:
     cluster = Cluster(clients=2, watched=True)
     sim, failures = cluster.sim, cluster.failures
     sim.run(1, cluster.put(1, b"c", b"one"))

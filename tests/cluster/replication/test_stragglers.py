@@ -1,4 +1,4 @@
-"""What a write waits for: once it has its turn, no node that it can do without uses up its patience."""
+"""A write that has its turn does not spend its timeout on nodes that it does not need."""
 
 import pytest
 
@@ -15,7 +15,7 @@ from hammer2_spec.vocabulary import Resolve
 from tests.support.cluster_kit import GRACE, Cluster, nothing
 
 SHORT = 20
-"""Less than half a grace."""
+"""Less than half the grace period."""
 
 
 def ticks_of_a_write(cluster: Cluster, patience: Patience, c: int = 0) -> int:
@@ -42,7 +42,7 @@ def test_the_only_node_asks_for_no_turn_to_copy() -> None:
 @pytest.mark.claims("C02", "C85")
 @pytest.mark.parametrize("c", [0, 1], ids=["in the same session", "in a new one"])
 @pytest.mark.parametrize("n", [2, 3], ids=["master", "slave"])
-def test_a_node_that_hangs_fails_no_write_whose_patience_is_shorter_than_a_grace(n: int, c: int) -> None:
+def test_a_node_that_hangs_fails_no_write_whose_timeout_is_shorter_than_a_grace(n: int, c: int) -> None:
     cluster = in_step(Cluster(slaves=1, clients=2, watched=True))
     cluster.devices[n].faults.append(Fault(Kind.HANG))
     for _ in range(3):
@@ -50,7 +50,7 @@ def test_a_node_that_hangs_fails_no_write_whose_patience_is_shorter_than_a_grace
 
 
 @pytest.mark.parametrize("copies", [1, 3, 4])
-def test_a_write_keeps_as_much_of_its_patience_as_it_gives_to_each_copy(copies: int) -> None:
+def test_a_write_keeps_as_much_of_its_timeout_as_it_gives_to_each_copy(copies: int) -> None:
     cluster = in_step(Cluster())
     cluster.control.writers.extend(map(Copying, range(copies)))
     assert ticks_of_a_write(cluster, fail_after(SHORT)) == SHORT * copies // (copies + 1)

@@ -1,4 +1,4 @@
-"""What a resynchronization reads at its source and changes at its target, one node at a time."""
+"""The reads at a resync's source, and the changes at its target."""
 
 from functools import partial
 

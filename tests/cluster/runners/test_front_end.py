@@ -1,4 +1,4 @@
-"""The operations where nodes answer one after the other, late, or never: in simulation, every choice chosen."""
+"""The operations with nodes that answer in any order, late or never, in simulation."""
 
 from collections.abc import Callable, Coroutine, Hashable, Sequence
 from typing import Any
@@ -225,7 +225,7 @@ def test_a_client_forgets_the_clusters_that_it_has_done_with() -> None:
     for _ in range(100):
         world.sim.run(0, read_all(world.filesystem, b"b"))
         world.sim.settle()
-    assert len(world.on._known) < 300  # noqa: SLF001 - nobody else can tell
+    assert len(world.on._known) < 300  # noqa: SLF001 - no public way to see it
 
 
 def test_a_slow_medium_is_waited_for_only_while_it_is_needed() -> None:
@@ -242,7 +242,7 @@ def test_a_slow_medium_is_waited_for_only_while_it_is_needed() -> None:
 
 
 def node_last(n: int) -> Pick:
-    """Whatever that node does happens when nothing else can."""
+    """Return a chooser that runs this node only when nothing else can run."""
 
     def pick(events: Sequence[Event]) -> Event:
         return first([event for event in events if event.node != n] or events)

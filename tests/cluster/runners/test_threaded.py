@@ -1,4 +1,4 @@
-"""The threaded runner: the same bodies, a worker per node, and clients in threads of their own."""
+"""The threaded runner, with a worker for each node and clients in their own threads."""
 
 import sys
 import threading
@@ -75,7 +75,7 @@ class Running:
         assert not failed
 
     def judge(self, nodes: tuple[int, ...]) -> None:
-        """What the nodes have is equal, and whole."""
+        """Check that the nodes are equal and undamaged."""
         self.threads.run(0, self.filesystems[0].flush())
         self.threads.close()
         volumes = [self.chains.volumes[n] for n in nodes]

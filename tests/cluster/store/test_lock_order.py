@@ -1,4 +1,4 @@
-"""Two clients, three nodes, a parent and its child: nobody waits for ever, whatever happens in whatever order."""
+"""Two clients that lock a parent and its child on three nodes never deadlock, in any schedule."""
 
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from itertools import product
@@ -55,7 +55,7 @@ def named(errand: Errand) -> str:
 
 
 def fingerprint(world: World) -> str:
-    """What all that comes depends on: where the clients stand, what they have heard, what waits and is held where."""
+    """Return a fingerprint of the clients' positions, their received answers, the queues and the locks."""
     known = [
         (cluster.id, cluster.flags, cluster.refs, [(item.owes, item.chain is None) for item in cluster.array[:3]])
         for on in world.ons
@@ -74,7 +74,7 @@ def fingerprint(world: World) -> str:
 
 
 def explore(programs: Sequence[Program]) -> tuple[int, int]:
-    """Every schedule, but that two that meet go on as one. How many states there are, and how many ends."""
+    """Explore all schedules, merging equal states. Return the numbers of states and of final states."""
     seen: set[str] = set()
     ends = 0
     scripts: list[list[int]] = [[]]
@@ -139,7 +139,7 @@ def test_a_session_locks_from_above_though_snapshots_have_put_a_block_between_th
 
 
 def test_without_one_order_of_questions_two_clients_do_wait_for_each_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What the order of the queues is for: the same clients, but their questions cross on the way."""
+    """Without one order of fan-outs across the queues, the same clients deadlock."""
     world = World(2, clients=2, files={b"a": b"x"}, instant=True)
     late: list[Errand] = []
     accept = Node.accept
@@ -175,7 +175,7 @@ class Doors:
         return Cluster(0)
 
     def kfree(self, cluster: Cluster) -> None:
-        """Nobody keeps count."""
+        """Do nothing."""
 
     def ref(self, chain: Chain) -> None:
         chain.refs += 1
@@ -278,7 +278,7 @@ Ways = Callable[[dict[str, Straight], dict[Chain, list[str]]], dict[str, Corouti
 
 
 def who_waits_in(schedule: Sequence[int], semantics: Semantics, ways: Ways) -> list[str]:
-    """Who waits for ever, after these choices and then the first one each time."""
+    """Return the deadlocked clients after these choices, followed by the first choice each time."""
     held: dict[Chain, list[str]] = {}
     doors = {me: Doors(me, held) for me in ("up", "down")}
     going = ways({me: Straight(cast("ChainLayer", door), semantics) for me, door in doors.items()}, held)

@@ -1,4 +1,4 @@
-"""docs/reference/media-layout.md is enough to read an image: a reader that knows nothing else."""
+"""A reader based only on docs/reference/media-layout.md can read an image."""
 
 import random
 import struct

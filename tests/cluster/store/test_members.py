@@ -1,4 +1,4 @@
-"""Which images are a store: foreign ones, copies, missing ones and exchanged ones are named, and do no harm."""
+"""Foreign, copied, missing and swapped images are named and excluded."""
 
 import shutil
 from pathlib import Path

@@ -212,7 +212,7 @@ def test_a_generation_counts_when_it_is_confirmed_here_or_elsewhere() -> None:
 
 
 @pytest.mark.parametrize("slot", [1, 3])
-def test_a_bad_second_copy_is_mended_when_the_volume_is_opened(slot: int) -> None:
+def test_a_bad_second_copy_is_repaired_when_the_volume_is_opened(slot: int) -> None:
     """Else the generation that is prepared beside it would look confirmed."""
     device = MemoryDevice(SIZE)
     at_once(format_volume(device, b"v" * 16, b"c" * 16))

@@ -1,4 +1,4 @@
-"""What a node has promised stays promised, whatever becomes of the process that heard it."""
+"""A promise survives a crash of the process that received it."""
 
 from contextlib import suppress
 
@@ -41,7 +41,7 @@ def test_all_of_a_promise_lies_in_one_sector() -> None:
 
 
 def test_a_session_that_never_served_is_not_repeated_by_another_process() -> None:
-    """Its epoch stands on media before it counts: another one with the same would give its tids another content."""
+    """An epoch must be durable before it is used, or a second session could reuse its tids."""
     cluster = Cluster()
     cluster.sim.start(0, cluster.put(0, b"c", b"never"))
     while not cluster.control.taken["Win"]:

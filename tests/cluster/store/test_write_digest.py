@@ -1,4 +1,4 @@
-"""What a write did at each node, as a digest, and the fence against those whose session is over."""
+"""The digest of a write at each node, and the fence against ended sessions."""
 
 from collections.abc import Callable, Coroutine
 from typing import Any, cast

@@ -103,7 +103,7 @@ def test_status_tells_quorum_and_focus(store: Path) -> None:
     assert "focus     slot 0" in text
 
 
-def test_a_slave_is_written_by_resynchronization_alone_unless_the_repair_is_taken_away(tmp_path: Path) -> None:
+def test_a_slave_is_written_by_resync_alone_unless_the_repair_is_taken_away(tmp_path: Path) -> None:
     """In the original every write goes to every member; what status says of the slave is true either way."""
     said = {}
     for semantics in ("repaired", "-believed_writes"):

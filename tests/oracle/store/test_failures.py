@@ -76,7 +76,7 @@ def test_a_store_goes_on_through_a_failure_says_what_it_went_without_and_gets_ov
     assert is_sound(store)
 
 
-def test_why_a_node_has_missed_its_first_write_is_told_until_it_is_in_step_again(store: Path) -> None:
+def test_why_a_node_has_missed_its_first_write_is_told_until_it_is_in_sync_again(store: Path) -> None:
     good("fail", store, "1", "--how", "write")
     run("put", store, "-", "during", stdin=b"written by two of three")
     good("reconnect", store, "1")
@@ -131,7 +131,7 @@ def test_a_resynchronization_without_a_quorum_says_what_has_failed(store: Path) 
     assert re.search("node 0: .*write error; node 1: .*write error", refused("resync", store))
 
 
-def test_a_resynchronization_copies_what_changed_and_nothing_else(store: Path) -> None:
+def test_a_resync_copies_what_changed_and_nothing_else(store: Path) -> None:
     for n in range(6):
         good("put", store, "-", f"file {n}", stdin=b"x" * 5000)
     good("fail", store, "1", "--how", "disconnect")
@@ -146,7 +146,7 @@ def test_a_resynchronization_copies_what_changed_and_nothing_else(store: Path) -
 
 
 @pytest.mark.slow
-def test_on_a_terminal_a_resynchronization_shows_how_far_it_is(store: Path) -> None:
+def test_on_a_terminal_a_resync_shows_how_far_it_is(store: Path) -> None:
     good("fail", store, "1", "--how", "disconnect")
     devices = [FileDevice(store / f"{n}.img") for n in (0, 2)]
     both = Store.open([devices[0], None, devices[1]], Ids())
@@ -194,7 +194,7 @@ def test_two_masters_with_different_versions_are_queued_and_the_newer_one_wins(t
     assert good("get", store, "f") == b"two"
 
 
-def test_slaves_that_went_away_in_many_epochs_are_all_brought_into_step(tmp_path: Path) -> None:
+def test_slaves_that_went_away_in_many_epochs_are_all_brought_into_sync(tmp_path: Path) -> None:
     store = tmp_path / "many"
     good("init", store, "--masters", "1", "--slaves", "7", "--size", "1M")
     for node in range(1, 8):
@@ -302,7 +302,7 @@ def test_a_medium_is_replaced_though_another_one_has_a_bad_block(store: Path) ->
 
 
 @pytest.mark.claims("C81", "C90")
-def test_two_masters_with_a_bad_block_each_mend_each_other(tmp_path: Path) -> None:
+def test_two_masters_with_a_bad_block_each_repair_each_other(tmp_path: Path) -> None:
     store = tmp_path / "store"
     good("init", store, "--masters", "2", "--size", "2M")
     files = {name: name.encode() * 30_000 for name in "ab"}
