@@ -74,7 +74,7 @@ def test_every_property_holds_when_repaired() -> None:
         case, size = prop.cases[number % len(prop.cases)], min(len(first.slots), len(other.slots))
         there = [
             ABSENT if i == case else slot for i, slot in enumerate(first.slots[:size])
-        ]  # leave a slot for a joining member
+        ]
         first = Configuration(tuple(there), first.pfs_nmasters, None, first.flags)
         other = Configuration(other.slots[:size], other.pfs_nmasters, None, other.flags)
         verdict = implementation.resolve(*first, REPAIRED)
