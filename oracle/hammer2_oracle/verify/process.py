@@ -24,7 +24,7 @@ LIMITED = ("/bin/sh", "-c", 'ulimit -c 0; ulimit -S -t "$0" 2>/dev/null; exec "$
 
 
 class Running:
-    """A step's process, with all that it has started."""
+    """A step's process group."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self.why = ""
@@ -37,13 +37,13 @@ class Running:
         self.send(number)
 
     def send(self, number: signal.Signals) -> None:
-        """Send a signal to all of it."""
+        """Send a signal to the group."""
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.killpg(self._process.pid, number)
 
 
 class Stopper:
-    """Ends running steps when their time is up, or on Ctrl-C or SIGTERM; a second one does not wait any longer."""
+    """Ends running steps when their time is up, or on Ctrl-C or SIGTERM. A second signal kills them."""
 
     def __init__(self) -> None:
         self.running: list[Running] = []
@@ -51,7 +51,7 @@ class Stopper:
 
     @contextlib.contextmanager
     def listening(self) -> Iterator[None]:
-        """Take the signals that mean: come to an end."""
+        """Handle the signals that request termination."""
         numbers = (
             signal.SIGINT,
             signal.SIGTERM,
@@ -66,7 +66,7 @@ class Stopper:
 
     @contextlib.contextmanager
     def watching(self, process: subprocess.Popen[str], seconds: float) -> Iterator[Running]:
-        """Give a process that many seconds, and end what it leaves running."""
+        """Limit a process to so many seconds, and kill its leftover children."""
         running = Running(process)
         self.running.append(running)
         timer = threading.Timer(seconds, running.stop, (signal.SIGKILL, f"stopped after {seconds:.0f} s"))
@@ -81,7 +81,7 @@ class Stopper:
             self.running.remove(running)
 
     def interrupt(self, _number: int, _frame: object) -> None:
-        """Let the running steps come to an end within the seconds of grace, or at once when asked again."""
+        """Interrupt the running steps, and kill them after the grace period or on a second call."""
         for running in list(self.running):
             running.stop(signal.SIGKILL if self.interrupted else signal.SIGINT, "interrupted")
         self.interrupted = True

@@ -147,7 +147,7 @@ def _difference(one: str, at: str, other: str, row: str, words: int) -> str:
 def table_text(words: int) -> str:
     """Return the kernels of the hash table. An entry is a state's index + 1, with bits of its hash above that."""
     return f'''def probe(table: links, mask: int, store: words, out: words, j: int, h: u64) -> int:
-    """The position of a state's entry, or of the empty entry where it belongs."""
+    """Return the position of a state's entry, or of the empty entry where it belongs."""
     tag = int(h >> 32) & ~mask
     at = int(h) & mask
     while table[at] != 0:
@@ -161,7 +161,7 @@ def table_text(words: int) -> str:
 @entry
 def insert(table: links, size: int, store: words, parents: links, known: int, out: words, hashes: words,
            sources: links, many: int, total: words) -> int:
-    """Returns how many states are known now; adds to total[0] what the new ones contribute to the hash of the set."""
+    """Insert the new states, add them to the set's hash in total[0], and return the number of known states."""
     mask = size - 1
     added = u64(0)
     for j in range(many):
@@ -219,7 +219,7 @@ def route(rows: words, sources: links, many: int, workers: int, owners: ints, ou
 
 CHOOSE = f'''@entry
 def choose(number: int):
-    """Let this variant run from now on; 0 is none."""
+    """Select the running variant; 0 is the original."""
     global {CHOICE}
     {CHOICE} = number'''
 
@@ -370,7 +370,7 @@ class Kernels:
 def expand(m: ints, store: words, first: int, last: int, stride: int, worker: int, symmetry: int, limit: int,
            s: values, w: values, rows: words, log: ints, recent: words, outs: words, sources: links, filled: ints,
            counts: ints, broken: ints, reached: ints) -> int:
-    """Expand the states first..last, as far as there is room in the buffer; returns where it stopped."""
+    """Expand the states first..last until the buffer is full. Return the first one left."""
     at = 0
     for k in range(first, last):
         if at + {self.instances} > limit:
@@ -399,7 +399,7 @@ def expand(m: ints, store: words, first: int, last: int, stride: int, worker: in
 def edges(m: ints, table: links, size: int, store: words, first: int, last: int, symmetry: int, s: values, w: values,
           rows: words, log: ints, starts: ints, targets: links, labels: marks, label_of: ints, goals: marks,
           room: int) -> int:
-    """Note the edges of the states first..last; returns where it stopped because the room was used up."""
+    """Record the edges of the states first..last until the arrays are full. Return the first one left."""
     at = starts[first]
     for k in range(first, last):
         if at + {self.instances} > room:

@@ -13,7 +13,7 @@ import numpy.typing as npt
 TEXT = '''
 @entry
 def reverse(starts: ints, targets: links, states: int, begins: ints, at: ints, sources: links):
-    """The edges turned round: first edge of each state, and the states that they come from."""
+    """Compute the reversed graph."""
     for edge in range(starts[states]):
         begins[targets[edge] + 1] += 1
     for state in range(states):
@@ -27,7 +27,7 @@ def reverse(starts: ints, targets: links, states: int, begins: ints, at: ints, s
 
 @entry
 def reaching(begins: ints, sources: links, goals: marks, states: int, queue: links, good: marks):
-    """Mark which states have a way to a goal."""
+    """Mark the states that can reach a goal."""
     many = 0
     for state in range(states):
         if goals[state] != 0:
@@ -48,7 +48,7 @@ def reaching(begins: ints, sources: links, goals: marks, states: int, queue: lin
 
 @entry
 def resting(starts: ints, labels: marks, goals: marks, states: int, rests: marks):
-    """Mark which states off the goals no edge with a label leaves: nothing there ever has to happen."""
+    """Mark the non-goal states without an enabled fair action."""
     for state in range(states):
         rests[state] = goals[state] == 0
         for edge in range(starts[state], starts[state + 1]):
@@ -59,7 +59,7 @@ def resting(starts: ints, labels: marks, goals: marks, states: int, rests: marks
 @entry
 def components(starts: ints, targets: links, goals: marks, states: int, number: links, low: links, component: links,
                waiting: links, path: links, at: ints) -> int:
-    """Tarjan's algorithm off the goals: the component of each state (0: a goal), numbered from 1; how many."""
+    """Number the components of the non-goal states from 1, by Tarjan's algorithm. Return their count."""
     found = 0
     counter = 0
     n_waiting = 0
@@ -107,7 +107,7 @@ def components(starts: ints, targets: links, goals: marks, states: int, number: 
 @entry
 def fairness(starts: ints, targets: links, labels: marks, component: links, states: int, always: words, inside: words,
              cyclic: marks):
-    """Of each component: the labels possible in all its states, those taken inside, and whether it has a cycle."""
+    """Find each component's always enabled labels, the labels taken in it, and whether it has a cycle."""
     for state in range(states):
         mine = component[state]
         if mine == 0:

@@ -251,7 +251,7 @@ def _all(
         scenario = found.scenario
         runs.append(found)
         shown(found)
-        beside: Visited | str = "something is broken"
+        beside: Visited | str = "there is a violation"
         if found.counterexample is not None:
             found.counterexample = minimal(found, found.counterexample, shorter)
             print("\n".join(told(scenario, found.counterexample, plant)))
