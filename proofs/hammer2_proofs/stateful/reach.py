@@ -1,6 +1,7 @@
 """List the replication functions that neither the state machine nor the schedule explorer calls."""
 
 import inspect
+import math
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -57,7 +58,7 @@ def unreached() -> list[str]:
                 program.failure()
                 update(1)
             for scenario in STANDARD:
-                search(scenario, seconds=0.5)
+                search(scenario, seconds=math.inf if scenario.checkpoints else 0.5)  # its resyncs start late
                 update(1)
     finally:
         sys.settrace(before)
