@@ -12,7 +12,7 @@ from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, StoreError
 from hammer2_cluster.api.health import missing_snapshots
 from hammer2_cluster.core.retry import FAIL
-from hammer2_cluster.device.device import Device, DeviceError
+from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DeviceError
 from hammer2_cluster.filesystem.directory import about, printable, shown
 from hammer2_cluster.filesystem.fsck import fsck
 from hammer2_cluster.filesystem.view import View
@@ -21,6 +21,7 @@ from hammer2_cluster.replication.failures import ROOT, Cause
 from hammer2_cluster.replication.resync import is_out_of_step
 from hammer2_cluster.replication.scrub import recount
 from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.protocol.state import majority
@@ -200,6 +201,8 @@ class Repair:
         view = self._connection.view()
         if size is None:
             return
+        if size % MAX_BLOCK_BYTES or size > MAX_VOLUME_BYTES:
+            raise StoreError(f"--size: an image has a multiple of {MAX_BLOCK_BYTES} bytes, up to {MAX_VOLUME_BYTES}")
         if size <= (files := sum(view.listing().sizes.values())):
             raise StoreError(f"--size: the files have {files} bytes")
         volumes = self._connection.volumes(view.tid)

@@ -4,6 +4,7 @@ import errno
 import fcntl
 import os
 import stat
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -53,6 +54,7 @@ class FileDevice:
         locked: False lets an observer read while another process holds the lock.
         """
         self.path: Final = path
+        self._absolute: Final = path.absolute()
         try:
             how = os.O_RDWR if writable else os.O_RDONLY
             self._file = os.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
@@ -135,6 +137,14 @@ class FileDevice:
         except OSError as error:
             kind = FullError if error.errno in _NO_ROOM else WriteError
             raise kind(f"{self.path}: sync: {error.strerror}") from None
+        self.require_in_place()
+
+    def require_in_place(self) -> None:
+        """Raise WriteError if the path no longer leads to the open file, whose writes a restart would then miss."""
+        with suppress(OSError):
+            if os.path.samestat(os.fstat(self._file), self._absolute.stat()):
+                return
+        raise WriteError(f"{self.path}: was deleted or replaced while in use; open it again")
 
     def close(self) -> None:
         """Close the file and release its lock."""

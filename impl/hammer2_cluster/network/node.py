@@ -102,6 +102,8 @@ class ServedNode:
         question, mine = request.question, self._header.clid
         if request.cluster != mine and (request.cluster or not isinstance(question, m.Hello)):
             raise _Refused("invalid", f"the node belongs to cluster {mine.hex()}, not {request.cluster.hex()}")
+        if isinstance(question, m.Hello | m.Lock) and isinstance(self._device, FileDevice):
+            self._device.require_in_place()
         token = b""
         match question:
             case m.Hello():

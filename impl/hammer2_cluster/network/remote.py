@@ -1,7 +1,8 @@
 """A client's connection to one node."""
 
 import os
-from collections.abc import Sequence
+import time
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, Protocol, TypeVar
 
@@ -63,10 +64,16 @@ class RemoteNode:
         self._number = self._epoch = 0
         self._token = self._stamp = b""
         self._is_in_line = False
+        self.used_at = 0.0
+        """The time of the last request that was not a renewal."""
+        self.is_client_active: Callable[[], bool] = lambda: True
+        """Whether to renew the lease."""
         self.size = 0
         """In bytes; known after ``hello`` or ``lock``."""
 
     def _ask(self, question: m.Question, expected: type[Expected]) -> Expected:
+        if not isinstance(question, m.Commit) or question.steps:
+            self.used_at = time.monotonic()
         self._number += 1
         frame = m.encode(m.Request(m.VERSION, self._number, self._client, self._cluster, question))
         for seconds in self._resends:
@@ -121,12 +128,21 @@ class RemoteNode:
         """Send writes and syncs as one commit. Raises DeviceError."""
         typed = [*map(_typed, steps)]
         self._epoch = max([self._epoch, *(step.epoch for step in typed if isinstance(step, m.Promise))])
-        self._stamp = self._ask(m.Commit(self._held(), self._epoch, typed), m.State).stamp
+        try:
+            self._commit(typed)
+        except DisconnectedError:
+            raise
+        except WriteError:
+            self._commit([])  # learn the new stamp, so that the next operation need not mount again
+            raise
+
+    def _commit(self, steps: list[m.Step]) -> None:
+        self._stamp = self._ask(m.Commit(self._held(), self._epoch, steps), m.State).stamp
 
     def idle(self) -> None:
         """Renew the lease during a long operation. Raises DeviceError."""
-        if self._token:
-            self.apply(())
+        if self._token and self.is_client_active():
+            self._commit([])
 
     def replace(self, size: int) -> None:
         """Let the node switch to an empty image. Raises DeviceError."""

@@ -62,6 +62,9 @@ class SocketLink:
 
     def send(self, frame: bytes) -> None:
         """See ``Link``."""
+        with suppress(DisconnectedError):  # a failure since the last request only calls for a new connection
+            while self._sockets is not None and self._sockets[1].poll(0):
+                self._note_event(self._sockets[1])
         try:
             with suppress(zmq.Again):  # like a lost message
                 self._connected()[0].send(frame, zmq.NOBLOCK)
@@ -74,12 +77,15 @@ class SocketLink:
         while ready := dict(self._poller.poll(max(0, round(1000 * (end - time.monotonic()))))):
             if socket in ready:
                 return socket.recv()
-            event = parse_monitor_message(monitor.recv_multipart())["event"]
-            self._has_connected |= event == zmq.EVENT_CONNECTED
-            self._has_shaken_hands |= event == zmq.EVENT_HANDSHAKE_SUCCEEDED
-            if event & (_HANDSHAKE_FAILED | zmq.EVENT_DISCONNECTED | zmq.EVENT_CONNECT_RETRIED):
-                raise self._failure(self._cause())
+            self._note_event(monitor)
         return None
+
+    def _note_event(self, monitor: "zmq.Socket[bytes]") -> None:
+        event = parse_monitor_message(monitor.recv_multipart())["event"]
+        self._has_connected |= event == zmq.EVENT_CONNECTED
+        self._has_shaken_hands |= event == zmq.EVENT_HANDSHAKE_SUCCEEDED
+        if event & (_HANDSHAKE_FAILED | zmq.EVENT_DISCONNECTED | zmq.EVENT_CONNECT_RETRIED):
+            raise self._failure(self._cause())
 
     def _cause(self) -> str:
         if self._has_shaken_hands:

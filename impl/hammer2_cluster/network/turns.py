@@ -15,6 +15,8 @@ STRAGGLER_SECONDS: Final = 0.5
 """How long a mount waits for the other nodes once most are locked. Those that miss it need a resync."""
 BUSY_SECONDS: Final = 60.0
 """How long to wait for other clients."""
+STALLED_SECONDS: Final = 5.0
+"""An operation that uses no node for this long, such as a download into a full pipe, stops renewing its leases."""
 _RETRY_SECONDS: Final = 0.003
 
 
@@ -27,6 +29,11 @@ class Turns:
         self.remote: Final = {n: it.below for n, it in queues.items() if isinstance(it.below, RemoteNode)}
         self._asked: Final[set[int]] = set()
         self._ticket = 0
+        for node in self.remote.values():
+            node.is_client_active = self._is_active
+
+    def _is_active(self) -> bool:
+        return any(time.monotonic() < node.used_at + STALLED_SECONDS for node in self.remote.values())
 
     def _lock(self, n: int, *, unchanged: bool) -> Future[None]:
         self._asked.add(n)

@@ -123,7 +123,7 @@ class Failures:
         self.away: Final[set[int]] = set()
         """Nodes that are not retried until ``returned`` is called (L1383-1385, L1431-1433)."""
         self.excluded: Collection[int] = set()
-        """Nodes that stay away for good."""
+        """Nodes that are never mounted again."""
         self.making_room: Final[list[int]] = []
         """Nodes that wait to drop a snapshot, one at a time."""
         self.evidence = Evidence()

@@ -13,6 +13,7 @@ from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import FilesystemError, TimedOutError, UnavailableError, check_name
+from hammer2_cluster.filesystem.file_data import must_fit
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.pfs import LABEL, find_root, root_chain
 from hammer2_cluster.filesystem.view import View
@@ -68,6 +69,7 @@ class SoftMember:
     def put(self, name: bytes, data: bytes) -> SoftWrite:
         """Store a file on this node alone. Raises FilesystemError."""
         check_name(name)
+        self._on_volume(lambda volume: must_fit(volume, len(data)))  # a refused write must not end the following
         return self._write(lambda files: files.put(name, [data], len(data)))
 
     def remove(self, name: bytes) -> SoftWrite:
@@ -76,10 +78,13 @@ class SoftMember:
         return self._write(lambda files: files.remove(name))
 
     def _read(self, look: Callable[[View], Result]) -> Result:
+        return self._on_volume(lambda volume: look(View({volume.hmp: volume})))
+
+    def _on_volume(self, look: Callable[[Volume], Result]) -> Result:
         engine, n = self._engine, self._node
 
         async def at_node(_: int) -> Result:
-            return look(View({n: deref(engine.chains.volumes[n])}))
+            return look(deref(engine.chains.volumes[n]))
 
         async def ask() -> Result:
             handle = engine.chains.kmalloc()
@@ -92,7 +97,7 @@ class SoftMember:
         with self._lock:
             if self.follows:
                 return engine.runner.run(self._on.me, ask())
-            return look(View({0: self._mounted()[0]}))
+            return look(self._mounted()[0])
 
     def _write(self, change: Callable[[Filesystem], Awaitable[None]]) -> SoftWrite:
         if self._engine.soft_types[self._node] != PfsType.SOFT_MASTER:
@@ -131,7 +136,7 @@ class SoftMember:
             queue.resume()
 
     async def _mount(self) -> tuple[Volume, Filesystem]:
-        volume = await open_volume(self._device)
+        volume = await open_volume(self._device, name=f"node {self._node}")
         chains = StoredChains([volume])
         on = Straight(chains, REPAIRED_2)
         if (found := await find_root(on, chains, volume, LABEL)) is None:

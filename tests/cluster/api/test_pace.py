@@ -122,6 +122,21 @@ def test_waiting_puts_share_one_commit_and_the_last_of_a_name_wins():
         assert cluster.status().nodes[0].tid == before + 3
 
 
+def test_a_group_shares_an_unknown_outcome(monkeypatch):
+    with gated_cluster() as (cluster, media):
+        write, calls = Connection.write, []
+
+        def fail_the_second(connection, change):
+            calls.append(change)
+            if len(calls) == 2:
+                raise h2.UnknownOutcomeError("lost")
+            write(connection, change)
+
+        monkeypatch.setattr(Connection, "write", fail_the_second)
+        with puts_in_line(cluster, media, [("a", b"1"), ("b", b"2")]) as futures:
+            assert [type(it.exception()) for it in futures] == [h2.UnknownOutcomeError] * 2
+
+
 def test_a_put_without_room_fails_no_other_of_its_group():
     with gated_cluster() as (cluster, media):
         with puts_in_line(cluster, media, [(f"{n}", bytes(1 << 16)) for n in range(30)] + [("tiny", b"")]) as futures:

@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.network.turns import Turns
 from hammer2_oracle.history import History, check_history
@@ -121,3 +122,43 @@ def test_histories_are_linearizable_when_messages_are_lost_delayed_and_repeated(
             perform(cluster, f"last {key}", "read", key)
     assert sum(it.outcome == "ok" and it.f == "write" for it in history.operations) >= 5
     assert check_history(history).linearizable
+
+
+def test_one_unchanged_node_does_not_validate_the_cache():
+    cluster, links = (network := Network(devices_with(3), speed=20)).client()
+    writer, writer_links = network.client()
+    with cluster, writer:
+        cluster.put("a", b"old")
+        cluster.status()
+        links[0].drops_requests = links[1].drops_requests = writer_links[2].drops_requests = True
+        writer.put("a", b"new")
+        cluster._connection.require_quorum = lambda: None  # noqa: SLF001 - a second guard would hide the first
+        with pytest.raises(h2.NoQuorumError):
+            cluster.get("a")
+
+
+def test_a_stalled_download_lets_other_clients_in(monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.network.turns.STALLED_SECONDS", 0.1)
+    network = Network(devices_with(3), speed=4)
+    (reader, _), (writer, _) = network.client(), network.client()
+    with reader, writer:
+        reader.put("large", bytes(200_000))
+        reader.resync()
+        with pytest.raises(h2.NoQuorumError, match="passed to another client"):
+            reader.download("large", io.BytesIO(), progress=lambda _: writer.put("a", b"x"))
+        assert reader.get("a") == b"x"
+
+
+def test_full_nodes_make_only_the_first_read_mount_again():
+    network = Network([*map(FaultyDevice, devices_with(3))])
+    with network.client()[0] as cluster:
+        cluster.put("a", b"old")
+        cluster.status()
+        for device in network.devices[:2]:
+            device.faults.append(Fault(Kind.FULL))
+        with pytest.raises(h2.UnknownOutcomeError):
+            cluster.put("a", b"new")
+        cluster.status()
+        assert cluster.get("a") == b"old"
+        reads = network.devices[0].count.reads
+        assert (cluster.get("a"), network.devices[0].count.reads) == (b"old", reads)

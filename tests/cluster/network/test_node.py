@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hammer2_cluster.device.crash import JournalingDevice, Sync, Write
 from hammer2_cluster.network import messages as m
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.store.chains import at_once
@@ -106,3 +107,10 @@ def test_any_edit_of_a_message_gets_a_reply(at, inserted, removed):
     bench = Bench()
     frame = bench.frame(m.Commit(bench.ask(m.Lock(1)).token, 1, [m.Promise(1), m.Barrier(), BLOCK]))
     assert isinstance(bench.send(frame[:at] + inserted + frame[at + removed :]), m.State | m.Refusal)
+
+
+def test_a_barrier_syncs_between_the_steps_around_it(bench):
+    bench.device = JournalingDevice(bench.device, b"")
+    bench.restart()
+    bench.ask(m.Commit(bench.ask(m.Lock(1)).token, 1, [BLOCK, m.Barrier(), BLOCK]))
+    assert [*map(type, bench.device.journal)] == [Sync, Write, Sync, Write]

@@ -65,6 +65,8 @@ def test_a_refused_soft_write_leaves_the_member_following(devices):
             service.soft[SLAVE].put(b"a", b"x")
         with pytest.raises(NotFoundError):
             service.soft[MASTER].remove(b"a")
+        with pytest.raises(FilesystemError, match="node 3: no room"):
+            service.soft[MASTER].put(b"a", bytes(1 << 20))
         with pytest.raises(FilesystemError, match="a name"):
             service.soft[MASTER].put(b"", b"x")
         assert put(service, b"hard") == []

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import threading
@@ -29,11 +30,11 @@ LOOPBACK = Address("127.0.0.1", 0)
 
 
 @contextmanager
-def serving(image, keys=None):
+def serving(image, keys=None, at=LOOPBACK):
     """Serve an image from a thread, and yield its address."""
     address, stop = Future(), threading.Event()
     with closing(ServedNode(FileDevice(image))) as node:
-        arguments = node, LOOPBACK, load_keys(keys, "node", LOOPBACK), address.set_result, len, stop.is_set
+        arguments = node, at, load_keys(keys, "node", LOOPBACK), address.set_result, len, stop.is_set
         (thread := threading.Thread(target=sockets.serve, args=arguments)).start()
         try:
             yield str(address.result(60))
@@ -74,6 +75,32 @@ def test_every_command_works_on_a_store_with_local_and_remote_nodes(store, tmp_p
     good("detach", store, "1")
     (tmp_path / "1.img").rename(store / "1.img")
     assert run("ls", store).exit_code == 0
+
+
+def test_the_first_operation_after_an_outage_succeeds(tmp_path):
+    h2.create(tmp_path, masters=1, size=1 << 20).close()
+    with serving(tmp_path / "0.img") as address:
+        h2.attach(tmp_path, 0, address)
+    with h2.open(tmp_path) as cluster:
+        with pytest.raises(h2.NoQuorumError):
+            cluster.names()
+        cluster.status()
+        with serving(tmp_path / "0.img", at=Address.parse(address)):
+            assert cluster.names() == []
+
+
+@pytest.mark.parametrize("is_remote", [False, True])
+def test_no_write_is_acknowledged_into_a_replaced_image(tmp_path, is_remote):
+    h2.create(tmp_path, masters=1, size=1 << 20).close()
+    with ExitStack() as stack:
+        if is_remote:
+            h2.attach(tmp_path, 0, stack.enter_context(serving(tmp_path / "0.img")))
+        cluster = stack.enter_context(h2.open(tmp_path))
+        cluster.put("a", b"x")
+        shutil.copy(tmp_path / "0.img", tmp_path / "copy").replace(tmp_path / "0.img")
+        with pytest.raises(h2.ClusterError, match="replaced while in use"):
+            cluster.put("b", b"x")
+        assert not cluster.status().writable
 
 
 def test_only_a_client_with_the_right_keys_is_served(store, tmp_path):
