@@ -20,7 +20,7 @@ help:
 verify: environment
 	@.venv/bin/hammer2-cluster verify $(ARGS)
 
-## make verify-deep      also larger bounds and more mutation testing (about an hour)
+## make verify-deep      also larger bounds and more mutation testing (two to three CPU-hours)
 verify-deep: environment
 	@.venv/bin/hammer2-cluster verify --deep $(ARGS)
 

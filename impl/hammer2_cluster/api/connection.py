@@ -69,6 +69,8 @@ class Connection:
         self._queues: dict[int, QueuedDevice] = {}
         self._turns = Turns({})
         self._probes: Final[dict[int, Future[object]]] = {}
+        self._holders: list[int] = []
+        """The nodes that had the version of the operation's last view."""
         self._writes_through = self._needs_all = False
         self.reopen()
 
@@ -128,6 +130,7 @@ class Connection:
     @contextmanager
     def operation(self) -> Iterator[None]:
         """Hold the remote nodes' locks. The engine is rebuilt if another client has written, or a node has returned."""
+        self._holders = []
         try:
             if returned := [n for n in self._queues if self._has_returned(n)]:
                 self._remount(returned)
@@ -160,12 +163,9 @@ class Connection:
             self._queues[n].resume()
 
     def require_quorum(self) -> None:
-        """Raise NoQuorumError if nodes dropped out during a read, whose gaps would otherwise look like damage."""
-        if self._engine is not None and any(queue.problem for queue in self._queues.values()):
-            voters, needed = self._voters(self._engine)
-            if len(voters) < needed:
-                self._engine.failures.evict_failed_queues()
-                raise NoQuorumError(f"no quorum: {self._causes()}")
+        """Raise NoQuorumError if every node with the viewed version has dropped out, which would look like damage."""
+        if self._holders and all(n in self._queues and self._queues[n].problem for n in self._holders):
+            raise NoQuorumError(f"no quorum: {self._causes()}")
 
     def _mounted(self) -> Members:
         if self._opened is None:
@@ -250,6 +250,7 @@ class Connection:
         self._with_quorum(self._await_quorum)
         setup, (state, _, tids) = self.engine.control.setup, self.engine.control.now
         tid = next(tids[node.durable_tid] for n, node in enumerate(state.nodes) if quorum_answers(setup, state, n))
+        self._holders = [n for n, node in enumerate(state.nodes) if node.connected and tids[node.durable_tid] == tid]
         return View(self.volumes(tid), tid, self.poll)
 
     def _await_quorum(self) -> None:

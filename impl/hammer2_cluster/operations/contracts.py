@@ -133,7 +133,9 @@ def void_in_the_seed(operation: Operation) -> Operation:
     def holds(on: Runner, result: int) -> bool:
         return on.semantics != SEED or (result == 0 and type(result) is int)
 
-    return icontract.ensure(holds, description="0 in the seed, whose function returns nothing", enabled=True)(operation)
+    return icontract.ensure(holds, description="returns 0 without repairs, as the original is void", enabled=True)(
+        operation
+    )
 
 
 def always(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:

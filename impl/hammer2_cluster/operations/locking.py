@@ -31,7 +31,7 @@ def inode_of(chain: Chain) -> Chain:
 
 
 @slow_contracts.ensure(
-    lambda on, chain, result: result == chain.bref.mirror_tid or on.semantics.inode_tids, "the chain's own in the seed"
+    lambda on, chain, result: result == chain.bref.mirror_tid or on.semantics.inode_tids, "its own tid without repairs"
 )
 @slow_contracts.ensure(
     lambda chain, result: result == chain.bref.mirror_tid or chain.bref.type == BrefType.INDIRECT,

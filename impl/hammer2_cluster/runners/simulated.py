@@ -258,7 +258,7 @@ class Simulation:
         ]
         for n, node in enumerate(self.nodes):
             waits += [f"client {me} waits at node {n} for {why.why}" for me, why in node.waits()]
-        return "; ".join(waits) or "nobody waits"
+        return "; ".join(waits) or "no client waits"
 
     def close(self) -> None:
         """Abandon all operations."""

@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 from fastcrc import crc32
 
 from hammer2_cluster.core import slow_contracts
-from hammer2_cluster.device.device import Device, ReadError
+from hammer2_cluster.device.device import Device, DisconnectedError, ReadError
 from hammer2_cluster.store.layout import (
     FORMAT_VERSION,
     HEADER_BYTES,
@@ -177,6 +177,8 @@ class Generations:
         why = f", {len(errors)} cannot be read: {errors[0]}" if errors else ""
         valid = sorted({header.generation: header for header in headers if header is not None}.items())
         if not valid:
+            if errors and isinstance(errors[0], DisconnectedError):
+                raise BadVolumeError(f"the volume headers cannot be read: {errors[0]}")
             raise BadVolumeError(f"none of the four volume headers is valid{why or ': not a volume, or destroyed'}")
         self.newest: Final = valid[-1][1]
         self.before: Final = valid[-2][1] if len(valid) > 1 else None

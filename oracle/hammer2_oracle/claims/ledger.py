@@ -63,7 +63,7 @@ class Outcome(Enum):
 
     PASSED = "passed"
     FAILED = "failed"
-    STALE = "stale: other sources"
+    STALE = "stale: sources changed"
     NOT_RUN = "not run"
 
 

@@ -52,7 +52,7 @@ from hammer2_spec.semantics import Semantics
 @click.option(
     "--failed-cas",
     type=click.Choice(["compared", "ignored"]),
-    help="Whether a failed cas found another value or tells nothing.  [default: compared in JSON, ignored in EDN]",
+    help="Whether a failed cas implies that the value differed.  [default: compared in JSON, ignored in EDN]",
 )
 @json_option
 def check(  # noqa: PLR0913 - one for each option

@@ -66,7 +66,7 @@ def _refuse_besides_vectors() -> None:
     type=click.IntRange(min=0),
     default=1000,
     show_default=True,
-    help="The maximum number of programs whose operations are tested. There are about 800.",
+    help="The maximum number of operation sequences to test. There are about 800.",
 )
 @seed_option(least=0)
 @timeout_option

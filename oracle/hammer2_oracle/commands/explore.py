@@ -63,7 +63,7 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--semantics", metavar="TEXT", help="Mechanisms: seed (the 2015 design) or repaired, with changes: seed,+promise."
 )
-@click.option("--with", "plus", multiple=True, metavar="NAME", help="Turn a switch of the model on.")
+@click.option("--with", "plus", multiple=True, metavar="NAME", help="Enable a mechanism or an option of the model.")
 @click.option("--symmetry", is_flag=True, help="Identify states that differ by a permutation of nodes.")
 @click.option("--workers", type=worker_count, default="1", metavar="N|auto", show_default=True, help="Threads.")
 @scheduler_option
@@ -192,7 +192,7 @@ def _progress_can_be_checked(model: Model[Any, Any], options: dict[str, Any]) ->
     if options["workers"] != 1:
         raise ValueError("progress is checked by one worker")
     if getattr(model.setup, "elections", UNLIMITED) < UNLIMITED:
-        raise ValueError(f"progress needs --elections {UNLIMITED}, without end: where none is left nobody recovers")
+        raise ValueError(f"progress needs --elections {UNLIMITED} (unlimited): recovery takes an election")
 
 
 def _write(path: Path, text: str) -> None:

@@ -18,7 +18,7 @@ from hammer2_oracle.terminal.status import Status
 def findings(number: str | None, again: bool, decision: Decision | Vote, as_json: bool) -> Status:
     """List the defects that were found and their repairs, or show one in full.
 
-    Q findings concern current HAMMER2; list them with --decision check or collect. The others concern the 2015
+    Q findings concern current HAMMER2; --decision check or collect shows only them. The others concern the 2015
     original: F its resolve and operations, P the failure and resynchronization protocol, and V a literal reading of its
     comments on that protocol.
 

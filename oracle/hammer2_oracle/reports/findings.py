@@ -27,6 +27,7 @@ from hammer2_spec.findings import FINDINGS, Finding
 from hammer2_spec.properties import PROPERTIES, AnyProperty
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, all_but, describe
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.findings import FINDINGS as VOTE_FINDINGS
 
 WIDTH: Final = 110
 EFFORT: Final = STORED.with_name("effort.json")
@@ -142,6 +143,11 @@ def overview(decision: Decision, as_json: bool) -> Status:
         click.echo(json.dumps({**row, "protocol": protocol_report.everything()}))
         return Status.AGREE
     screen = Screen()
+    screen.line("Current HAMMER2 (its properties: findings --decision check, or collect)")
+    for number, current in VOTE_FINDINGS.items():
+        screen.line(f"{number}  {current.title}", "bold")
+    screen.line()
+    screen.line("The 2015 code")
     for number, finding in FINDINGS.items():
         screen.line(f"{number}  {finding.title}", "bold")
         screen.line(f"     lines {finding.lines}; violates {', '.join(finding.claims)}; fixed by {finding.repair}")

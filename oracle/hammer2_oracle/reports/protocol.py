@@ -66,14 +66,14 @@ def overview(screen: Screen) -> None:
     """Print a line for each finding, the original's violations, and the ablation matrix."""
     found = protocol_findings.load()
     screen.line()
-    screen.line("The protocol: failures and resynchronization, which the original only promises")
+    screen.line("The protocol: failures and resynchronization, which the original describes but does not implement")
     for number, finding in PROTOCOL_FINDINGS.items():
         screen.line(f"{number}  {finding.title}", "bold")
         screen.line(f"     lines {finding.lines}; violates {', '.join(finding.claims)}; fixed by {finding.repair}")
     screen.line()
-    screen.line("Invariants violated if the original's comments are read literally")
+    screen.line("Defects if the original's comments are read literally")
     for number, row in violations(found).items():
-        screen.line(f"{number}  {len(row['steps']):>2} steps  {row['sentence']}", "yellow")
+        screen.line(f"{number}  {len(row['steps']):>2} steps  {finding_of(number, row).title}", "yellow")
     screen.line()
     screen.line("The effect of disabling each protocol mechanism")
     for line in _matrix(found):
@@ -84,7 +84,7 @@ def _names(row: Row) -> list[str]:
     """Return the lines that name the disabled mechanisms and, after an arrow, their replacements."""
     instead = " + ".join(row["instead"])
     names = (" + ".join(row["without"]) or "nothing") + (f" -> {instead}" if instead else "")
-    return [names] if len(names) <= COLUMN else [*textwrap.wrap(names, WIDTH), ""]
+    return [names] if len(names) < COLUMN else [*textwrap.wrap(names, WIDTH), ""]
 
 
 def _matrix(found: list[dict[str, Any]]) -> Iterator[str]:

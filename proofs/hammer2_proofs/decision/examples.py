@@ -42,7 +42,7 @@ def judge(prop: AnyProperty, example: Example, semantics: Semantics) -> Judged:
         given = prop.given(example.first, verdict)
         return Judged(verdict, None, None, given, not given or prop.holds(example.first, verdict))
     if example.other is None:
-        raise ValueError(f"{prop.name} speaks of two configurations")
+        raise ValueError(f"{prop.name} relates two configurations")
     second = prop.second(example.first, verdict, example.other, example.case)
     then = decided(second, semantics)
     given = prop.given(example.first, verdict, second, then)

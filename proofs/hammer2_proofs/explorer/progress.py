@@ -84,7 +84,7 @@ def failures(found: Found) -> Iterator[Failure]:
     good = graph.reaching()
     dead = np.flatnonzero(good == 0)
     if len(dead):
-        yield Failure(f"no way leads to: {goal}", len(dead), int(dead[0]))
+        yield Failure(f"unreachable: {goal}", len(dead), int(dead[0]))
     if not found.symmetry:
         component, many = graph.components()
         bad = graph.fair_cycles(labels, component, many)
@@ -92,10 +92,10 @@ def failures(found: Found) -> Iterator[Failure]:
             members = np.flatnonzero(np.isin(component, bad))
             first = int(members[0])
             cycle = tuple(graph.fair_cycle(labels, component, first))
-            yield Failure(f"{len(bad)} fair cycles avoid for ever: {goal}", len(members), first, cycle)
+            yield Failure(f"{len(bad)} fair cycles never reach: {goal}", len(members), first, cycle)
     ends = graph.resting(labels)
     if len(ends):
-        yield Failure(f"nothing has to happen any more short of: {goal}", len(ends), int(ends[0]))
+        yield Failure(f"may stop before: {goal}", len(ends), int(ends[0]))
 
 
 def edges(found: Found) -> tuple[Any, Any, Any, Any]:

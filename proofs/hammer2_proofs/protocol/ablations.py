@@ -69,7 +69,7 @@ SITUATIONS: Final = (
         only=frozenset({"spare_kept_version"}),
     ),
     Situation(
-        "clients write for ever",
+        "clients write forever",
         "protocol",
         {"writes": 1, "elections": UNLIMITED, "faults": 1},
         frozenset({"endless"}),
@@ -92,14 +92,14 @@ SITUATIONS: Final = (
         only=frozenset({"flush_before_ack", "read_flushed", "unique_tids"}),
     ),
     Situation(
-        "clients crash as well",
+        "clients also crash",
         "protocol",
         {"writes": 2, "elections": 2, "faults": UNLIMITED, "losses": 0},
         frozenset({"steady-nodes"}),
         only=frozenset({"restamp", "epoch_in_tid", "check_predecessor"}),
     ),
     Situation(
-        "nodes go away as well",
+        "nodes also disconnect",
         "protocol",
         {"writes": 2, "elections": 2, "faults": UNLIMITED, "losses": 0},
         only=frozenset({"never_lower"}),
@@ -136,8 +136,8 @@ TOGETHER: Final = (
         "only I/O errors",
         (*FOR_RIVALS, "restamp", "never_lower", "epoch_in_tid", "record_replacement", "check_predecessor"),
     ),
-    Attempt("clients crash as well", (*FOR_RIVALS, "never_lower", "record_replacement", *DISABLING)),
-    Attempt("nodes go away as well", (*FOR_RIVALS, "record_replacement", *DISABLING)),
+    Attempt("clients also crash", (*FOR_RIVALS, "never_lower", "record_replacement", *DISABLING)),
+    Attempt("nodes also disconnect", (*FOR_RIVALS, "record_replacement", *DISABLING)),
     Attempt("one client", (*FOR_RIVALS, "record_replacement", *DISABLING), ("admit_between_writes",)),
 )
 """Mechanisms that are disabled together."""

@@ -140,7 +140,7 @@ def _progress_in(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[str
         return
     if any(broken) or (model.goal is not None and model.goal(model.setup, last)):
         yield "a trace to a state without progress breaks nothing and does not end at the goal"
-    if row["sentence"].startswith("nothing has to happen") and (due := sorted(_due(model, last))):
+    if row["sentence"].startswith("may stop before") and (due := sorted(_due(model, last))):
         yield f"something has to happen: {', '.join(due)}"
     yield from _not_for_ever(row, model)
 
@@ -195,7 +195,7 @@ def asked(row: Mapping[str, Any]) -> str:
     without = f"without {', '.join(row['without'])}" if row["without"] else ""
     instead = f"with {', '.join(row['instead'])}" if row["instead"] else ""
     what = " but ".join(filter(None, (without, instead)))
-    return f"{what}, {row['situation']}".replace("without seed", "the seed")
+    return f"{what}, {row['situation']}".replace("without seed", "the original")
 
 
 def complaints(found: Sequence[dict[str, Any]]) -> Iterator[str]:

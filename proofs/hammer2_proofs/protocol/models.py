@@ -55,7 +55,7 @@ def _calibration(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[A
 
 
 PROTOCOL_SWITCHES = {
-    "endless": "clients write for ever; their versions have no content of their own",
+    "endless": "clients write forever; their versions have no content of their own",
     "reader": "a hard read collects its answers one by one",
     "rank": "identify states whose tids have the same order",
     "cold": "start without an open session",
@@ -139,7 +139,7 @@ MODELS: dict[str, Entry] = {
             "faults": Bound(1, 0, UNLIMITED, "faults", open_ended=True),
             "losses": Bound(1, 0, 2, "times that a master's media is lost"),
             "soft_masters": Bound(0, 0, 1, "soft masters"),
-            "fault_epochs": Bound(UNLIMITED, 1, UNLIMITED, "epochs that faults bring about", open_ended=True),
+            "fault_epochs": Bound(UNLIMITED, 1, UNLIMITED, "epochs that faults may cause", open_ended=True),
         },
         PROTOCOL_SWITCHES,
         _protocol,

@@ -62,7 +62,7 @@ class DaskCluster:
                 if not enough(address in alive for address in self.threads):
                     break
         except Exception as error:
-            raise WorkerLost(f"a Dask worker or the scheduler failed: {error!r}") from error
+            raise WorkerLost(f"a Dask worker or the scheduler failed ({error}); restart it and run again") from error
         raise WorkerLost("interrupted" if cancelled() else "a Dask worker was lost")
 
 

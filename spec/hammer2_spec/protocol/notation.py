@@ -21,7 +21,7 @@ def writes(m: Setup, content: int) -> str:
 def clients(m: Setup, mask: int) -> str:
     """Format a set of clients."""
     members = [str(c) for c in range(len(m.views)) if mask >> c & 1]
-    return f"client{'s' * (len(members) > 1)} {' and '.join(members)}" if members else "nobody"
+    return f"client{'s' * (len(members) > 1)} {' and '.join(members)}" if members else "no client"
 
 
 def to_clients(m: Setup, mask: int) -> str:

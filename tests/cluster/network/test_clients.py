@@ -124,6 +124,19 @@ def test_histories_are_linearizable_when_messages_are_lost_delayed_and_repeated(
     assert check_history(history).linearizable
 
 
+def test_one_node_is_enough_to_finish_a_read():
+    cluster, links = Network(devices_with(3)).client()
+
+    def cut(_):
+        links[0].drops_replies = links[1].drops_replies = True
+
+    with cluster:
+        cluster.put("large", b"x" * 200_000)
+        cluster.resync()
+        cluster.download("large", content := io.BytesIO(), progress=cut)
+        assert content.getvalue() == b"x" * 200_000
+
+
 def test_one_unchanged_node_does_not_validate_the_cache():
     cluster, links = (network := Network(devices_with(3), speed=20)).client()
     writer, writer_links = network.client()
@@ -132,7 +145,6 @@ def test_one_unchanged_node_does_not_validate_the_cache():
         cluster.status()
         links[0].drops_requests = links[1].drops_requests = writer_links[2].drops_requests = True
         writer.put("a", b"new")
-        cluster._connection.require_quorum = lambda: None  # noqa: SLF001 - a second guard would hide the first
         with pytest.raises(h2.NoQuorumError):
             cluster.get("a")
 

@@ -145,8 +145,8 @@ def test_evidence_for_other_sources_is_stale_and_says_so() -> None:
     evidence.write(has_run("protocol-proofs", sources="others"), evidence.KEPT)
     shown = run("C86")
     assert shown.exit_code == Status.UNDECIDED
-    assert "  protocol-proofs: stale: other sources" in shown.stdout.splitlines()
-    assert "stale: other sources: protocol-proofs" in run().stdout.splitlines()
+    assert "  protocol-proofs: stale: sources changed" in shown.stdout.splitlines()
+    assert "stale: sources changed: protocol-proofs" in run().stdout.splitlines()
 
 
 @pytest.mark.slow
@@ -195,7 +195,7 @@ def test_a_check_is_shown_with_the_mutants_that_it_has_noticed() -> None:
     assert check["mutants"]["teeth"] == ["resolve.py:57: `a < b` became `a <= b`"]
     assert check["mutants"]["findings"] == ["without fresh_focus"]
     has_run("teeth", sources="others", noticed={name: ["a mutant"]})
-    assert "  1 mutant killed (teeth, stale: other sources): a mutant" in run("C36").stdout.splitlines()
+    assert "  1 mutant killed (teeth, stale: sources changed): a mutant" in run("C36").stdout.splitlines()
 
 
 def test_sentences_of_the_protocol_and_repairs_of_operations_have_noticed_what_was_left_out() -> None:

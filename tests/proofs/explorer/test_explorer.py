@@ -63,6 +63,12 @@ def test_any_number_of_workers_finds_the_same_as_one(symmetry: bool, workers: in
     assert counts(search(model, symmetry=symmetry)) == counts(search(model, symmetry=symmetry, workers=workers))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", [2, 3])
+def test_workers_overwrite_no_batch_in_levels_of_many_rounds(workers: int) -> None:
+    assert search(calibration.model(3, 1, 5), workers=workers).states == 6_449_116
+
+
 @pytest.mark.parametrize("workers", [1, 2, 5, 1000])
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_the_planted_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> None:
@@ -267,14 +273,14 @@ def goes_both_ways(_m: Bounds, s: Counter, i: int) -> Counter | None:
 def test_progress_is_refused_where_a_cycle_avoids_the_goal_and_holds_where_none_does() -> None:
     held = search(counter(3, 3, goal=an_item_is_at_nine))
     assert [failure.what for failure in check(held)] == [
-        "no way leads to: an item is at nine",
-        "nothing has to happen any more short of: an item is at nine",
+        "unreachable: an item is at nine",
+        "may stop before: an item is at nine",
     ]
     # Item 0 can be toggled forever. Item 1 must be toggled only under fairness per item.
     toggled = counter(0, 0, goal=all_items_are_on)
     unfair: Action[Bounds, Counter] = Action("Toggle", goes_both_ways, ("items",), fair=False)
     fair_in_all: Action[Bounds, Counter] = Action("Toggle", goes_both_ways, ("items",))
-    avoided, ended = "1 fair cycles avoid for ever", "nothing has to happen any more short of"
+    avoided, ended = "1 fair cycles never reach", "may stop before"
     for action, failing in ((unfair, [avoided, ended]), (fair_in_all, [avoided])):
         model = Model(**{**vars(toggled), "actions": (action,)})
         assert [failure.what.partition(":")[0] for failure in check(search(model))] == failing
@@ -296,7 +302,7 @@ def test_a_way_out_of_a_cycle_is_taken_at_last_only_if_it_is_fair(fair: bool) ->
     leave: Action[Bounds, Counter] = Action("Leave", leaves, fair=fair)
     found = search(counter(1, 0, actions=(toggle, leave), goal=nothing_is_left))
     assert [failure.what.partition(":")[0] for failure in check(found)] == (
-        [] if fair else ["1 fair cycles avoid for ever"]
+        [] if fair else ["1 fair cycles never reach"]
     )
 
 
@@ -308,7 +314,7 @@ def test_a_state_that_only_a_choice_leaves_is_an_end(fair: bool, symmetry: bool)
     found = search(counter(1, 0, actions=(leave,), goal=nothing_is_left), symmetry=symmetry)
     stuck = check(found)
     assert [(it.what, it.states, it.cycle) for it in stuck] == (
-        [] if fair else [("nothing has to happen any more short of: nothing is left", 1, None)]
+        [] if fair else [("may stop before: nothing is left", 1, None)]
     )
 
 
@@ -316,8 +322,8 @@ def test_a_way_that_only_a_fault_opens_leads_nowhere() -> None:
     leave: Action[Bounds, Counter] = Action("Leave", leaves, fault=True)
     stuck = check(search(counter(1, 0, actions=(leave,), goal=nothing_is_left)))
     assert [failure.what.partition(":")[0] for failure in stuck] == [
-        "no way leads to",
-        "nothing has to happen any more short of",
+        "unreachable",
+        "may stop before",
     ]
 
 
@@ -459,7 +465,7 @@ def test_what_never_happens_is_no_success_and_is_explained() -> None:
         (["protocol", "--elections", "15", "--workers", "2"], "progress is checked by one worker"),
         (
             ["protocol", "--elections", "2"],
-            "progress needs --elections 15, without end: where none is left nobody recovers",
+            "progress needs --elections 15 (unlimited): recovery takes an election",
         ),
     ],
 )
@@ -515,7 +521,7 @@ def test_where_progress_ends_is_drawn_and_written(tmp_path: Path) -> None:
     itf = tmp_path / "stuck.itf.json"
     stuck = CliRunner().invoke(explore, [*AWAY, "--without", "disabled_is_evidence", "--itf", str(itf)])
     assert stuck.exit_code == 1
-    assert "NO PROGRESS: no way leads to: " in stuck.stdout
+    assert "NO PROGRESS: unreachable: " in stuck.stdout
     assert "short of: all that is there is synchronized: the trace that leads there" in " ".join(stuck.stdout.split())
     assert "at first" in stuck.stdout
     assert len(json.loads(itf.read_text())["states"]) > 1

@@ -156,7 +156,7 @@ def test_fair_cycles_are_stored_with_what_recurs() -> None:
     assert {name for name, way in stuck if way["cycle"]} == {"exclusive_pass", "replacement_first", "lower_tids"}
 
 
-KINDS = {"no way leads to": "no way", "nothing has to happen any more short of": "an end"}
+KINDS = {"unreachable": "no way", "may stop before": "an end"}
 
 
 def test_each_kind_of_missing_progress_is_stored_with_the_shortest_way_to_it() -> None:

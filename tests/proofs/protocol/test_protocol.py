@@ -288,7 +288,7 @@ def test_a_master_with_new_media_comes_back_because_its_client_has_to_record_it_
         model, actions=tuple(replace(it, fair=fair) if it.name == "BeginReplacement" else it for it in model.actions)
     )
     stuck = check(search(model))
-    what = "nothing has to happen any more short of: all nodes are synchronized"
+    what = "may stop before: all nodes are synchronized"
     assert [(it.what, it.states) for it in stuck] == ([] if fair else [(what, 27)])
     for it in stuck:
         state = it.trace.steps[-1].state
@@ -304,8 +304,8 @@ def test_only_eligible_nodes_as_evidence_is_safe_but_no_way_leads_back_from_a_co
     found = search(protocol(bounds), symmetry=True)
     assert not found.broken
     stuck = {failure.what.partition(":")[0]: failure.states for failure in check(found)}
-    assert {*stuck} == {"no way leads to", "nothing has to happen any more short of"}
-    assert stuck["nothing has to happen any more short of"] <= stuck["no way leads to"]
+    assert {*stuck} == {"unreachable", "may stop before"}
+    assert stuck["may stop before"] <= stuck["unreachable"]
 
 
 def test_a_partition_is_a_switch_of_the_command_line() -> None:

@@ -107,7 +107,7 @@ def test_a_leaf_that_has_a_mark_may_get_its_tid_first() -> None:
 def test_a_tid_that_went_astray_must_be_taken_back() -> None:
     found = search(tree(2, "lower_tids"))
     assert not found.broken
-    assert check(found)[0].what.startswith("no way leads to")
+    assert check(found)[0].what.startswith("unreachable")
 
 
 def test_every_ingredient_is_explained() -> None:

@@ -65,7 +65,7 @@ def test_progress_is_checked_where_it_is_promised(monkeypatch: pytest.MonkeyPatc
     )
     result = verified(monkeypatch, starved)
     assert result.exit_code == verification.REFUTED
-    assert "fair cycles avoid for ever: all nodes are synchronized" in result.stdout
+    assert "fair cycles never reach: all nodes are synchronized" in result.stdout
 
 
 @pytest.mark.slow
