@@ -224,6 +224,8 @@ class _Handlers(dict[type, Handler]):
 
 
 _HANDLER_OF: Final = _Handlers()
+handler_for: Final = _HANDLER_OF.__getitem__
+"""Returns the handler for a type."""
 
 
 def _question(canon: Canon, it: _Question[Any]) -> Form:
