@@ -4,6 +4,9 @@ from typing import Final
 
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, MIN_BLOCK_BYTES
 
+_MISSES_BEFORE_READ_AHEAD: Final = 6
+"""Inodes read in a row from one region. A lookup reads fewer; a listing reads thousands."""
+
 
 class BlockCache:
     """Keeps the most recently used blocks. Not thread-safe."""
@@ -12,7 +15,8 @@ class BlockCache:
         """Keep at most ``limit`` bytes."""
         self._limit: Final = limit
         self._blocks: Final[dict[int, bytes]] = {}
-        self._bytes = 0
+        self._bytes = self._misses = 0
+        self._region = 0, 0
 
     def get(self, offset: int, length: int) -> bytes | None:
         """Return a block, or None if it is not cached with this length."""
@@ -21,8 +25,18 @@ class BlockCache:
         block = self._blocks[offset] = self._blocks.pop(offset)
         return block
 
+    def is_scanning(self, offset: int, length: int) -> bool:
+        """Note a miss, and return whether it is the one that calls for reading the surrounding 64 KiB."""
+        region = offset // MAX_BLOCK_BYTES, length
+        self._misses = self._misses + 1 if region == self._region else 1
+        self._region = region
+        return self._misses == _MISSES_BEFORE_READ_AHEAD and length == MIN_BLOCK_BYTES
+
     def put(self, offset: int, block: bytes) -> None:
         """Cache a block, and drop those that overlap it."""
+        if self.get(offset, len(block)) is not None:  # then no other block overlaps
+            self._blocks[offset] = block
+            return
         for inside in range(offset, offset + len(block), MIN_BLOCK_BYTES):
             self._drop(inside)
         size = len(block)

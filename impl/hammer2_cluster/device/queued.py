@@ -10,12 +10,20 @@ import time
 from collections import deque
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar, runtime_checkable
 
 from hammer2_cluster.device.cache import BlockCache
 from hammer2_cluster.device.crash import Sync, Write
-from hammer2_cluster.device.device import Device, DeviceError, DisconnectedError, check_block
+from hammer2_cluster.device.device import (
+    MAX_BLOCK_BYTES,
+    Device,
+    DeviceError,
+    DisconnectedError,
+    ReadError,
+    check_block,
+)
 
 Result = TypeVar("Result")
 
@@ -127,18 +135,29 @@ class QueuedDevice:
             self._require_usable()
             if not self.writes_through and (cached := self._cache.get(offset, length)) is not None:
                 return cached
-            pending = [it.step for it in (*self._running, *self._items) if isinstance(it.step, Write)]
-            writes, answer = self._writes, self._overtake(lambda: _finish(self.below.read(offset, length)))
-            late = (self._began if self._running else time.monotonic()) + LATE_SECONDS
-            self._wait(answer.done, lambda: time.monotonic() > late, "it is too slow")
-            block = bytearray(answer.result())
-            for start, data in pending:
-                first, end = max(start, offset), min(start + len(data), offset + length)
-                if first < end:
-                    block[first - offset : end - offset] = data[first - start : end - start]
-            if writes == self._writes and not self.writes_through:
-                self._cache.put(offset, bytes(block))
-            return bytes(block)
+            if not self.writes_through and self._cache.is_scanning(offset, length):
+                with suppress(ReadError):  # a bad neighbour must not hide this block
+                    self._fetch(offset - offset % MAX_BLOCK_BYTES, MAX_BLOCK_BYTES, length)
+                if (cached := self._cache.get(offset, length)) is not None:
+                    return cached
+            return self._fetch(offset, length, length)
+
+    def _fetch(self, offset: int, length: int, piece: int) -> bytes:
+        """Read a range from the device, apply the queued writes, and cache it in blocks of ``piece`` bytes."""
+        self._require_usable()
+        pending = [it.step for it in (*self._running, *self._items) if isinstance(it.step, Write)]
+        writes, answer = self._writes, self._overtake(lambda: _finish(self.below.read(offset, length)))
+        late = (self._began if self._running else time.monotonic()) + LATE_SECONDS
+        self._wait(answer.done, lambda: time.monotonic() > late, "it is too slow")
+        block = bytearray(answer.result())
+        for start, data in pending:
+            first, end = max(start, offset), min(start + len(data), offset + length)
+            if first < end:
+                block[first - offset : end - offset] = data[first - start : end - start]
+        if writes == self._writes and not self.writes_through:
+            for at in range(0, length, piece):
+                self._cache.put(offset + at, bytes(block[at : at + piece]))
+        return bytes(block)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """Queue a write."""

@@ -98,7 +98,8 @@ class View:
         """List the live files, or those of a snapshot. Raises NotFoundError, DamagedError."""
         files, gaps = at_once(self.replicas.children(self._directory(label)))
         sizes, damaged = {}, [*map(_name_of_gap, gaps)]
-        for file in (file for key, file in files.items() if key & DIRHASH_VISIBLE):
+        visible = (file for key, file in files.items() if key & DIRHASH_VISIBLE)
+        for file in sorted(visible, key=lambda it: leading(it).data_off):  # in media order, for read-ahead
             if (content := at_once(self.replicas.content(file))) is None:
                 damaged.append(at_once(self.replicas.name(file)))
             else:

@@ -80,3 +80,14 @@ def test_a_hung_read_ends(monkeypatch, is_spare, cause):
     for worker in {*threading.enumerate()} - before:
         worker.join(60)
         assert not worker.is_alive()
+
+
+@pytest.mark.parametrize("has_bad_block", [False, True])
+def test_a_scan_reads_ahead_and_a_bad_block_hides_no_neighbour(has_bad_block):
+    faults = [Fault(Kind.READ_ERROR, range(63 << 10, SIZE))] * has_bad_block
+    below = FaultyDevice(MemoryDevice(SIZE, b"".join(bytes([n]) * 1024 for n in range(64))), faults=faults)
+    with closing(QueuedDevice(below, "disk")) as queue:
+        at_once(queue.write(16 << 10, b"\xff" * 2048))
+        firsts = [at_once(queue.read(n << 10, 1024))[0] for n in range(63)]
+    assert firsts == [*range(16), 255, 255, *range(18, 63)]
+    assert below.count.reads == (63 if has_bad_block else 6)
