@@ -72,9 +72,7 @@ def test_every_property_holds_when_repaired() -> None:
 
     def check_pair(prop: PairProperty, first: Configuration, other: Configuration, number: int) -> bool:
         case, size = prop.cases[number % len(prop.cases)], min(len(first.slots), len(other.slots))
-        there = [
-            ABSENT if i == case else slot for i, slot in enumerate(first.slots[:size])
-        ]
+        there = [ABSENT if i == case else slot for i, slot in enumerate(first.slots[:size])]
         first = Configuration(tuple(there), first.pfs_nmasters, None, first.flags)
         other = Configuration(other.slots[:size], other.pfs_nmasters, None, other.flags)
         verdict = implementation.resolve(*first, REPAIRED)
