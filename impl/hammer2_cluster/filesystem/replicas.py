@@ -88,7 +88,7 @@ class Replicas:
 
     async def content(self, copies: Copies) -> bytes | None:
         """Return a good copy of a block, or None. All copies are read, so that damage is noticed early."""
-        wanted = identity(leading(copies))
+        wanted = copies and identity(leading(copies))
         blocks = [await self.read(n, entry) for n, entry in copies.items() if identity(entry) == wanted]
         return next((block.data for block in blocks if block.is_good), None)
 

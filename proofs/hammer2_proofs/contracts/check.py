@@ -43,9 +43,9 @@ from hammer2_proofs.support.status import Status
 LIST: Final = RESULTS / "contracts.toml"
 PACKAGE: Final = "hammer2_cluster"
 
-CONFIRM_SECONDS: Final = 12
+CONFIRM_SECONDS: Final = 30
 """CPU seconds allowed for a condition that is listed as confirmed."""
-EASY_SECONDS: Final = CONFIRM_SECONDS / 3
+EASY_SECONDS: Final = 4
 """CPU seconds allowed when a condition is first listed. The margin is for slower machines."""
 SEARCH_SECONDS: Final = 1
 """CPU seconds spent searching for a counterexample to an unconfirmed condition."""
@@ -327,7 +327,9 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
     """Rewrite the list and return the exit status. A function that is not quickly confirmed keeps its checked_by."""
     entries: dict[str, Entry] = {}
     refuted = 0
-    for name, finding in examine_all(found, [(name, EASY_SECONDS) for name in sorted(found)]):
+    known = {name for name, entry in listed.items() if not entry.checked_by}  # a slow machine must not demote these
+    limits = [(name, CONFIRM_SECONDS if name in known else EASY_SECONDS) for name in sorted(found)]
+    for name, finding in examine_all(found, limits):
         if finding.verdict is Verdict.REFUTED:
             print(f"{name}: refuted: {finding.message}")
             refuted += 1

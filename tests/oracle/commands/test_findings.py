@@ -154,7 +154,7 @@ def test_the_overview_names_every_finding_of_the_protocol_and_its_matrix() -> No
     text = printed()
     for number, finding in PROTOCOL_FINDINGS.items():
         assert f"{number}  {finding.title}" in text
-    assert "\nV01   4 steps  every majority of intact media yields what was acknowledged\n" in text
+    assert "\nV01   4 steps  An acknowledged write is on no disk\n" in text
     assert "disable_on_disconnect     one client                 holds" in text
 
 

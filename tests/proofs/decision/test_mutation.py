@@ -124,7 +124,7 @@ def test_a_mutant_that_survives_makes_the_command_fail(
     printed = capsys.readouterr().out
     assert "undecided  resolve.py:" in printed
     assert "`slot.tid > tid` became `slot.tid < tid`" in printed
-    assert f"Reproduce with: {program()} prove --teeth" in printed
+    assert f"Reproduce with: {program()} prove --mutation" in printed
 
 
 def test_calls_that_cannot_tell_are_noticed_because_the_proof_fails(mutation: Mutation) -> None:

@@ -522,7 +522,9 @@ def test_where_progress_ends_is_drawn_and_written(tmp_path: Path) -> None:
     stuck = CliRunner().invoke(explore, [*AWAY, "--without", "disabled_is_evidence", "--itf", str(itf)])
     assert stuck.exit_code == 1
     assert "NO PROGRESS: unreachable: " in stuck.stdout
-    assert "short of: all that is there is synchronized: the trace that leads there" in " ".join(stuck.stdout.split())
+    assert "may stop before: all that is there is synchronized: the trace that leads there" in " ".join(
+        stuck.stdout.split()
+    )
     assert "at first" in stuck.stdout
     assert len(json.loads(itf.read_text())["states"]) > 1
 
