@@ -17,7 +17,7 @@ from importlib import import_module
 import click
 
 from hammer2_proofs.contracts.check import (
-    CONFIRM_SECONDS,
+    EASY_SECONDS,
     LIST,
     PACKAGE,
     Finding,
@@ -32,7 +32,7 @@ from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.mutation.runner import draw_sample, exit_status, in_workers, print_result, run_mutants
 from hammer2_proofs.support.isolation import Died, apart
 
-SECONDS = CONFIRM_SECONDS / 3
+SECONDS = EASY_SECONDS
 LIMIT_SECONDS = 60
 """The CPU limit for all contracts of one mutant. CrossHair stays below it unless the mutant loops."""
 

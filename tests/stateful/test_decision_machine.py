@@ -67,7 +67,7 @@ def test_a_wrong_adapter_fails_with_the_smallest_cluster_and_the_rule() -> None:
     with pytest.raises(AssertionError) as failed:
         run_state_machine_as_test(ErrorsForgotten, settings=QUICKLY)
     text = str(failed.value)
-    assert "broken: " in text
+    assert "violated: " in text
     assert "why " in text
     [members] = [line for line in text.splitlines() if line.startswith("member")]
     assert len(members.replace(" -", "").split()) <= 3
@@ -117,5 +117,5 @@ def test_clusters_live_on_with_what_was_decided() -> None:
 
 
 def test_a_machine_without_an_adapter_says_so() -> None:
-    with pytest.raises(NotImplementedError, match="a subclass answers here"):
+    with pytest.raises(NotImplementedError, match="override decide"):
         DecisionMachine().decide(Configuration((), None, None, 0))

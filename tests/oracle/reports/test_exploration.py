@@ -84,7 +84,7 @@ def test_the_last_row_shows_the_whole_state_with_the_media_that_lack_what_was_ac
 def test_sets_of_writes_and_clients_have_a_notation() -> None:
     bounds = build("protocol", {"writes": 2, "clients": 2}, frozenset()).setup
     assert [notation.writes(bounds, content) for content in (0, 3, 4, 13)] == ["-", "ab", "+", "a+!"]
-    assert [notation.clients(bounds, mask) for mask in (0, 2, 3)] == ["nobody", "client 1", "clients 0 and 1"]
+    assert [notation.clients(bounds, mask) for mask in (0, 2, 3)] == ["no client", "client 1", "clients 0 and 1"]
     assert notation.SHOWN["nodes.cut"](bounds, 2) == "from client 1"
     assert notation.tid(bounds, 35) == "2.3"
 

@@ -87,4 +87,4 @@ def test_only_what_never_came_to_its_end_may_go_as_far_as_memory_carries(monkeyp
     assert key(LARGER) not in recorded()
     result = verified(monkeypatch, LARGER, "--deep")
     assert result.exit_code == verification.HOLDS
-    assert "1 as far as memory carried" in result.stdout
+    assert "1 stopped at the memory limit" in result.stdout
