@@ -388,7 +388,11 @@ def test_files_are_a_dictionary() -> None:
 
 @pytest.mark.slow
 def test_names_whose_hashes_collide_are_told_apart(monkeypatch: pytest.MonkeyPatch) -> None:
+    real = stored_chains.dirhash
+
     def three_hashes(name: bytes) -> int:
+        if name.startswith((b"ROOT", b"snapshot ")):  # a label whose hash is taken is refused instead
+            return real(name)
         return 1 << 63 | (sum(name) % 3) << 16 | 0x8000
 
     for module in (stored_chains, directory_module):

@@ -24,7 +24,7 @@ def _tool(name: str, *arguments: str) -> tuple[str, ...]:
 RECORDED_VOTES: Final = ("data/golden/check-public.jsonl.xz", "data/golden/collect-public.jsonl.xz")
 STEPS: tuple[Step, ...] = (
     Step("recorded-votes", (*CHECK, "166007", *RECORDED_VOTES), 10, Kind.RECORDED, "check and collect", quick=True),
-    Step("check-proofs", _module("vote", "prove"), 90, Kind.PROVED, quick=True),
+    Step("check-proofs", _module("vote", "prove"), 70, Kind.PROVED, quick=True),
     Step("collect-interleavings", _module("vote", "explore"), 40, Kind.EXPLORED),
     Step("collect-random", _module("vote", "random"), 10, quick=True),
     Step(
