@@ -4,12 +4,25 @@ The layers below the operations never read the clock or suspend by themselves: t
 ``NeverWaits`` serves the sequential runner, where time is a counter and blocking is an error.
 """
 
-from collections.abc import Callable, Hashable
-from typing import Protocol
+from collections.abc import Callable, Coroutine, Hashable
+from typing import Any, Protocol, TypeVar
+
+Result = TypeVar("Result")
 
 
 class WouldWaitError(RuntimeError):
     """Raised when code would block under a runner that cannot wait. The message says on what."""
+
+
+def at_once(operation: Coroutine[Any, Any, Result]) -> Result:
+    """Run a coroutine that must not wait, and return its result. Raises WouldWaitError if it does wait."""
+    try:
+        operation.send(None)
+    except StopIteration as stop:
+        result: Result = stop.value
+        return result
+    operation.close()
+    raise WouldWaitError("a call that must not wait needs a device that is slow")
 
 
 class Waiting(Protocol):

@@ -8,12 +8,13 @@ import math
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar, runtime_checkable
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.cache import BlockCache
 from hammer2_cluster.device.crash import Sync, Write
 from hammer2_cluster.device.device import (
@@ -63,16 +64,6 @@ class _Item:
     @property
     def cost(self) -> int:
         return ITEM_BYTES + (len(self.step.data) if isinstance(self.step, Write) else 0)
-
-
-def _finish(call: Coroutine[Any, Any, Result]) -> Result:
-    try:
-        call.send(None)
-    except StopIteration as stop:
-        result: Result = stop.value
-        return result
-    call.close()
-    raise RuntimeError("a device below a queue may block, but not suspend")
 
 
 def _finished() -> Future[None]:
@@ -146,7 +137,7 @@ class QueuedDevice:
         """Read a range from the device, apply the queued writes, and cache it in blocks of ``piece`` bytes."""
         self._require_usable()
         pending = [it.step for it in (*self._running, *self._items) if isinstance(it.step, Write)]
-        writes, answer = self._writes, self._overtake(lambda: _finish(self.below.read(offset, length)))
+        writes, answer = self._writes, self._overtake(lambda: at_once(self.below.read(offset, length)))
         late = (self._began if self._running else time.monotonic()) + LATE_SECONDS
         self._wait(answer.done, lambda: time.monotonic() > late, "it is too slow")
         block = bytearray(answer.result())
@@ -368,7 +359,7 @@ class QueuedDevice:
         if self._batching is not None:
             self._batching.apply([step for step in steps if not callable(step)])
             return None
-        return _finish(self.below.write(*first) if isinstance(first, Write) else self.below.sync())
+        return at_once(self.below.write(*first) if isinstance(first, Write) else self.below.sync())
 
 
 def queue_of(device: object) -> QueuedDevice | None:

@@ -1,13 +1,14 @@
 """ChainLayer implemented on the volumes of a cluster."""
 
 import sys
-from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, Final, TypeVar
+from collections.abc import Callable, Sequence
+from typing import Final
 
 from fastcrc import crc64
 
 from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
-from hammer2_cluster.core.waiting import NeverWaits, Waiting, WouldWaitError
+from hammer2_cluster.core.waiting import NeverWaits, Waiting
+from hammer2_cluster.core.waiting import at_once as at_once  # noqa: PLC0414 - released from this module
 from hammer2_cluster.store import deletion, flush, insertion, lookup, modification
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.inode_data import DIRECTORY, InodeData
@@ -26,20 +27,8 @@ from hammer2_spec.vocabulary import (
 )
 
 UUID_BYTES: Final = 16
-Result = TypeVar("Result")
 Uuids = Callable[[int, int], bytes]
 """(device, offset of the field in the inode) -> 16 bytes."""
-
-
-def at_once(operation: Coroutine[Any, Any, Result]) -> Result:
-    """Run a coroutine that must not wait, and return its result. Raises WouldWaitError if it does wait."""
-    try:
-        operation.send(None)
-    except StopIteration as stop:
-        result: Result = stop.value
-        return result
-    operation.close()
-    raise WouldWaitError("a call that must not wait needs a device that is slow")
 
 
 def own(chain: Chain) -> StoredChain:

@@ -201,9 +201,9 @@ def canaries(seconds: float, seed: int) -> Iterator[str]:
         ):
             if found is None:
                 yield f"not found by {kind}: {canary.why}"
-    tooth = bite("", seconds, seed)
-    if tooth.verdict == "found":
-        yield f"found with all repairs: {tooth.what}"
+    result = bite("", seconds, seed)
+    if result.verdict == "found":
+        yield f"found with all repairs: {result.what}"
 
 
 @click.command(help=__doc__)
@@ -219,24 +219,24 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
     wrong = list(canaries(min(seconds, 10), seed))
     print(f"canaries: {'; '.join(wrong) or 'each method finds an injected bug, and nothing without one'}")
 
-    def show(tooth: Tooth) -> None:
-        steps = f", {tooth.steps} steps" if tooth.steps else ""
-        where = f"{tooth.scenario}{steps}: " if tooth.scenario else ""
-        drawn_too = tooth.picture if repairs else ()
-        told = f"{tooth.repair:24} {tooth.verdict:9} {schedules_of(tooth)}  {where}{tooth.what}"
+    def show(result: Tooth) -> None:
+        steps = f", {result.steps} steps" if result.steps else ""
+        where = f"{result.scenario}{steps}: " if result.scenario else ""
+        drawn_too = result.picture if repairs else ()
+        told = f"{result.repair:24} {result.verdict:9} {schedules_of(result)}  {where}{result.what}"
         print(told, *drawn_too, sep="\n", flush=True)
-        if tooth.verdict == "undecided":
-            wrong.append(f"{tooth.repair} shows no violation, and no reason is known")
+        if result.verdict == "undecided":
+            wrong.append(f"{result.repair} shows no violation, and no reason is known")
 
     total = sum(not repairs or name in repairs for name in (*INGREDIENTS, *Semantics._fields))
-    teeth = run_mutants(_all(repairs, seconds, seed), total, show)
+    results = run_mutants(_all(repairs, seconds, seed), total, show)
     if report:
-        report.write_text(json.dumps([tooth._asdict() for tooth in teeth], indent=1) + "\n", encoding="utf-8")
-    verdicts = Counter(tooth.verdict for tooth in teeth)
-    print(f"schedule ablations: {len(teeth)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
+        report.write_text(json.dumps([result._asdict() for result in results], indent=1) + "\n", encoding="utf-8")
+    verdicts = Counter(result.verdict for result in results)
+    print(f"schedule ablations: {len(results)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
     for it in wrong:
         print(f"wrong: {it}")
-    sys.exit(exit_status(len(teeth), total, passed=verdicts["found"] > 0 and not wrong))
+    sys.exit(exit_status(len(results), total, passed=verdicts["found"] > 0 and not wrong))
 
 
 def _all(repairs: Sequence[str], seconds: float, seed: int) -> Iterator[Tooth]:
