@@ -274,7 +274,8 @@ def test_a_disk_that_is_full_below_the_images_is_one_line_and_loses_nothing(stor
     (line,) = result.stderr.splitlines()
     assert "unknown outcome" in line
     assert not json.loads(good("status", store, "--json"))["writable"]
-    assert re.search(r"0\.img: block 0x[0-9a-f]+: File too large", line)
+    # The nodes write concurrently, and the put ends as soon as any two have failed.
+    assert len(set(re.findall(r"([012])\.img: block 0x[0-9a-f]+: File too large", line))) >= 2
     assert good("get", store, "a") == b"before" * 1000
     assert b" 0 problems" in good("fsck", store)
     good("put", store, tmp_path / "big", "a")
