@@ -128,9 +128,11 @@ class ServedNode:
 
     def _lock(self, client: bytes, ticket: int) -> bytes:
         now = self._clock()
+        if self._holder == client:  # even if it is refused now
+            self._holder = self._token = b""
         self._waiting = {it: wait for it, wait in self._waiting.items() if now < wait[1] + WAITING_SECONDS}
         self._waiting[client] = ticket, now
-        is_held = self._holder not in (b"", client) and now < self._heard + m.LEASE_SECONDS
+        is_held = bool(self._holder) and now < self._heard + m.LEASE_SECONDS
         if is_held or ticket > min(self._waiting.values())[0]:
             raise _Refused("busy", "in use by another client")
         del self._waiting[client]

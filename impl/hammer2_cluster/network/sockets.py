@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from typing import Final
+from typing import Final, cast
 
 import zmq
 from zmq.utils import z85
@@ -63,7 +63,7 @@ class SocketLink:
     def send(self, frame: bytes) -> None:
         """See ``Link``."""
         with suppress(DisconnectedError):  # a failure since the last request only calls for a new connection
-            while self._sockets is not None and self._sockets[1].poll(0):
+            while self._sockets is not None and zmq.POLLIN & cast("int", self._sockets[1].get(zmq.EVENTS)):
                 self._note_event(self._sockets[1])
         try:
             with suppress(zmq.Again):  # like a lost message

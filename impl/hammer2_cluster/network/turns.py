@@ -99,4 +99,8 @@ class Turns:
         self._ticket = 0
         while self._asked:
             n = self._asked.pop()
-            self._queues[n].call(self.remote[n].unlock)
+            self._queues[n].call(partial(self._unlock, n))
+
+    def _unlock(self, n: int) -> None:
+        if n not in self._asked:  # otherwise the next operation's Lock follows, which gives up the old lock too
+            self.remote[n].unlock()

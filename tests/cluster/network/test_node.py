@@ -54,6 +54,14 @@ def test_a_silent_holder_loses_the_lock_and_is_fenced(bench):
     assert bench.ask(m.Commit(token, 1, [BLOCK])).reason == bench.ask(m.Read(token, 0, 1024)).reason == "fenced"
 
 
+def test_a_holder_that_asks_again_yields_to_an_older_ticket(bench):
+    token = bench.ask(m.Lock(1)).token
+    assert bench.ask(m.Lock(2), b"b").reason == "busy"
+    assert bench.ask(m.Lock(3)).reason == "busy"
+    assert bench.ask(m.Commit(token, 1, [BLOCK])).reason == "fenced"
+    assert bench.ask(m.Lock(2), b"b").token
+
+
 def test_the_oldest_waiting_client_is_next(bench):
     bench.ask(m.Lock(1))
     assert [bench.ask(m.Lock(ticket), client).reason for ticket, client in ((3, b"c"), (2, b"b"))] == ["busy"] * 2
