@@ -71,6 +71,8 @@ class Connection:
         self._probes: Final[dict[int, Future[object]]] = {}
         self._holders: list[int] = []
         """The nodes that had the version of the operation's last view."""
+        self._noted: object = None
+        """The last notes of this engine, which need not be stored again."""
         self._writes_through = self._needs_all = False
         self.reopen()
 
@@ -87,6 +89,7 @@ class Connection:
 
     def reset(self) -> None:
         """Drop the engine and the cached blocks."""
+        self._noted = None
         if self._engine is not None:
             engine, self._engine = self._engine, None
             engine.close()
@@ -340,8 +343,9 @@ class Connection:
         self.warnings.update({n: f"had read errors: {why}" for n, why in unreadable.items()})
         for n, why in self._left_out().items():
             self.warnings[n] = f"{'was not written' if n in failed else 'takes no part'}: {why}"
-        self.media.note(notes.UNREADABLE, unreadable)
         refusing = {n: why for n, why in failed.items() if why not in _NOT_THE_DEVICE and not volumes[n].refused}
-        self.media.note(
-            notes.UNWRITABLE, refusing, [n for n, it in enumerate(engine.control.state.nodes) if it.eligible]
-        )
+        written = [n for n, it in enumerate(engine.control.state.nodes) if it.eligible]
+        if (noted := (unreadable, refusing, written)) != self._noted:
+            self._noted = noted
+            self.media.note(notes.UNREADABLE, unreadable)
+            self.media.note(notes.UNWRITABLE, refusing, written)

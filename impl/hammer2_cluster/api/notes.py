@@ -94,7 +94,7 @@ def remembered(directory: Path, file: str) -> dict[int, str]:
 
 def remember(directory: Path, file: str, news: dict[int, str], cleared: Iterable[int] = ()) -> None:
     """Drop the notes of the ``cleared`` nodes, and add news for nodes without a note. Errors are ignored."""
-    if news or (directory / file).exists():
+    if news or (cleared and (directory / file).exists()):
         _replace(directory, file, lambda before: news | {n: before[n] for n in before.keys() - cleared})
 
 

@@ -147,6 +147,8 @@ class FaultyDevice:
         """Apply the faults that affect this operation, and return those that the caller must apply to the data."""
         if not self.connected:
             raise DisconnectedError(f"{operation.value} of block {offset:#x}: disconnected")
+        if not self.faults:
+            return []
         rest = []
         # Decided now, not after a wait.
         struck = [it for it in self.faults if it.kind not in self.ignored and it.strikes(operation, offset, length)]
@@ -171,13 +173,13 @@ class FaultyDevice:
     async def read(self, offset: int, length: int) -> bytes:
         """Read a block, subject to the faults."""
         corruptions = await self._suffer(Operation.READ, offset, length)
-        data = bytearray(await self.below.read(offset, length))
+        data = await self.below.read(offset, length)
         self.count.reads += 1
         self.count.bytes_read += length
         for fault in corruptions:
-            bit = fault.bit % (8 * length)
-            data[bit // 8] ^= 1 << bit % 8
-        return bytes(data)
+            at, bit = divmod(fault.bit % (8 * length), 8)
+            data = data[:at] + bytes([data[at] ^ 1 << bit]) + data[at + 1 :]
+        return data
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """Write a block, subject to the faults."""

@@ -63,13 +63,14 @@ class FileDevice:
         try:
             if locked:
                 self._lock()
+            self._stat: Final = os.fstat(self._file)
             self._size = self._measure()
         except BaseException:
             self.close()
             raise
 
     def _measure(self) -> int:
-        mode = os.fstat(self._file).st_mode
+        mode = self._stat.st_mode
         if not stat.S_ISREG(mode) and not stat.S_ISBLK(mode):
             raise DeviceError(f"{self.path}: neither a file nor a block device")
         size = os.lseek(self._file, 0, os.SEEK_END)
@@ -142,7 +143,7 @@ class FileDevice:
     def require_in_place(self) -> None:
         """Raise WriteError if the path no longer leads to the open file, whose writes a restart would then miss."""
         with suppress(OSError):
-            if os.path.samestat(os.fstat(self._file), self._absolute.stat()):
+            if os.path.samestat(self._stat, self._absolute.stat()):
                 return
         raise WriteError(f"{self.path}: was deleted or replaced while in use; open it again")
 

@@ -95,12 +95,13 @@ class QueuedDevice:
         self.poll: Callable[[], None] = lambda: None
         """Called while a caller waits. It raises to end the wait."""
         self.progressed: Callable[[], None] = lambda: None
-        """Called by the worker after a sync or a failure."""
+        """Called by the worker after a watched sync, a failure, or the last item."""
         self._limits: Final = answer_seconds, sync_seconds
         self._batching: Final = below if isinstance(below, Batching) else None
         self._cache: Final = BlockCache(CACHE_BYTES)
         self._items: Final[deque[_Item]] = deque()
         self._running: list[_Item] = []
+        self._watched: Final[set[Future[None]]] = set()
         self._began = 0.0
         """When the worker took the running items."""
         self._writes = 0
@@ -191,6 +192,15 @@ class QueuedDevice:
             self._append(_Item(function, done))
             self.send()
         return done
+
+    def watch_last_sync(self) -> Future[None]:
+        """Send the queue, and return its last sync. Waking the caller for every sync would slow the worker down."""
+        with self._changed:
+            sync = self.last_sync
+            if not sync.done():
+                self._watched.add(sync)
+            self.send()
+            return sync
 
     def send(self, *, needed: bool = False) -> None:  # noqa: ARG002 - a simulated queue may lag until it is needed
         """Stop holding back writes, and notice a hung device."""
@@ -335,14 +345,16 @@ class QueuedDevice:
                 self._fail(failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}"))
             self._running, self._is_hung = [], False
             self.backlog -= sum(item.cost for item in batch)
-            waited_for = [item.done for item in batch if item.done is not None]
-            for done in (it for it in waited_for if not it.done()):
+            for done in (it.done for it in batch if it.done is not None and not it.done.done()):
                 if failure is None:
                     done.set_result(result)
                 else:
                     done.set_exception(failure)
+            ended = [sync for sync in self._watched if sync.done()]
+            self._watched.difference_update(ended)
+            is_news = failure is not None or bool(ended) or not self._items
             self._changed.notify_all()
-        if failure is not None or (waited_for and not batch[0].is_awaited):
+        if is_news:
             self.progressed()
         return True
 

@@ -102,7 +102,7 @@ def exactly(size: int, content: Iterable[bytes]) -> Iterator[bytes]:
 
 
 async def fill(on: Runner, cluster: Cluster, inode: InodeData, content: Iterable[bytes]) -> None:
-    """Write the ``inode.size`` bytes of an empty file.
+    """Write the ``inode.size`` bytes of a file that has no blocks.
 
     Raises WrongSizeError, NoSpaceError or UnavailableError.
     """

@@ -202,8 +202,7 @@ class Filesystem:
         content: pieces of any length that add up to ``size`` bytes. It must be re-iterable if the write may be retried.
 
         Raises NoSpaceError before changing anything, FilesystemError or UnavailableError. An exception from
-        ``content``,
-        or a ValueError for a wrong size, leaves a partial write that must not be flushed.
+        ``content``, or a ValueError for a wrong size, leaves a partial write that must not be flushed.
         """
         check_name(name)
         if size < 0:
@@ -212,12 +211,15 @@ class Filesystem:
         try:
             await self._must_have_room(cparent, size)
             cluster, key = await find(self._on, cparent, name)
-            if cluster is not None:
-                check(await delete(self._on, cparent, cluster, 0), cluster)
-                await unlock(self._on, cluster)
             inode = InodeData(type=REGULAR_FILE, size=size, name=name)
             inode.op_flags = OpFlag.DIRECTDATA if size <= EMBEDDED_BYTES else 0
-            cluster = await create_inode(self._on, cparent, self.pmp, key, inode)
+            # An inode is reused if it has no blocks before or after.
+            if cluster is not None and not inode_of(cluster).op_flags & inode.op_flags & OpFlag.DIRECTDATA:
+                check(await delete(self._on, cparent, cluster, 0), cluster)
+                await unlock(self._on, cluster)
+                cluster = None
+            if cluster is None:
+                cluster = await create_inode(self._on, cparent, self.pmp, key, inode)
         finally:
             await lookup_done(self._on, cparent)
         await file_data.fill(self._on, cluster, inode, content)

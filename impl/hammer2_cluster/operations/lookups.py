@@ -309,12 +309,11 @@ async def lookup(
 ) -> tuple[Cluster | None, int]:
     """Return the first element that overlaps key_beg..key_end, or None, and the key to continue at (L794-882).
 
-    key_next: the previous value of the caller's variable. flags: Lookup bits; the result is locked unless NOLOCK is
-    set.
+    key_next: the previous value of the caller's variable.
+    flags: Lookup bits; the result is locked unless NOLOCK is set.
 
     Raises KernelAssert L863 to L866 if the members found different elements. When repaired, outvoted members are
-    removed
-    from both clusters instead; without a majority the result is None and the parent has an error.
+    removed from both clusters instead; without a majority the result is None and the parent has an error.
     """
     parent = deref(cparent)
     await on.known(parent)

@@ -204,8 +204,7 @@ async def modsync(on: Runner, cluster: Cluster | None) -> int:
 
     Returns 0 or, when repaired, an Error if too few members have the data. Raises NullDereference without a focus or
     data; KernelAssert L720 if the focus is not MODIFIED, L726 if another chain is not, L727 if its size or type
-    differs;
-    and KernelPanic for a type that cannot be copied.
+    differs; and KernelPanic for a type that cannot be copied.
     """
     cluster = deref(cluster)
     items = cluster.array

@@ -67,8 +67,7 @@ async def create(
     the last creation (None if it never set that variable), and raises KernelAssert L1010 if a node fails.
 
     When repaired, a failing node is removed from both clusters. If too few remain, the creation is undone and an Error
-    is
-    returned; a new cluster is then released and returned as None.
+    is returned; a new cluster is then released and returned as None.
     """
     cluster = _cluster_to_create(on, pmp, cparent, supplied, type)
     parent = deref(cparent)

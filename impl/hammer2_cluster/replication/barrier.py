@@ -34,8 +34,7 @@ class Barrier:
                 durable += 1
             else:
                 if (sync := self._syncs.get(n)) is None:
-                    sync = self._syncs[n] = queue.last_sync
-                    queue.send()
+                    sync = self._syncs[n] = queue.watch_last_sync()
                 if not sync.done():
                     pending += 1
                 elif sync.exception() is None and self._counts(self._control.state, n):  # it may have been remounted

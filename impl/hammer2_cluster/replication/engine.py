@@ -3,7 +3,6 @@
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Coroutine, Hashable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from dataclasses import replace
 from functools import partial
 from typing import Any, Final, Generic, NamedTuple, TypeVar, cast
 
@@ -317,7 +316,7 @@ class Engine(Generic[Scheduler]):
 
     def _pulse(self, n: int) -> Hashable:
         device = self.devices[n]
-        return None if device is None else replace(device.count)
+        return None if device is None else device.count.reads + device.count.writes + device.count.syncs
 
     def _spoil(self, client: Hashable, n: int) -> None:
         if isinstance(client, int):

@@ -16,11 +16,13 @@ _KEY = struct.Struct("<Q")
 class BlockTable:
     """The entries at ``data[start:start + 64 * capacity]``. Their key ranges never overlap."""
 
-    __slots__ = ("_data", "_start", "capacity")
+    __slots__ = ("_data", "_start", "_types", "capacity")
 
     def __init__(self, data: bytes | bytearray, start: int, capacity: int) -> None:
         self._data = data
         self._start = start
+        self._types = slice(start, start + capacity * BLOCKREF_BYTES, BLOCKREF_BYTES)
+        """The type byte of each entry."""
         self.capacity = capacity
 
     def _at(self, index: int) -> int:
@@ -28,7 +30,7 @@ class BlockTable:
 
     def __len__(self) -> int:
         """Count the non-empty entries."""
-        first_empty = self._data[self._start : self._at(self.capacity) : BLOCKREF_BYTES].find(0)  # the type bytes
+        first_empty = self._data[self._types].find(0)
         return self.capacity if first_empty < 0 else first_empty
 
     def __getitem__(self, index: int) -> Entry:
@@ -81,6 +83,14 @@ class BlockTable:
         data = self._writable()
         at, end = self._at(index), self._at(count)
         data[at : end + BLOCKREF_BYTES] = pack(entry) + data[at:end]
+
+    def update(self, entry: Entry) -> bool:
+        """Replace the entry that covers exactly the same keys, and return whether there is one."""
+        index = self.first_from(entry.key)
+        if index == len(self) or (old := self[index]).key != entry.key or old.keybits != entry.keybits:
+            return False
+        self._writable()[self._at(index) : self._at(index + 1)] = pack(entry)
+        return True
 
     def remove(self, index: int) -> Entry:
         """Remove and return an entry."""

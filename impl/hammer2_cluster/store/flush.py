@@ -151,12 +151,10 @@ async def _update_parent(chain: StoredChain, tid: int) -> None:
         if parent.error:
             raise volume.failed or ReadError(f"{parent.name} cannot be modified")
         table = parent.table()
-        if chain.flags & ChainFlag.BMAPPED:
-            index = table.find(chain.bref.key)
-            if index is None:
-                raise ReadError(f"{parent.name} has no entry for {chain.name}")
-            table.remove(index)
-        table.insert(chain.entry())
+        if not chain.flags & ChainFlag.BMAPPED:
+            table.insert(chain.entry())
+        elif not table.update(chain.entry()):
+            raise ReadError(f"{parent.name} has no entry for {chain.name}")
         chain.flags = (chain.flags | ChainFlag.BMAPPED) & ~ChainFlag.BMAPUPD
         clear(chain, ChainFlag.UPDATE)
         volume.unlock(parent)

@@ -21,10 +21,14 @@ class ChainLock:
         return self._holders.keys() <= {caller} or (shared and not self.is_exclusive)
 
     def try_acquire(self, waiting: Waiting, shared: bool) -> bool:
-        """Take the lock if it has no holders or waiters, and return whether that succeeded."""
-        if self._holders or self._queue:
+        """Take the lock if only the caller holds it, or if it is free and has no waiters. Return whether it did."""
+        caller = waiting.caller()
+        if len(self._holders) == 1 and caller in self._holders:
+            self._holders[caller].append(shared)
+        elif self._holders or self._queue:
             return False
-        self._holders[waiting.caller()] = [shared]
+        else:
+            self._holders[caller] = [shared]
         return True
 
     async def acquire(self, waiting: Waiting, shared: bool, name: str) -> None:

@@ -36,8 +36,7 @@ async def members_of(devices: Sequence[Device | None]) -> Members:
     """Read the headers of the devices, given by slot.
 
     The store is the one that most correctly placed volumes belong to. A volume of another store is excluded. So is one
-    in
-    the wrong slot, because a copied image would vote twice.
+    in the wrong slot, because a copied image would vote twice.
     """
     members = Members(list(devices), [], [])
     for device in devices:

@@ -49,8 +49,7 @@ async def begin_epoch(volumes: Sequence[Volume | None]) -> int:
     """Have all present volumes promise a new epoch, and return its first tid.
 
     No tid of an earlier session, which an absent node may hold, is ever reused. A volume whose promise cannot be read
-    or
-    written is marked failed.
+    or written is marked failed.
     """
     there = [volume for volume in volumes if volume is not None and volume.failed is None]
     highest = 0

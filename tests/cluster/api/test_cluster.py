@@ -42,6 +42,17 @@ def test_files_and_snapshots_survive_reopening(tmp_path):
         cluster.names()
 
 
+def test_an_overwrite_leaves_nothing_of_the_old_content_and_spares_snapshots(tmp_path):
+    contents = [b"a" * 512, b"b", b"", b"c" * 513, b"d" * 100, b"e" * 70_000, b"f" * 513, b"g" * 512, b"h" * 512]
+    with h2.create(tmp_path / "store") as cluster:
+        for n, content in enumerate(contents):
+            cluster.put("file", content)
+            cluster.snapshot(f"{n}")
+        assert [cluster.get("file", snapshot=f"{n}") for n in range(len(contents))] == contents
+        assert cluster.status().healthy
+    assert b"b" + b"a" * 511 not in (tmp_path / "store" / "0.img").read_bytes()
+
+
 def test_threads_share_a_cluster():
     with h2.create(size=SIZE) as cluster, ThreadPoolExecutor(4) as pool:
 
