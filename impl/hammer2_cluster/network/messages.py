@@ -53,7 +53,7 @@ class Hello(_Message, frozen=True):
 
 
 class Lock(_Message, frozen=True):
-    """Ask for the node's lock, giving it up first if this client holds it. Among waiting clients the lowest ticket wins."""
+    """Ask for the node's lock. The lowest waiting ticket wins, and a holder that asks gives the lock up first."""
 
     ticket: Count
 

@@ -59,7 +59,7 @@ def test_a_service_does_not_wait_for_a_hung_node():
 
 
 @pytest.mark.parametrize("fault", [Fault(Kind.HANG), Fault(Kind.SLOW, ticks=10**6)], ids=["hang", "slow"])
-def test_nor_for_one_with_an_injected_delay(fault):
+def test_service_does_not_wait_for_a_node_with_an_injected_delay(fault):
     with closing(Service(devices_with(3), grace=10**6)) as service:
         files = service.clients[0].filesystem
         for n in range(6):
@@ -89,7 +89,7 @@ def test_a_write_that_is_only_queued_is_not_acknowledged(how):
     assert outcome_without_a_majority(how) is h2.UnknownOutcomeError
 
 
-def test_it_would_be_without_the_barrier(monkeypatch):
+def test_queued_write_is_acknowledged_if_the_barrier_is_disabled(monkeypatch):
     async def at_once(*_):
         return True
 

@@ -57,7 +57,7 @@ def device(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Device]:
     made.close()
 
 
-def test_a_device_begins_with_zeros_and_keeps_what_is_written(device: Device) -> None:
+def test_device_starts_zeroed_and_keeps_writes(device: Device) -> None:
     assert device.size == SIZE
     assert at_once(device.read(0, 65536)) == bytes(65536)
     chance = random.Random(1)
@@ -77,7 +77,7 @@ def test_a_device_begins_with_zeros_and_keeps_what_is_written(device: Device) ->
     ("offset", "length"),
     [(0, 512), (0, 1025), (0, 131072), (1024, 2048), (-1024, 1024), (SIZE, 1024), (SIZE - 1024, 2048)],
 )
-def test_a_device_refuses_what_is_no_block(device: Device, offset: int, length: int) -> None:
+def test_device_rejects_invalid_blocks(device: Device, offset: int, length: int) -> None:
     with pytest.raises(OutOfBoundsError):
         at_once(device.read(offset, length))
     with pytest.raises(OutOfBoundsError):
@@ -104,7 +104,7 @@ def test_a_file_has_one_user_at_a_time(tmp_path: Path) -> None:
     FileDevice(tmp_path / "image").close()
 
 
-def test_a_file_that_cannot_be_locked_is_not_said_to_be_in_use(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lock_error_is_not_reported_as_in_use(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def flock(_file: int, _how: int) -> None:
         raise OSError(errno.ENOLCK, os.strerror(errno.ENOLCK))
 
@@ -115,7 +115,7 @@ def test_a_file_that_cannot_be_locked_is_not_said_to_be_in_use(tmp_path: Path, m
     assert not isinstance(caught.value, BusyError)
 
 
-def test_a_file_is_refused_in_one_line_when_it_is_missing_truncated_or_there_already(tmp_path: Path) -> None:
+def test_missing_truncated_or_existing_file_gets_a_one_line_error(tmp_path: Path) -> None:
     path = tmp_path / "image"
     with pytest.raises(DeviceError, match="image: No such file or directory"):
         FileDevice(path)
@@ -128,9 +128,7 @@ def test_a_file_is_refused_in_one_line_when_it_is_missing_truncated_or_there_alr
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
-def test_a_sync_of_a_file_reaches_the_medium_and_says_so_if_it_does_not(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_file_sync_reaches_the_medium_or_raises(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Durability cannot be observed here, but the system calls can."""
     device = FileDevice.make(tmp_path / "image", SIZE)
     synced: list[bytes] = []
@@ -154,7 +152,7 @@ def test_a_sync_of_a_file_reaches_the_medium_and_says_so_if_it_does_not(
             at_once(device.sync())
 
 
-def test_a_block_of_which_only_a_part_fits_is_written_on_until_the_system_says_what_is_wrong(
+def test_short_write_is_continued_until_the_system_reports_the_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     device = FileDevice.make(tmp_path / "image", SIZE)
@@ -175,7 +173,7 @@ def test_a_block_of_which_only_a_part_fits_is_written_on_until_the_system_says_w
         at_once(device.write(2048, A))
 
 
-def test_a_file_opened_for_reading_is_read_and_never_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_read_only_file_rejects_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "image"
     path.write_bytes(A + bytes(SIZE - 1024))
     system_open = os.open
@@ -199,7 +197,7 @@ def test_a_file_opened_for_reading_is_read_and_never_written(tmp_path: Path, mon
 
 @pytest.mark.timeout(10)
 @pytest.mark.parametrize("writable", [False, True])
-def test_what_is_neither_a_file_nor_a_block_device_is_refused_at_once(tmp_path: Path, writable: bool) -> None:
+def test_special_files_are_rejected_without_blocking(tmp_path: Path, writable: bool) -> None:
     os.mkfifo(tmp_path / "pipe")
     for path in (tmp_path / "pipe", Path("/dev/null")):
         with pytest.raises(DeviceError, match=f"{path}: neither a file nor a block device"):
@@ -218,7 +216,7 @@ def faulty(*faults: Fault) -> FaultyDevice:
     return FaultyDevice(MemoryDevice(SIZE), faults=list(faults))
 
 
-def test_a_read_error_strikes_once_for_ever_or_on_a_range() -> None:
+def test_read_error_applies_once_always_or_to_a_range() -> None:
     once = faulty(Fault(Kind.READ_ERROR, times=1, after=1))
     at_once(once.read(0, 1024))
     with pytest.raises(ReadError, match="block 0x0"):
@@ -248,7 +246,7 @@ def test_a_sync_fails_with_write_errors_only() -> None:
 
 
 @given(st.integers(0, 2**20))
-def test_a_corruption_flips_one_bit_in_silence(bit: int) -> None:
+def test_corruption_silently_flips_one_bit(bit: int) -> None:
     device = faulty(Fault(Kind.CORRUPTION, bit=bit, times=1))
     at_once(device.write(0, A))
     read = at_once(device.read(0, 1024))
@@ -263,7 +261,7 @@ def test_a_lost_write_reports_success() -> None:
     assert at_once(device.read(0, 1024)) == bytes(1024)
 
 
-def test_a_call_that_never_returns_is_refused_under_a_runner_that_never_waits() -> None:
+def test_hang_is_rejected_by_a_runner_that_cannot_wait() -> None:
     with pytest.raises(WouldWaitError, match="cannot wait for the read of block 0x400"):
         at_once(faulty(Fault(Kind.HANG)).read(1024, 1024))
 
@@ -287,7 +285,7 @@ def test_a_device_that_disconnects_comes_back_with_its_content() -> None:
     assert at_once(device.read(0, 1024)) == A
 
 
-def test_a_device_that_is_not_there_has_no_other_fault() -> None:
+def test_disconnect_takes_precedence_over_other_faults() -> None:
     device = faulty(Fault(Kind.READ_ERROR, times=1))
     device.connected = False
     with pytest.raises(DisconnectedError):
@@ -305,7 +303,7 @@ def test_a_faulty_device_counts_its_use() -> None:
     assert (count.reads, count.writes, count.syncs, count.bytes_read, count.bytes_written) == (2, 1, 1, 3072, 4096)
 
 
-def test_a_sync_strikes_wherever_a_fault_is() -> None:
+def test_fault_of_any_range_affects_a_sync() -> None:
     assert Fault(Kind.WRITE_ERROR, where=range(1, 2)).where != EVERYWHERE
     with pytest.raises(WriteError):
         at_once(faulty(Fault(Kind.WRITE_ERROR, where=range(1, 2))).sync())
@@ -328,7 +326,7 @@ def test_a_crash_exposes_what_was_written_after_the_last_sync() -> None:
     assert cut(journal, 4) == ([first], [second, third])
 
 
-def test_losses_are_all_subsets_or_as_many_torn_ones_as_asked_for() -> None:
+def test_losses_enumerate_all_subsets_or_sample_torn_writes() -> None:
     writes = [Write(0, A), Write(1024, B), Write(0, B)]
     assert len(set(all_losses(writes))) == 8
     losses = list(random_losses(writes, seed=3, count=40))

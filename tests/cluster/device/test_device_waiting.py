@@ -90,7 +90,7 @@ def a_device(turns: Turns, *faults: Fault) -> FaultyDevice:
     return FaultyDevice(MemoryDevice(SIZE), turns, list(faults))
 
 
-def test_a_call_that_never_returns_stops_its_caller_and_nobody_else() -> None:
+def test_hung_call_blocks_only_its_caller() -> None:
     turns = Turns()
     device = a_device(turns, Fault(Kind.HANG, where=range(1024), times=1))
     ends = turns.run(a=device.read(0, 1024), b=device.read(1024, 1024), c=device.write(0, bytes(1024)))
@@ -100,7 +100,7 @@ def test_a_call_that_never_returns_stops_its_caller_and_nobody_else() -> None:
 
 
 @pytest.mark.parametrize("call", ["read", "write", "sync"])
-def test_every_call_can_hang_and_then_it_has_done_nothing(call: str) -> None:
+def test_hung_call_has_no_effect(call: str) -> None:
     turns = Turns()
     device = a_device(turns, Fault(Kind.HANG))
     calls = {"read": device.read(0, 1024), "write": device.write(0, b"x" * 1024), "sync": device.sync()}
@@ -119,7 +119,7 @@ def test_slow_calls_return_later_each_by_its_own_delay() -> None:
     assert {name: end.tick for name, end in ends.items()} == {"a": 10, "b": 3, "c": 0}
 
 
-def test_what_goes_away_while_a_call_is_slow_fails_that_call() -> None:
+def test_disconnect_during_a_slow_call_fails_it() -> None:
     turns = Turns()
     device = a_device(turns, Fault(Kind.SLOW, ticks=5))
 
@@ -177,7 +177,7 @@ def test_a_reader_that_hangs_keeps_its_shared_locks_and_other_readers_go_on() ->
     assert ends["c"].how.startswith("waits for the lock of node 0: inode 0x0")
 
 
-def test_a_lock_goes_to_those_who_wait_in_their_order_once_a_slow_read_is_over() -> None:
+def test_waiters_get_the_lock_in_order_after_a_slow_read() -> None:
     turns = Turns()
     volume, device = opened(turns)
     device.faults.append(Fault(Kind.SLOW, times=1, ticks=9))

@@ -33,7 +33,7 @@ def test_a_client_serves_no_cached_version_after_another_has_written():
     assert read_after_another_clients_write() == b"new"
 
 
-def test_it_would_without_asking_a_majority(monkeypatch):
+def test_cached_version_is_served_if_the_majority_check_is_disabled(monkeypatch):
     monkeypatch.setattr(Turns, "keep", lambda *_: True)
     assert read_after_another_clients_write() == b"old"
 
@@ -61,7 +61,7 @@ def test_a_paused_client_is_fenced():
     ]
 
 
-def test_the_promises_alone_fence_it_too(monkeypatch):
+def test_promises_fence_a_paused_client_without_tokens(monkeypatch):
     monkeypatch.setattr(ServedNode, "_require_lock", lambda *_: None)
     assert outcome_of_a_paused_writer()[1][1] == b"acknowledged"
 

@@ -41,7 +41,7 @@ def test_a_new_store_has_one_image_per_node(store: Path) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1, 512, 513, 65536, 65537, 1_000_000])
-def test_what_is_put_can_be_got(store: Path, tmp_path: Path, size: int) -> None:
+def test_get_returns_the_content_of_put(store: Path, tmp_path: Path, size: int) -> None:
     data = random.Random(size).randbytes(size)
     (tmp_path / "file").write_bytes(data)
     good("put", store, tmp_path / "file")
@@ -69,7 +69,7 @@ def test_names_are_bytes(store: Path) -> None:
     assert "1 to 255 bytes" in refused("put", store, "/dev/null", "n" * 256)
 
 
-def test_rm_removes_and_a_snapshot_remembers(store: Path) -> None:
+def test_rm_removes_a_file_but_not_from_a_snapshot(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"before")
     good("snapshot", store, "then")
     good("put", store, "-", "a", stdin=b"after")
@@ -91,7 +91,7 @@ def test_rm_removes_and_a_snapshot_remembers(store: Path) -> None:
     assert "is not a snapshot" in refused("snapshot", store, "ROOT", "--delete")
 
 
-def test_status_tells_quorum_and_focus(store: Path) -> None:
+def test_status_shows_quorum_and_focus(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"x")
     status = json.loads(good("status", store, "--json"))
     assert [node["type"] for node in status["nodes"]] == ["master", "master", "master", "slave"]
@@ -103,7 +103,7 @@ def test_status_tells_quorum_and_focus(store: Path) -> None:
     assert "focus     slot 0" in text
 
 
-def test_a_slave_is_written_by_resync_alone_unless_the_repair_is_taken_away(tmp_path: Path) -> None:
+def test_only_resync_writes_to_a_slave_unless_the_repair_is_disabled(tmp_path: Path) -> None:
     """In the original every write goes to every member; what status says of the slave is true either way."""
     said = {}
     for semantics in ("repaired", "-believed_writes"):
@@ -118,7 +118,7 @@ def test_a_slave_is_written_by_resync_alone_unless_the_repair_is_taken_away(tmp_
 
 
 @pytest.mark.slow
-def test_the_how_to_shows_what_the_commands_print(tmp_path: Path) -> None:
+def test_how_to_matches_the_output_of_the_commands(tmp_path: Path) -> None:
     indented = [line[4:] for line in HOW_TO.read_text().splitlines() if line.startswith("    ")]
     first, *shown = "\n".join(indented).split("$ ")
     assert (first, len(shown)) == ("", 20)
@@ -131,7 +131,7 @@ def test_the_how_to_shows_what_the_commands_print(tmp_path: Path) -> None:
         assert finished.stdout.rstrip() == output.rstrip(), command
 
 
-def test_where_the_original_panics_the_command_says_so(tmp_path: Path) -> None:
+def test_panic_of_the_original_is_reported(tmp_path: Path) -> None:
     result = CliRunner().invoke(main, ["store", "--semantics", "seed", "init", str(tmp_path / "s")])
     assert (result.exit_code, result.stdout) == (2, "")
     assert result.stderr == "hammer2-cluster: the original would crash here: kkassert:L408\n"
@@ -150,7 +150,7 @@ def test_two_of_three_masters_are_enough_and_one_is_not(store: Path) -> None:
     assert "no quorum" in result.stderr
 
 
-def test_what_cannot_be_done_is_one_line_and_status_2(store: Path, tmp_path: Path) -> None:
+def test_invalid_request_exits_2_with_one_line(store: Path, tmp_path: Path) -> None:
     assert "there is no 'nope'" in refused("get", store, "nope")
     assert "there is no 'nope'" in refused("rm", store, "nope")
     assert "No such file or directory" in refused("ls", tmp_path / "nowhere")
@@ -171,7 +171,7 @@ COMMANDS = [("put", "/dev/null"), ("get", "a"), ("ls",), ("rm", "a"), ("snapshot
 
 
 @pytest.mark.parametrize("command", COMMANDS, ids=lambda command: command[0])
-def test_what_is_no_store_is_one_line_and_status_2(store: Path, tmp_path: Path, command: tuple[str, ...]) -> None:
+def test_invalid_store_exits_2_with_one_line(store: Path, tmp_path: Path, command: tuple[str, ...]) -> None:
     def says(directory: Path, what: str) -> None:
         assert what in refused(command[0], directory, *command[1:])
 
@@ -186,7 +186,7 @@ def test_what_is_no_store_is_one_line_and_status_2(store: Path, tmp_path: Path, 
     says(store, "0.img: 0 bytes, expected a multiple of 65536: truncated?")
 
 
-def test_fsck_of_what_is_no_volume_is_status_1_and_claims_nothing_else(store: Path, tmp_path: Path) -> None:
+def test_fsck_of_an_invalid_volume_exits_1_and_reports_only_that(store: Path, tmp_path: Path) -> None:
     assert "No such file" in refused("fsck", tmp_path / "nowhere")
     for path in store.iterdir():
         path.write_bytes(random.Random(1).randbytes(1 << 20))
@@ -204,7 +204,7 @@ def test_a_truncated_image_is_refused(tmp_path: Path, masters: int, cut_off: int
     assert f"the volume has 4194304 bytes, the device {cut_off}: truncated?" in refused("ls", tmp_path / "s")
 
 
-def test_what_cannot_be_put_is_one_line_and_changes_nothing(store: Path, tmp_path: Path) -> None:
+def test_invalid_put_prints_one_line_and_changes_nothing(store: Path, tmp_path: Path) -> None:
     before = [path.read_bytes() for path in sorted(store.iterdir())]
     assert refused("put", store, tmp_path) == f"{tmp_path}: Is a directory"
     assert refused("put", store, tmp_path / "nope") == f"{tmp_path}/nope: No such file or directory"
@@ -220,7 +220,7 @@ def test_a_file_that_changes_while_it_is_put_is_refused(change: int) -> None:
         list(pieces_of(content, (2 << 20) + change, "file"))
 
 
-def test_what_has_no_size_is_put_whole(store: Path, tmp_path: Path) -> None:
+def test_put_reads_a_source_of_unknown_size_to_its_end(store: Path, tmp_path: Path) -> None:
     good("put", store, "/proc/self/status")
     assert b"VmPeak" in good("get", store, "status")
     os.mkfifo(tmp_path / "pipe")
@@ -243,7 +243,7 @@ def test_get_writes_through_links_and_into_devices_and_replaces_neither(store: P
         assert cat.communicate()[0] == b"content"
 
 
-def test_get_that_cannot_write_leaves_what_was_there(store: Path, tmp_path: Path) -> None:
+def test_failed_get_keeps_the_existing_target(store: Path, tmp_path: Path) -> None:
     good("put", store, "-", "a", stdin=bytes(100_000))
     assert refused("get", store, "a", "/dev/full") == "/dev/full: No space left on device"
     assert refused("get", store, "a", tmp_path) == f"{tmp_path}: Is a directory"
@@ -265,7 +265,7 @@ def bash(script: str, command: Path, *arguments: Path) -> "subprocess.CompletedP
     )
 
 
-def test_a_disk_that_is_full_below_the_images_is_one_line_and_loses_nothing(store: Path, tmp_path: Path) -> None:
+def test_full_host_disk_prints_one_line_and_loses_nothing(store: Path, tmp_path: Path) -> None:
     """A limit on the size of files stands for the disk: writing behind it fails, and the images are sparse."""
     good("put", store, "-", "a", stdin=b"before" * 1000)
     (tmp_path / "big").write_bytes(random.Random(1).randbytes(2 << 20))
@@ -282,7 +282,7 @@ def test_a_disk_that_is_full_below_the_images_is_one_line_and_loses_nothing(stor
     assert good("get", store, "a") == (tmp_path / "big").read_bytes()
 
 
-def test_a_put_that_is_interrupted_says_so_and_changes_nothing(store: Path, tmp_path: Path) -> None:
+def test_interrupted_put_is_reported_and_changes_nothing(store: Path, tmp_path: Path) -> None:
     good("put", store, "-", "a", stdin=b"before")
     os.mkfifo(tmp_path / "pipe")
     command: list[str | Path] = [COMMAND, "store", "put", store, tmp_path / "pipe", "a"]
@@ -298,14 +298,14 @@ def test_a_put_that_is_interrupted_says_so_and_changes_nothing(store: Path, tmp_
     assert good("get", store, "a") == b"before"
 
 
-def test_what_is_interrupted_tells_what_became_of_it(store: Path) -> None:
+def test_interrupted_command_reports_its_outcome(store: Path) -> None:
     with opened(store, REPAIRED, must_write=True) as cluster:
         filesystem = mounted(cluster)
         with pytest.raises(KeyboardInterrupt, match="nothing was changed"), changing(cluster, filesystem):
             raise KeyboardInterrupt
 
 
-def test_what_is_interrupted_ends_as_that_though_it_cannot_clean_up(store: Path) -> None:
+def test_interrupt_is_reported_even_if_cleanup_fails(store: Path) -> None:
     async def half_way() -> None:
         try:
             raise KeyboardInterrupt
@@ -316,7 +316,7 @@ def test_what_is_interrupted_ends_as_that_though_it_cannot_clean_up(store: Path)
         cluster.run(half_way())
 
 
-def test_a_terminal_sees_how_far_it_is(store: Path, tmp_path: Path) -> None:
+def test_progress_is_shown_on_a_terminal(store: Path, tmp_path: Path) -> None:
     (tmp_path / "big").write_bytes(bytes(1 << 20))
     commands: list[list[str | Path]] = [
         ["put", store, tmp_path / "big"],
@@ -352,7 +352,7 @@ def test_a_second_process_is_refused(store: Path) -> None:
     good("ls", store)
 
 
-def test_fsck_finds_what_is_wrong(store: Path) -> None:
+def test_fsck_reports_damage(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"find me" * 1000)
     content = bytearray((store / "1.img").read_bytes())
     content[content.index(b"find me") + 50] ^= 1
@@ -374,7 +374,7 @@ def name_from(printed: str) -> bytes:
     return b"".join(bytes([ord(c) - 0xDC00]) if 0xDC00 <= ord(c) <= 0xDCFF else c.encode() for c in plain)
 
 
-def test_ls_prints_each_name_on_one_line_from_which_it_can_be_had_back(store: Path) -> None:
+def test_ls_escapes_each_name_reversibly_onto_one_line(store: Path) -> None:
     for name in AWKWARD:
         good("put", store, "-", name)
     lines = good("ls", store).decode().splitlines()

@@ -28,7 +28,7 @@ def store(tmp_path: Path) -> Path:
     return directory
 
 
-def test_reading_commands_need_no_more_than_to_read(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reading_commands_work_on_read_only_images(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Not even where a crash has left a generation open, which is settled on the medium where that can be."""
     good("put", store, "-", "a", stdin=b"flushed")
     with opened(store, REPAIRED, must_write=True) as cluster:
@@ -70,14 +70,14 @@ def test_half_of_the_masters_is_no_majority(tmp_path: Path, masters: int) -> Non
     assert run("get", directory, "a").stdout_bytes == b"of all"
 
 
-def test_put_without_a_standard_input_says_so(store: Path) -> None:
+def test_put_reports_a_closed_standard_input(store: Path) -> None:
     ended = subprocess.run(f"{COMMAND} store put {store} - a <&-", shell=True, capture_output=True, check=False)  # noqa: S602 - a shell closes it
     assert ended.returncode == 2
     assert ended.stderr == b"hammer2-cluster: standard input: is closed\n"
 
 
 @pytest.mark.timeout(60)
-def test_a_pipe_in_the_place_of_an_image_is_named_and_waited_for_by_nobody(store: Path) -> None:
+def test_fifo_in_place_of_an_image_is_reported_without_blocking(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"content")
     (store / "1.img").unlink()
     os.mkfifo(store / "1.img")
@@ -94,7 +94,7 @@ def corrupt(image: Path, what: bytes) -> None:
     image.write_bytes(content)
 
 
-def test_a_node_that_drops_out_on_the_way_is_named_by_every_command(store: Path, tmp_path: Path) -> None:
+def test_every_command_names_a_node_that_fails_during_it(store: Path, tmp_path: Path) -> None:
     data = {b"small": b"small content", b"large": b"large content" * 10_000}
     for file, content in data.items():
         good("put", store, "-", file, stdin=content)
@@ -122,7 +122,7 @@ def test_a_node_that_drops_out_on_the_way_is_named_by_every_command(store: Path,
 
 
 @pytest.mark.parametrize("what", ["ROOT", "super-root"])
-def test_a_node_whose_top_is_bad_has_a_row_that_says_so(store: Path, what: str) -> None:
+def test_status_reports_a_node_with_a_damaged_root(store: Path, what: str) -> None:
     good("put", store, "-", "a", stdin=b"content")
     good("snapshot", store, "then")
     with opened(store, REPAIRED, must_write=False) as cluster:
@@ -165,7 +165,7 @@ def test_a_snapshot_is_made_on_a_node_where_another_one_is_damaged(store: Path) 
     assert run("rescue", store, "0", "a", "--snapshot", "first").stdout == "content"
 
 
-def test_fsck_says_which_header_is_damaged_and_that_it_does_no_harm(store: Path) -> None:
+def test_fsck_reports_a_damaged_header_copy_as_harmless(store: Path) -> None:
     content = bytearray((store / "1.img").read_bytes())
     content[3 * 4096 + 100] ^= 1
     (store / "1.img").write_bytes(content)
@@ -173,7 +173,7 @@ def test_fsck_says_which_header_is_damaged_and_that_it_does_no_harm(store: Path)
     assert [node["damaged_headers"] for node in json.loads(good("fsck", store, "--json"))["nodes"]] == [[], [3], [], []]
 
 
-def test_where_the_newest_header_is_lost_the_one_before_is_read_aloud_and_nothing_is_written(tmp_path: Path) -> None:
+def test_lost_newest_header_falls_back_read_only_with_a_warning(tmp_path: Path) -> None:
     store = tmp_path / "store"
     good("init", store, "--masters", "1", "--size", "512K")
     for content in (b"old", b"new"):
@@ -232,7 +232,7 @@ def test_two_nodes_that_lost_their_newest_headers_do_not_outvote_the_one_that_ha
         assert "no quorum" in result.stderr
 
 
-def test_fsck_calls_files_by_their_names(store: Path) -> None:
+def test_fsck_names_the_damaged_files(store: Path) -> None:
     good("put", store, "-", b"a\nb", stdin=b"content of the file" * 5000)
     corrupt(store / "1.img", b"content of the file" * 3000)
     problem = next(line for line in run("fsck", store).stdout.splitlines() if line.startswith("node 1: block"))
@@ -257,7 +257,7 @@ main(["store", "init", directory, "--masters", "3", "--size", "1M"])
 
 
 @pytest.mark.parametrize("moments", [["make"], ["replace"], ["replace", "unlink"]], ids=" ".join)
-def test_an_init_that_is_killed_leaves_what_another_one_can_deal_with(tmp_path: Path, moments: list[str]) -> None:
+def test_init_can_be_repeated_after_a_kill(tmp_path: Path, moments: list[str]) -> None:
     """It is stopped when it has made two images, or given two their names, or taken away two that another one left."""
     for moment in moments:
         subprocess.run([sys.executable, "-c", INIT_THAT_IS_KILLED, moment, "2", tmp_path / "s"], check=False)
@@ -284,7 +284,7 @@ def test_the_names_of_new_images_are_durable(tmp_path: Path, monkeypatch: pytest
     assert synced == [{"0.img", "1.img"}, {"s"}, {"new"}]
 
 
-def test_an_init_at_work_is_not_disturbed_by_another(tmp_path: Path) -> None:
+def test_running_init_is_not_disturbed_by_another(tmp_path: Path) -> None:
     device = FileDevice.make(tmp_path / "0.img.unfinished", 1 << 20)
     assert "0.img.unfinished: in use by another process" in refused("init", tmp_path)
     device.close()

@@ -55,7 +55,7 @@ def is_sound(store: Path) -> bool:
 
 @pytest.mark.claims("C82", "C83", "C84", "C92")
 @pytest.mark.parametrize("how", SAYS)
-def test_a_store_goes_on_through_a_failure_says_what_it_went_without_and_gets_over_it(store: Path, how: str) -> None:
+def test_store_survives_reports_and_recovers_from_a_node_failure(store: Path, how: str) -> None:
     good("fail", store, "1", "--how", how)
     result = run("put", store, "-", "during", stdin=b"written by two of three")
     assert (result.exit_code, SAYS[how] in result.stderr) == (0, True), result.stderr
@@ -76,7 +76,7 @@ def test_a_store_goes_on_through_a_failure_says_what_it_went_without_and_gets_ov
     assert is_sound(store)
 
 
-def test_why_a_node_has_missed_its_first_write_is_told_until_it_is_in_sync_again(store: Path) -> None:
+def test_cause_of_the_first_missed_write_is_shown_until_resync(store: Path) -> None:
     good("fail", store, "1", "--how", "write")
     run("put", store, "-", "during", stdin=b"written by two of three")
     good("reconnect", store, "1")
@@ -94,7 +94,7 @@ def test_why_a_node_has_missed_its_first_write_is_told_until_it_is_in_sync_again
     assert not (store / CAUSES).exists()
 
 
-def test_causes_that_cannot_be_read_are_not_known(store: Path) -> None:
+def test_unreadable_causes_file_is_ignored(store: Path) -> None:
     good("fail", store, "1", "--how", "disconnect")
     run("put", store, "-", "during", stdin=b"written by two of three")
     assert [entry["why"] for entry in status(store)["queue"]] == ["disconnected"]
@@ -112,7 +112,7 @@ def test_a_failure_is_kept_until_the_node_is_reconnected(store: Path) -> None:
     assert not (store / FILE).exists()
 
 
-def test_without_a_quorum_nothing_is_written_and_one_line_says_so(store: Path) -> None:
+def test_write_without_a_quorum_prints_one_line_and_changes_nothing(store: Path) -> None:
     good("fail", store, "0", "--how", "stall")
     good("fail", store, "1", "--how", "disconnect")
     result = run("put", store, "-", "more", stdin=b"x")
@@ -125,13 +125,13 @@ def test_without_a_quorum_nothing_is_written_and_one_line_says_so(store: Path) -
     assert run("put", store, "-", "more", stdin=b"x").exit_code == 0
 
 
-def test_a_resynchronization_without_a_quorum_says_what_has_failed(store: Path) -> None:
+def test_resync_without_a_quorum_names_the_failures(store: Path) -> None:
     for node in "01":
         good("fail", store, node, "--how", "write")
     assert re.search("node 0: .*write error; node 1: .*write error", refused("resync", store))
 
 
-def test_a_resync_copies_what_changed_and_nothing_else(store: Path) -> None:
+def test_resync_copies_only_changes(store: Path) -> None:
     for n in range(6):
         good("put", store, "-", f"file {n}", stdin=b"x" * 5000)
     good("fail", store, "1", "--how", "disconnect")
@@ -146,7 +146,7 @@ def test_a_resync_copies_what_changed_and_nothing_else(store: Path) -> None:
 
 
 @pytest.mark.slow
-def test_on_a_terminal_a_resync_shows_how_far_it_is(store: Path) -> None:
+def test_resync_shows_progress_on_a_terminal(store: Path) -> None:
     good("fail", store, "1", "--how", "disconnect")
     devices = [FileDevice(store / f"{n}.img") for n in (0, 2)]
     both = Store.open([devices[0], None, devices[1]], Ids())
@@ -161,7 +161,7 @@ def test_on_a_terminal_a_resync_shows_how_far_it_is(store: Path) -> None:
     assert "node 1: in sync, 300 blocks copied" in printed
 
 
-def test_a_node_that_does_not_get_there_is_named_with_the_reason(store: Path) -> None:
+def test_resync_names_a_node_that_it_cannot_update_with_the_reason(store: Path) -> None:
     good("fail", store, "1", "--how", "write")
     run("put", store, "-", "more", stdin=b"x")
     result = run("resync", store)
@@ -207,7 +207,7 @@ def test_slaves_that_went_away_in_many_epochs_are_all_brought_into_sync(tmp_path
     assert run("resync", store).exit_code == 0
 
 
-def test_what_cannot_fail_is_refused(store: Path) -> None:
+def test_invalid_failure_injection_is_rejected(store: Path) -> None:
     assert "there is no node 5" in refused("fail", store, "5", "--how", "stall")
     assert "no images" in refused("reconnect", store.parent, "0")
     assert run("fail", store, "1", "--how", "shout").exit_code == 2
@@ -233,7 +233,7 @@ def spoil(store: Path, node: int, content: bytes) -> None:
 @pytest.mark.slow
 @pytest.mark.claims("C81", "C90", "C92")
 @pytest.mark.parametrize("reader", [["get"], ["fsck"]])
-def test_what_a_node_could_not_read_is_queued_and_copied_to_it_anew(store: Path, reader: list[str]) -> None:
+def test_unreadable_blocks_are_queued_and_copied_again(store: Path, reader: list[str]) -> None:
     blocks = [bytes([n]) * 65536 for n in range(1, 4)]
     good("put", store, "-", "big", stdin=b"".join(blocks))
     spoil(store, 0, blocks[0])
@@ -262,7 +262,7 @@ def test_a_new_medium_without_room_for_the_files_is_refused_and_the_old_one_stay
     assert (store / "2.img").read_bytes() == before
 
 
-def test_what_a_process_that_hangs_has_open_is_done_without_if_its_node_is_disconnected(store: Path) -> None:
+def test_image_locked_by_a_hung_process_is_skipped_once_disconnected(store: Path) -> None:
     good("put", store, "-", "c", stdin=b"content")
     with closing(FileDevice(store / "1.img")):
         assert "1.img: in use by another process" in refused("get", store, "c")
@@ -271,14 +271,14 @@ def test_what_a_process_that_hangs_has_open_is_done_without_if_its_node_is_disco
 
 
 @pytest.mark.claims("C80", "C82")
-def test_a_node_without_room_for_what_the_others_wrote_is_called_full(store: Path) -> None:
+def test_node_without_space_for_a_write_is_reported_as_full(store: Path) -> None:
     good("replace", store, "2", "--size", "512K")
     result = run("put", store, "-", "big", stdin=bytes(500_000))
     assert result.stderr == "hammer2-cluster: node 2 was not written: no room for 65536 bytes\n"
     assert status(store)["queue"] == [{"node": 2, "point": "/", "why": "no room for 65536 bytes"}]
 
 
-def test_nodes_that_are_told_to_fail_at_once_all_do(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrent_failure_injections_all_take_effect(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def slowly(directory: Path) -> dict[int, failures.How]:
         said = kept(directory)
         time.sleep(0.02)

@@ -164,7 +164,7 @@ def test_a_damaged_node_file_costs_only_its_node(store):
 
 
 @pytest.mark.slow
-def test_the_how_to_prints_what_it_shows(tmp_path):
+def test_how_to_matches_the_output_of_the_commands(tmp_path):
     page = (ROOT / "docs" / "how-to" / "run-nodes-on-the-network.md").read_text().partition("## Use several")[0]
     lines = re.findall(r"^    (.*)$", page, re.MULTILINE)
     script = "\n".join(it.removeprefix("$ ") for it in lines if it.startswith("$ "))

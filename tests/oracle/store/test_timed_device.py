@@ -72,7 +72,7 @@ CALLS: dict[str, tuple[Callable[[TimedDevice], object], type[DeviceError]]] = {
 }
 
 
-def test_one_that_answers_is_as_the_device_below(below: Hanging) -> None:
+def test_responsive_device_behaves_like_the_one_below(below: Hanging) -> None:
     device = timed(below)
     at_once(device.write(1024, BLOCK))
     at_once(device.sync())
@@ -85,7 +85,7 @@ def test_one_that_answers_is_as_the_device_below(below: Hanging) -> None:
 
 
 @pytest.mark.parametrize("what", CALLS)
-def test_one_that_hangs_fails_and_is_never_asked_again(below: Hanging, what: str) -> None:
+def test_hung_device_fails_and_gets_no_further_calls(below: Hanging, what: str) -> None:
     device = timed(below)
     below.in_what = what
     call, kind = CALLS[what]
@@ -130,7 +130,7 @@ def test_a_sync_may_take_longer_than_a_block(below: Hanging) -> None:
     device.close()
 
 
-def test_one_that_hangs_while_it_is_opened_fails(below: Hanging) -> None:
+def test_device_that_hangs_on_open_fails(below: Hanging) -> None:
     def make() -> Hanging:
         below.go_on.wait()
         return below
@@ -142,7 +142,9 @@ def test_one_that_hangs_while_it_is_opened_fails(below: Hanging) -> None:
     assert below.closed
 
 
-def test_an_interrupted_call_is_no_answer_to_the_next_one(below: Hanging, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_late_answer_of_an_interrupted_call_is_not_used_for_the_next(
+    below: Hanging, monkeypatch: pytest.MonkeyPatch
+) -> None:
     device = timed(below)
 
     class Interrupted(SimpleQueue[object]):
@@ -160,7 +162,7 @@ def test_an_interrupted_call_is_no_answer_to_the_next_one(below: Hanging, monkey
 @pytest.mark.slow
 @pytest.mark.claims("C02", "C85")
 @pytest.mark.parametrize("call", ["__init__", "read", "write", "sync"])
-def test_the_commands_of_a_store_go_on_without_a_node_whose_medium_hangs(
+def test_store_commands_continue_without_a_hung_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str
 ) -> None:
     store, go_on = tmp_path / "store", Event()
@@ -196,5 +198,5 @@ def test_the_commands_of_a_store_go_on_without_a_node_whose_medium_hangs(
     assert good("get", store, "before") == b"as it was"
 
 
-def test_what_is_waited_for_is_what_the_manual_says() -> None:
+def test_timeouts_match_the_manual() -> None:
     assert (timed_device.ANSWER_SECONDS, timed_device.SYNC_SECONDS) == (10, 300)
