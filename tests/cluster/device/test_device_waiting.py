@@ -23,7 +23,7 @@ LAST_TICK = 50
 
 
 class Pause(NamedTuple):
-    """What a caller waits for."""
+    """The condition that a caller waits for."""
 
     ready: Callable[[], bool]
     why: str
@@ -36,7 +36,7 @@ def pause(ready: Callable[[], bool], why: str) -> Generator[Pause, None, None]:
 
 
 class End(NamedTuple):
-    """How an operation ended, and when; one that still waits has not."""
+    """The result of an operation and its tick, unless it still waits."""
 
     tick: int
     how: str
@@ -65,7 +65,7 @@ class Turns:
         await pause(lambda: False, why)
 
     def run(self, **operations: Coroutine[Any, Any, object]) -> dict[str, End]:
-        """How each operation ends, or what it waits for on the last tick."""
+        """Return each operation's result, or the reason for its wait at the last tick."""
         waits = dict.fromkeys(operations, Pause(lambda: True, "its first turn"))
         while waits and self.now < LAST_TICK:
             able = [name for name in sorted(waits) if waits[name].ready()]
@@ -159,7 +159,7 @@ async def find(volume: Volume, low: int = 0) -> Error:
 
 
 async def change(volume: Volume) -> str:
-    """Lock the super-root for oneself."""
+    """Lock the super-root exclusively."""
     root = volume.super_root
     assert root is not None
     await volume.lock(root, Resolve.ALWAYS)

@@ -1,4 +1,4 @@
-"""hammer2-cluster store: what it does, and what it refuses."""
+"""The `store` commands, with valid and invalid input."""
 
 import io
 import json
@@ -104,7 +104,7 @@ def test_status_shows_quorum_and_focus(store: Path) -> None:
 
 
 def test_only_resync_writes_to_a_slave_unless_the_repair_is_disabled(tmp_path: Path) -> None:
-    """In the original every write goes to every member; what status says of the slave is true either way."""
+    """The original writes to every member. The slave's status must be correct under both semantics."""
     said = {}
     for semantics in ("repaired", "-believed_writes"):
         directory = tmp_path / semantics
@@ -258,7 +258,7 @@ def test_failed_get_keeps_the_existing_target(store: Path, tmp_path: Path) -> No
 
 
 def bash(script: str, command: Path, *arguments: Path) -> "subprocess.CompletedProcess[str]":
-    """``$0`` is the command's group of commands."""
+    """Run a script in which ``$0`` stands for ``hammer2-cluster store``."""
     script = script.replace("$0", '"$0" store').replace("$1", '"$1"').replace("$2", '"$2"')
     return subprocess.run(
         ["/bin/bash", "-c", script, command, *arguments], capture_output=True, text=True, errors="replace", check=False
@@ -266,7 +266,7 @@ def bash(script: str, command: Path, *arguments: Path) -> "subprocess.CompletedP
 
 
 def test_full_host_disk_prints_one_line_and_loses_nothing(store: Path, tmp_path: Path) -> None:
-    """A limit on the size of files stands for the disk: writing behind it fails, and the images are sparse."""
+    """A file size limit simulates the full disk: the images are sparse, and writes beyond the limit fail."""
     good("put", store, "-", "a", stdin=b"before" * 1000)
     (tmp_path / "big").write_bytes(random.Random(1).randbytes(2 << 20))
     result = bash("ulimit -f 1024; $0 put $1 $2 a", COMMAND, store, tmp_path / "big")
@@ -289,7 +289,7 @@ def test_interrupted_put_is_reported_and_changes_nothing(store: Path, tmp_path: 
     with subprocess.Popen(command, stderr=subprocess.PIPE) as process, (tmp_path / "pipe").open("wb") as pipe:
         pipe.write(b"half")
         pipe.flush()
-        while process.poll() is None:  # one that comes just before a read begins to wait is not noticed by Python
+        while process.poll() is None:  # Python misses a signal that arrives just before a blocking read
             process.send_signal(signal.SIGINT)
             with suppress(subprocess.TimeoutExpired):
                 process.wait(3)
@@ -328,7 +328,7 @@ def test_progress_is_shown_on_a_terminal(store: Path, tmp_path: Path) -> None:
         with subprocess.Popen([COMMAND, "store", *arguments], stderr=theirs, stdout=subprocess.DEVNULL) as process:
             os.close(theirs)
             shown = b""
-            with suppress(OSError):  # Linux says EIO at the end
+            with suppress(OSError):  # Linux reports EIO at the end
                 while piece := os.read(ours, 65536):
                     shown += piece
         os.close(ours)
@@ -369,7 +369,7 @@ AWKWARD = [b"a b", b"\\", b"\\x41", "\u0100\u2028\u200b\U000e0001".encode(), b"\
 
 
 def name_from(printed: str) -> bytes:
-    """As the how-to says."""
+    """Unescape a name as the how-to describes."""
     plain = re.sub(r"\\(\\|x([0-9a-f]{2}))", lambda m: chr(0xDC00 + int(m[2], 16)) if m[2] else "\\", printed)
     return b"".join(bytes([ord(c) - 0xDC00]) if 0xDC00 <= ord(c) <= 0xDCFF else c.encode() for c in plain)
 

@@ -1,4 +1,4 @@
-"""hammer2-cluster store where nodes, images or headers are bad, and what an init leaves that is killed."""
+"""The `store` commands on damaged nodes, images and headers, and after a killed init."""
 
 import errno
 import json
@@ -29,7 +29,7 @@ def store(tmp_path: Path) -> Path:
 
 
 def test_reading_commands_work_on_read_only_images(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Not even where a crash has left a generation open, which is settled on the medium where that can be."""
+    """Even after a crash has left a generation unconfirmed, which a writable image would settle."""
     good("put", store, "-", "a", stdin=b"flushed")
     with opened(store, REPAIRED, must_write=True) as cluster:
         filesystem = cluster.mount()
@@ -44,7 +44,7 @@ def test_reading_commands_work_on_read_only_images(store: Path, monkeypatch: pyt
         return system_open(path, flags, mode, **more)
 
     with monkeypatch.context() as patch:
-        patch.setattr(os, "open", read_only)  # what a user who may not write sees; root may always
+        patch.setattr(os, "open", read_only)  # simulated, because root may always write
         assert good("get", store, "a") == b"flushed"
         assert good("ls", store) == b"           7 a\n"
         assert b"reached: 3 for tid 4294967297" in good("status", store)
@@ -54,7 +54,7 @@ def test_reading_commands_work_on_read_only_images(store: Path, monkeypatch: pyt
     assert {path.name: path.read_bytes() for path in store.iterdir()} == before
     assert good("get", store, "a") == b"flushed"
     changed = {path.name for path in store.iterdir() if path.read_bytes() != before[path.name]}
-    assert changed == {"0.img", "1.img", "2.img"}  # the slave has nothing open
+    assert changed == {"0.img", "1.img", "2.img"}  # the slave has no unconfirmed generation
 
 
 @pytest.mark.parametrize("masters", [2, 4])
@@ -193,7 +193,7 @@ def test_lost_newest_header_falls_back_read_only_with_a_warning(tmp_path: Path) 
 
 
 def lose_header(image: Path, *, newest: bool) -> None:
-    """Both copies of the newest one, or of the other one."""
+    """Damage both copies of the newest header, or of the older one."""
     content = bytearray(image.read_bytes())
     generations = [struct.unpack_from("<Q", content, place * 4096 + 0x18)[0] for place in range(4)]
     for place, generation in enumerate(generations):
@@ -258,7 +258,7 @@ main(["store", "init", directory, "--masters", "3", "--size", "1M"])
 
 @pytest.mark.parametrize("moments", [["make"], ["replace"], ["replace", "unlink"]], ids=" ".join)
 def test_init_can_be_repeated_after_a_kill(tmp_path: Path, moments: list[str]) -> None:
-    """It is stopped when it has made two images, or given two their names, or taken away two that another one left."""
+    """Kill init after it has created two images, renamed two, or removed two of an earlier init."""
     for moment in moments:
         subprocess.run([sys.executable, "-c", INIT_THAT_IS_KILLED, moment, "2", tmp_path / "s"], check=False)
         left = {path.name for path in (tmp_path / "s").iterdir()}
@@ -273,7 +273,7 @@ def test_init_can_be_repeated_after_a_kill(tmp_path: Path, moments: list[str]) -
 
 
 def test_the_names_of_new_images_are_durable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What the medium keeps cannot be seen from here: that the system is asked to, when all have theirs, can."""
+    """Durability cannot be observed here, but the sync after the last rename can."""
     synced: list[set[str]] = []
 
     def fsync(file: int) -> None:

@@ -1,4 +1,4 @@
-"""hammer2-cluster store fail, reconnect, resync: a store goes on through failures, and gets over them."""
+"""`store fail`, `reconnect` and `resync`: a store survives failures and recovers from them."""
 
 import json
 import os
@@ -188,7 +188,7 @@ def test_two_masters_with_different_versions_are_queued_and_the_newer_one_wins(t
     good("put", store, "-", "f", stdin=b"one")
     before = (store / "1.img").read_bytes()
     good("put", store, "-", "f", stdin=b"two")
-    (store / "1.img").write_bytes(before)  # as if only node 0 had come to its flush
+    (store / "1.img").write_bytes(before)  # as if only node 0 had flushed
     assert [entry["node"] for entry in status(store)["queue"]] == [1]
     assert run("resync", store).exit_code == 0
     assert good("get", store, "f") == b"two"

@@ -1,4 +1,4 @@
-"""What was acknowledged is there after any kill -9: of a process that writes, and of the command."""
+"""Acknowledged writes survive a kill -9 of a writing process or command."""
 
 import multiprocessing
 import random
@@ -22,13 +22,13 @@ KILLS = 1000 if THOROUGH else 60
 COMMANDS_KILLED = 60 if THOROUGH else 10
 PROCESSES = multiprocessing.get_context("forkserver")
 PROCESSES.set_forkserver_preload([write_files.__module__, "hammer2_oracle.store.resync"])
-"""Each process begins with everything imported, where this is run from the root of the project."""
+"""Starts each process with all modules imported, if the tests run from the project root."""
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(KILLS * 5)
 def test_nothing_acknowledged_is_lost_when_the_process_is_killed(tmp_path: Path) -> None:
-    """A process puts files one by one and says so on a pipe around each flush; SIGKILL comes at a random moment."""
+    """A process puts files one by one and reports each flush on a pipe; SIGKILL comes at a random moment."""
     chance = random.Random(20150330)
     directory = tmp_path / "store"
     good("init", directory, "--masters", "3", "--size", "4M")

@@ -1,4 +1,4 @@
-"""A device that hangs fails in time, and costs a store's commands its own node and nothing else."""
+"""A hung device fails after its timeout, and the store's commands continue on the other nodes."""
 
 import threading
 import time
@@ -23,7 +23,7 @@ BLOCK = b"a" * 1024
 
 
 class Hanging(MemoryDevice):
-    """Hangs in whatever it is told to, until it is let go."""
+    """A device that hangs in the chosen calls until it is released."""
 
     def __init__(self) -> None:
         super().__init__(SIZE)
@@ -58,7 +58,7 @@ def timed(below: Hanging, *, answer_seconds: float = 0.1, sync_seconds: float = 
 
 
 def wait_for_the_end_of(name: str) -> None:
-    """The threads of devices of that name."""
+    """Wait for the threads of the devices with this name to end."""
     for thread in threading.enumerate():
         if thread.name == name:
             thread.join(10)
