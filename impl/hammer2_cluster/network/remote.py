@@ -25,6 +25,10 @@ Expected = TypeVar("Expected", m.State, m.Data)
 
 RESEND_SECONDS: Final = (0.25, 0.75, 1.0, 2.0, 2.0, 4.0)
 """The wait for a reply after each sending of a request. Then the node counts as unreachable."""
+HOLDER_SECONDS: Final = 0.1
+"""How long a mounted client waits for another client's lock before it gives up its caches."""
+RETRY_SECONDS: Final = 0.003
+"""The pause between two requests for a lock."""
 _ERRORS: Final[dict[m.Reason, type[DeviceError]]] = {
     "busy": BusyError,
     "read": ReadError,
@@ -102,9 +106,19 @@ class RemoteNode:
         return state
 
     def lock(self, ticket: int, *, unchanged: bool) -> None:
-        """Take the node's lock. Raises BusyError if it is taken, or if ``unchanged`` is asked for and does not hold."""
+        """Take the node's lock. Raises BusyError if it is taken, or if ``unchanged`` is asked for and does not hold.
+
+        With ``unchanged`` it waits briefly for the holder, which may only be reading: a failure costs the caches.
+        """
         self._token, self._is_in_line = b"", True
-        state = self._ask(m.Lock(ticket), m.State)
+        state, end = None, time.monotonic() + HOLDER_SECONDS
+        while state is None:
+            try:
+                state = self._ask(m.Lock(ticket), m.State)
+            except BusyError:
+                if not unchanged or time.monotonic() >= end:
+                    raise
+                time.sleep(RETRY_SECONDS)
         if unchanged and state.stamp != self._stamp:
             raise BusyError(f"{self.name}: another client has written to it, or it has restarted")
         self._token, self._stamp, self._epoch, self.size = state.token, state.stamp, state.promised, state.size

@@ -9,7 +9,7 @@ from typing import Final
 from hammer2_cluster.device.device import BusyError
 from hammer2_cluster.device.queued import SLICE_SECONDS, QueuedDevice
 from hammer2_cluster.filesystem.directory import TimedOutError
-from hammer2_cluster.network.remote import RESEND_SECONDS, RemoteNode
+from hammer2_cluster.network.remote import RESEND_SECONDS, RETRY_SECONDS, RemoteNode
 
 STRAGGLER_SECONDS: Final = 0.5
 """How long a mount waits for the other nodes once most are locked. Those that miss it need a resync."""
@@ -17,7 +17,6 @@ BUSY_SECONDS: Final = 60.0
 """How long to wait for other clients."""
 STALLED_SECONDS: Final = 5.0
 """An operation that uses no node for this long, such as a download into a full pipe, stops renewing its leases."""
-_RETRY_SECONDS: Final = 0.003
 
 
 class Turns:
@@ -87,7 +86,7 @@ class Turns:
                     for n in granted:
                         self._queues[n].call(partial(self.remote[n].unlock, waits=True))
                     busy += granted
-                time.sleep(_RETRY_SECONDS)
+                time.sleep(RETRY_SECONDS)
             elif len(errors) == len(locks):
                 return
         for n, lock in locks.items():

@@ -12,7 +12,7 @@ from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.network.turns import Turns
 from hammer2_oracle.history import History, check_history
-from tests.support.network_kit import Network
+from tests.support.network_kit import Network, eventually
 from tests.support.sim_kit import devices_with
 
 
@@ -159,6 +159,29 @@ def test_a_stalled_download_lets_other_clients_in(monkeypatch):
         with pytest.raises(h2.NoQuorumError, match="passed to another client"):
             reader.download("large", io.BytesIO(), progress=lambda _: writer.put("a", b"x"))
         assert reader.get("a") == b"x"
+
+
+@pytest.mark.parametrize(("seconds", "mounts_again"), [(120, False), (0, True)])
+def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, mounts_again):
+    monkeypatch.setattr("hammer2_cluster.network.remote.HOLDER_SECONDS", seconds)
+    monkeypatch.setattr("hammer2_cluster.network.turns.STRAGGLER_SECONDS", 120)
+    network = Network([*map(FaultyDevice, devices_with(3))], speed=0.001)
+    with network.client()[0] as writer:
+        writer.put("a", b"x")
+        writer.resync()
+    (first, _), (second, _) = network.client(), network.client()
+    with first, second, ThreadPoolExecutor(1) as pool:
+        for cluster in (second, first):
+            cluster.get("a")
+        reads, futures = sum(it.count.reads for it in network.devices), []
+
+        def let_the_second_wait(_):
+            futures.append(pool.submit(second.get, "a"))
+            eventually(lambda: sum(bool(node._waiting) for node in network.nodes) >= 2)  # noqa: SLF001 - the only sign of a refusal
+
+        first.download("a", io.BytesIO(), progress=let_the_second_wait)
+        assert futures[0].result() == b"x"
+        assert (sum(it.count.reads for it in network.devices) > reads) == mounts_again
 
 
 def test_full_nodes_make_only_the_first_read_mount_again():
