@@ -119,4 +119,4 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
         ),
     ),
 }
-"""Keyed by the violated invariant."""
+"""Keyed by the ``stable_name`` of the violated invariant."""

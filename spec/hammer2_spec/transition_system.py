@@ -9,6 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
+from hammer2_spec._released_names import RELEASED_NAMES
+
 Setup = TypeVar("Setup")
 State = TypeVar("State")
 Record = TypeVar("Record")
@@ -19,9 +21,16 @@ def replaced(records: tuple[Record, ...], index: int, record: Record) -> tuple[R
     return (*records[:index], record, *records[index + 1 :])
 
 
-def sentence(function: Callable[..., object]) -> str:
-    """Return a function's name with spaces for underscores."""
-    return function.__name__.replace("_", " ")
+def stable_name(predicate: Callable[..., object]) -> str:
+    """Return the name that identifies a predicate in results and JSON: its released name, with spaces."""
+    return RELEASED_NAMES.get(predicate.__name__, predicate.__name__).replace("_", " ")
+
+
+def for_display(text: str) -> str:
+    """Replace the stable names in a text by the predicates' present names."""
+    for present, released in RELEASED_NAMES.items():
+        text = text.replace(released.replace("_", " "), present.replace("_", " "))
+    return text
 
 
 @dataclass(frozen=True)
@@ -97,3 +106,7 @@ class Model(Generic[Setup, State]):
     shown: Mapping[str, Callable[[Setup, int], str]] = field(default_factory=dict)
     bounds: Mapping[str, int] = field(default_factory=dict)
     switches: tuple[str, ...] = ()
+
+
+# Released names.
+sentence = stable_name

@@ -63,24 +63,24 @@ WRITING = {"phase": WRITE, "tid": 1, "content": A}
 READABLE = cluster({0: {"durable_tid": 1, "durable_content": A | B}, 1: {"durable_tid": 1, "durable_content": A | B}})
 
 STATES: dict[Sentence, list[State]] = {
-    invariants.every_majority_of_intact_media_yields_what_was_acknowledged: [
+    invariants.every_intact_majority_has_all_acknowledged_writes: [
         cluster(known=A),
         node(0, durable_tid=1, incomplete=True),
         node(0, durable_tid=1, durable_content=TORN),
         cluster({2: {"blank": True}}, known=A),
         cluster({0: HAS_A, 1: HAS_A, 2: {"durable_tid": 2}}, known=A),
     ],
-    invariants.a_hard_read_returns_everything_acknowledged: [
+    invariants.hard_reads_return_all_acknowledged_writes: [
         cluster(known=A),
         cluster({i: {"durable_content": TORN} for i in (0, 1)}),
         cluster({0: {"durable_tid": 2, "durable_content": A}}, known=A),
     ],
-    invariants.a_session_that_answers_alone_returns_everything_acknowledged: [cluster(known=A)],
-    invariants.a_read_in_parts_returns_what_was_acknowledged_before_it_began: [
+    invariants.local_reads_return_all_acknowledged_writes: [cluster(known=A)],
+    invariants.nonatomic_reads_return_all_earlier_writes: [
         cluster({0: {"read": True}, 1: {"read": True}}, reading=True, read_since=A),
         cluster({0: {"read": True}, 1: {"read": True}}, reading=True, read_content=TORN),
     ],
-    invariants.a_tid_has_one_content: [
+    invariants.equal_tids_have_equal_content: [
         node(0, durable_content=A),
         node(0, volatile_content=A),
         node(0, **COPYING, snapshot_content=A),
@@ -94,13 +94,13 @@ STATES: dict[Sentence, list[State]] = {
         cluster({0: {"blank": True}, 1: HAS_A, 2: {"durable_tid": 1}}),
         cluster({0: HAS_A, 1: {**COPYING, "snapshot_tid": 1}}),
     ],
-    invariants.a_node_declared_synchronized_is: [
+    invariants.nodes_reported_in_sync_are_up_to_date: [
         node(0, volatile_content=A),
         node(0, incomplete=True),
         node(0, blank=True),
         cluster({SLAVE: {"volatile_content": A}}, {0: WRITING}),
     ],
-    invariants.a_mixture_of_versions_never_looks_synchronized: [
+    invariants.partial_copies_never_appear_in_sync: [
         node(0, durable_content=TORN, incomplete=True),
         node(0, volatile_content=TORN, incomplete=True),
         node(0, durable_content=TORN, **DISABLED),
@@ -113,7 +113,7 @@ STATES: dict[Sentence, list[State]] = {
         cluster({0: DISABLED, 1: DISABLED, 2: {"volatile_content": A}}),
         cluster({1: {"volatile_tid": 1}}, {0: {"tid": 1, "content": A}}),
     ],
-    invariants.msynced_and_ssynced_mean_what_they_say: [
+    invariants.msynced_and_ssynced_are_accurate: [
         node(0, volatile_content=A),
         node(SLAVE, volatile_content=A),
         node(0, incomplete=True),
@@ -133,12 +133,12 @@ STATES: dict[Sentence, list[State]] = {
         client(0, torn_evidence=True),
     ],
     inductive.memory_is_not_behind_media: [node(0, durable_tid=1)],
-    inductive.a_write_disabled_node_has_nothing_dirty: [
+    inductive.write_disabled_nodes_have_no_dirty_data: [
         node(0, **DISABLED, volatile_tid=1),
         node(0, **DISABLED, volatile_content=A),
     ],
-    inductive.no_version_is_of_a_later_epoch_than_was_promised: [node(0, volatile_tid=ONE)],
-    inductive.a_session_counts_in_its_own_epoch: [
+    inductive.version_epochs_do_not_exceed_the_promised_epoch: [node(0, volatile_tid=ONE)],
+    inductive.session_tids_belong_to_the_session_epoch: [
         client(0, epoch=1),
         client(0, prior_tid=1),
         client(0, prior_content=A),
@@ -153,8 +153,8 @@ STATES: dict[Sentence, list[State]] = {
         node(0, **COPYING, snapshot_tid=1),
         cluster({0: {**COPYING, "snapshot_tid": 1}}, {0: WRITING}),
     ],
-    inductive.no_replies_outlive_their_use: [node(0, replies=0b01), node(0, replies=0b10)],
-    inductive.nothing_is_ahead_of_a_session_in_its_epoch: [
+    inductive.idle_and_ready_clients_hold_no_replies: [node(0, replies=0b01), node(0, replies=0b10)],
+    inductive.sessions_have_the_highest_tid_of_their_epoch: [
         node(0, durable_tid=1),
         node(0, volatile_tid=1),
         node(0, **COPYING, snapshot_tid=1),
@@ -168,18 +168,18 @@ STATES: dict[Sentence, list[State]] = {
         client(1, phase=ELECT, prior_tid=ONE),
         client(0, epoch=1),
     ],
-    inductive.a_promise_in_a_pocket_was_given: [
+    inductive.held_promises_are_genuine_and_exclusive: [
         cluster({0: {"replies": 0b10}}, {1: {"phase": ELECT, "epoch": 1}}),
         cluster({SLAVE: {"replies": 0b10, "promised": 1}}, {1: {"phase": ELECT, "epoch": 1}}),
         cluster({0: {"replies": 0b11, "promised": 1}}, {c: {"phase": ELECT, "epoch": 1} for c in (0, 1)}),
     ],
-    inductive.nobody_can_win_an_epoch_that_was_won: [
+    inductive.no_epoch_can_be_won_twice: [
         cluster({0: {"durable_tid": ONE}}, {1: {"phase": ELECT, "epoch": 1}}),
         cluster({0: {**COPYING, "snapshot_tid": ONE}}, {1: {"phase": ELECT, "epoch": 1}}),
         cluster(clients={0: {"epoch": 1}, 1: {"phase": ELECT, "epoch": 1}}),
     ],
-    inductive.no_two_sessions_have_one_epoch: [client(1, phase=READY), client(1, phase=RECOVER)],
-    inductive.what_was_recovered_is_known_exactly: [
+    inductive.sessions_have_distinct_epochs: [client(1, phase=READY), client(1, phase=RECOVER)],
+    inductive.recovered_content_matches_every_copy: [
         client(0, phase=RECOVER, prior_content=A),
         cluster({0: {"durable_content": A}}, {0: {"phase": RECOVER, "epoch": 1, "tid": ONE}}),
         cluster(clients={c: {**RECOVERING, "tid": (ONE, TWO)[c], "prior_content": c} for c in (0, 1)}),
@@ -196,51 +196,51 @@ STATES: dict[Sentence, list[State]] = {
         *(node(0, **{name: TORN}) for name in ("durable_content", "volatile_content", "snapshot_content")),
         *(client(0, **{name: TORN}) for name in ("content", "prior_content")),
     ],
-    inductive.what_is_over_leaves_nothing_behind: [
+    inductive.finished_activities_leave_no_state: [
         *(node(0, **{name: 1}) for name in ("snapshot_tid", "snapshot_content", "pass_epoch", "owner")),
         *(client(1, **{name: 1}) for name in ("epoch", "tid", "content")),
         client(0, stale_promise=True),
         client(0, torn_evidence=True),
     ],
-    inductive.a_node_that_is_away_takes_part_in_nothing: [
+    inductive.disconnected_nodes_are_inactive: [
         node(0, connected=False),
         node(0, **AWAY, sync=Sync.PASS),
     ],
-    inductive.a_pass_never_goes_back: [node(0, sync=Sync.PASS), node(0, **COPYING, durable_tid=1)],
+    inductive.passes_never_copy_an_older_version: [node(0, sync=Sync.PASS), node(0, **COPYING, durable_tid=1)],
 }
 
 STEPS: dict[Sentence, list[tuple[State, State]]] = {
-    invariants.the_media_of_a_write_disabled_node_stays: [
+    invariants.write_disabled_media_is_unchanged: [
         (node(0, **DISABLED), node(0, **DISABLED, durable_tid=1)),
         (node(0, **DISABLED), node(0, **DISABLED, durable_content=A)),
     ],
-    invariants.a_session_that_may_write_gives_up_only_if_it_is_refused: [
+    invariants.writable_sessions_end_only_when_preempted: [
         (REST, client(0, phase=Phase.IDLE)),
         (cluster({0: AWAY}, {0: WRITING}), client(0, phase=Phase.IDLE)),
         (cluster({0: {**AWAY, "promised": 1}}, {0: WRITING}), client(0, phase=Phase.IDLE)),
     ],
-    invariants.a_read_in_parts_is_judged_by_what_was_known_when_it_began: [
+    invariants.required_writes_are_fixed_when_a_read_begins: [
         (cluster(known=A), cluster(known=A, reading=True)),
         (cluster(known=A, reading=True, read_since=A), cluster(known=A, reading=True)),
     ],
     invariants.acknowledged_versions_are_nested: [
         (cluster(clients={0: WRITING}, known=B), client(0, tid=1, content=A)),
     ],
-    invariants.what_is_known_is_never_forgotten: [(cluster(known=A | B), cluster(known=B))],
-    invariants.what_is_acknowledged_is_known: [(client(0, **WRITING), client(0, tid=1, content=A))],
-    invariants.what_a_read_returned_is_known: [
+    invariants.known_writes_stay_known: [(cluster(known=A | B), cluster(known=B))],
+    invariants.acknowledged_writes_become_known: [(client(0, **WRITING), client(0, tid=1, content=A))],
+    invariants.writes_returned_by_a_read_become_known: [
         (READABLE, READABLE),
         (READABLE, READABLE._replace(known=A)),
         (REST, cluster(known=A)),
     ],
-    invariants.what_a_read_in_parts_returned_is_known: [(cluster(read_content=A | B), cluster(known=A))],
-    invariants.what_a_soft_master_wrote_is_changed_by_nobody_else: [
+    invariants.writes_returned_by_a_nonatomic_read_become_known: [(cluster(read_content=A | B), cluster(known=A))],
+    invariants.soft_master_writes_are_preserved: [
         (cluster(soft=(Soft(0, True),)), cluster(soft=(Soft(1, True),))),
         (cluster(soft=(Soft(0, True),)), cluster(soft=(Soft(0, False),))),
     ],
-    inductive.the_tid_on_media_never_falls: [(node(0, durable_tid=1), REST)],
-    inductive.no_promise_is_taken_back: [(node(0, promised=1), REST)],
-    inductive.a_node_that_is_away_stays_as_it_is: [
+    inductive.durable_tids_never_decrease: [(node(0, durable_tid=1), REST)],
+    inductive.promised_epochs_never_decrease: [(node(0, promised=1), REST)],
+    inductive.disconnected_nodes_do_not_change: [
         (node(0, **AWAY), node(0, **{**AWAY, name: value}))
         for name, value in (
             *(("promised", 1), ("durable_tid", 1), ("volatile_tid", 1)),
@@ -269,30 +269,30 @@ COPIED = {0: HAS, DIRECTORY: HAS, LEAF: {**HAS, **DATA}}
 PASS = target(COPIED, **WRITTEN, syncing=True, snapshot=1, eligible=False)
 
 TREES: dict[Sentence, list[Tree]] = {
-    tree.an_unmarked_root_shows_one_whole_version: [
+    tree.an_unmarked_root_has_one_complete_version: [
         target({0: HAS}, **WRITTEN),
         target({0: HAS, LEAF: {"durable_content": MIXED}}, **WRITTEN),
         target({LEAF: DATA}, **WRITTEN),
     ],
-    tree.an_element_that_looks_certified_is: [
+    tree.certified_subtrees_are_complete: [
         target({0: HAS}, **WRITTEN),
         target({DIRECTORY: HAS}, **WRITTEN),
         target({LEAF: HAS}, **WRITTEN),
     ],
-    tree.a_target_declared_in_step_is: [
+    tree.a_writable_target_is_up_to_date: [
         target({**COPIED, 0: {}}, **WRITTEN),
         target({**COPIED, LEAF: HAS}, **WRITTEN),
     ],
 }
 STEPS_OF_TREES: dict[Sentence, list[tuple[Tree, Tree]]] = {
-    tree.what_a_pass_ends_with_is_on_the_media: [
+    tree.a_finished_pass_is_durable: [
         (PASS, target({**COPIED, **changed}, **WRITTEN))
         for changed in (
             *({0: {"tid": 1}}, {DIRECTORY: {"tid": 1}}, {LEAF: {**HAS, "content": 1}}, {LEAF: DATA}),
             *({e: {**COPIED[e], "durable_mark": True}} for e in (0, DIRECTORY, LEAF)),
         )
     ],
-    tree.only_what_a_pass_copies_is_lost_with_its_source: [
+    tree.losing_the_source_abandons_only_the_snapshot: [
         (PASS._replace(tids=2), target(COPIED, tids=3, history=1, astray=2)),
     ],
 }
@@ -310,7 +310,7 @@ EXAMPLES: dict[Sentence, list[tuple[Any, ...]]] = {
     **{judged: [(M, *step) for step in steps] for judged, steps in STEPS.items()},
     **{judged: [(TREE.setup, state) for state in states] for judged, states in TREES.items()},
     **{judged: [(TREE.setup, *step) for step in steps] for judged, steps in STEPS_OF_TREES.items()},
-    invariants.two_views_that_may_both_write_share_a_master: [(APART, SPLIT)],
+    invariants.writable_sessions_share_a_master: [(APART, SPLIT)],
     calibration.a_quorum_of_an_unlocked_cluster_has_what_is_committed: [(OVER_ALL.setup, BEHIND)],
 }
 NOT_YET: dict[Sentence, list[tuple[Any, Any]]] = {
@@ -321,14 +321,14 @@ NOT_YET: dict[Sentence, list[tuple[Any, Any]]] = {
         (M._replace(endless=True), node(0, **DISABLED)),
         (M._replace(endless=True), node(SLAVE, **AWAY)),
     ],
-    goals.all_that_is_there_is_synchronized: [
+    goals.all_connected_nodes_are_synchronized: [
         (M, node(0, durable_tid=1)),
         (M, node(0, **DISABLED)),
         (M, cluster({0: DISABLED, 2: AWAY})),
         (M, client(0, phase=WRITE)),
     ],
-    goals.no_write_is_under_way: [(M, client(0, **WRITING))],
-    tree.the_target_is_in_step: [
+    goals.no_write_is_pending: [(M, client(0, **WRITING))],
+    tree.the_target_is_in_sync: [
         (TREE.setup, target(COPIED, **WRITTEN, eligible=False)),
         (TREE.setup, target(COPIED, **WRITTEN, pending=1)),
         (TREE.setup, target({LEAF: {"content": 1}})),
@@ -338,12 +338,12 @@ NOT_YET: dict[Sentence, list[tuple[Any, Any]]] = {
 REGAINED = {"phase": READY, "epoch": 1, "tid": ONE}
 STALLED = {0: {"phase": READY, "tid": 1, "content": A}}
 ALMOST: dict[Sentence, list[State]] = {
-    witnesses.a_quorum_is_regained_by_a_session_after_a_failure: [
+    witnesses.a_new_session_has_a_quorum_after_a_failure: [
         REST,
         cluster({0: {"volatile_tid": ONE}, SLAVE: {"volatile_tid": ONE}}, {0: {**REGAINED, "prior_tid": ONE}}),
     ],
     witnesses.a_quorum_was_lost_and_regained: [cluster(outage=True), cluster(clients={0: {**REGAINED, "tid": 0}})],
-    witnesses.a_returned_node_has_a_tid_that_nobody_else_has: [
+    witnesses.a_reconnected_master_is_ahead_of_all_others: [
         node(0, durable_tid=1),
         node(0, durable_tid=1, **AWAY),
         node(SLAVE, durable_tid=1, **DISABLED),
@@ -351,11 +351,11 @@ ALMOST: dict[Sentence, list[State]] = {
     ],
     witnesses.two_resynchronizations_at_once: [cluster({0: COPYING, 1: {"sync": Sync.OVERTAKEN}})],
     witnesses.a_resynchronization_was_overtaken_by_a_write: [node(0, **COPYING)],
-    witnesses.a_replaced_master_is_in_step_again: [
+    witnesses.a_replaced_master_is_back_in_sync: [
         node(0, media_lost=1, blank=True),
         node(0, media_lost=1, **DISABLED),
     ],
-    witnesses.media_replaced_a_second_time_is_in_step_again: [
+    witnesses.a_second_replacement_is_back_in_sync: [
         node(0, media_lost=1),
         node(0, media_lost=2, blank=True),
         node(0, media_lost=2, **DISABLED),
@@ -365,7 +365,7 @@ ALMOST: dict[Sentence, list[State]] = {
         cluster(clients={0: {"content": A}}, known=A),
     ],
     witnesses.two_sessions_at_once: [REST, client(1, phase=RECOVER)],
-    witnesses.everything_was_written_and_acknowledged: [cluster(known=A)],
+    witnesses.all_writes_are_acknowledged: [cluster(known=A)],
     witnesses.a_write_was_acknowledged_while_a_node_stalled: [
         cluster(clients=STALLED),
         cluster({i: {"volatile_tid": 1} for i in range(4)}, STALLED, known=A),
@@ -384,7 +384,7 @@ ALMOST: dict[Sentence, list[State]] = {
         cluster({0: {"cut": 0b01}}, {1: {"phase": READY}}),
         cluster({0: {"cut": 0b01}, 1: {"cut": 0b10}}),
     ],
-    witnesses.a_tid_between_two_epochs_was_chosen: [
+    witnesses.a_client_requests_an_epoch_below_a_promised_one: [
         client(1, phase=ELECT, epoch=1),
         cluster({0: {"promised": 1}}, {1: {"phase": ELECT, "epoch": 1}}),
         node(0, promised=2),
@@ -401,8 +401,13 @@ def models() -> Iterator[Model[Any, Any]]:
 
 def every_sentence() -> set[Sentence]:
     """Return all explored and proved invariants."""
-    steps = (*model.STEP_INVARIANTS, *model.STEPS_IN_PARTS, *model.STEPS_OF_SOFT_MASTERS, *model.STRENGTHENING_STEPS)
-    found: set[Sentence] = {*model.INVARIANTS, *model.TWO_CLIENTS, *model.IN_PARTS, *model.ALONE}
+    steps = (
+        *model.STEP_INVARIANTS,
+        *model.STEPS_OF_NONATOMIC_READS,
+        *model.STEPS_OF_SOFT_MASTERS,
+        *model.STRENGTHENING_STEPS,
+    )
+    found: set[Sentence] = {*model.INVARIANTS, *model.TWO_CLIENTS, *model.NONATOMIC_READS, *model.SESSION_READS}
     found |= {*inductive.INDUCTIVE, *inductive.CONSEQUENCES, *(step.holds for step in steps)}
     for one in models():
         found |= {*one.invariants, *(step.holds for step in one.step_invariants)}
@@ -423,13 +428,13 @@ def test_it_breaks_it(judged: Sentence) -> None:
 def test_at_rest_everything_holds() -> None:
     for judged in STATES:
         assert judged(M, REST), judged.__name__
-    for judged in STEPS.keys() - {invariants.what_a_read_returned_is_known}:
+    for judged in STEPS.keys() - {invariants.writes_returned_by_a_read_become_known}:
         assert judged(M, REST, REST), judged.__name__
-    assert invariants.what_a_read_returned_is_known(M, READABLE, READABLE._replace(known=A | B))
+    assert invariants.writes_returned_by_a_read_become_known(M, READABLE, READABLE._replace(known=A | B))
     for judged in TREES:
         assert judged(TREE.setup, target()), judged.__name__
         assert judged(TREE.setup, target(COPIED, **WRITTEN)), judged.__name__
-    assert tree.what_a_pass_ends_with_is_on_the_media(TREE.setup, PASS, target(COPIED, **WRITTEN))
+    assert tree.a_finished_pass_is_durable(TREE.setup, PASS, target(COPIED, **WRITTEN))
     for one in models():
         assert all(judged(one.setup, state) for judged in one.invariants for state in one.initial), one.name
 

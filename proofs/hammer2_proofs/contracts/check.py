@@ -257,7 +257,7 @@ def quoted(text: str) -> str:
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
-NOBODY: Final = "nobody"
+UNCHECKED: Final = "nobody"
 
 
 def disagreements(found: Mapping[str, Target], listed: Mapping[str, Entry]) -> Iterator[str]:
@@ -274,7 +274,7 @@ def disagreements(found: Mapping[str, Target], listed: Mapping[str, Entry]) -> I
                 yield from (f"{name}: {field} {text!r} is gone" for text in there if text not in here)
                 if sorted(here) == sorted(there) and here != there:
                     yield f"{name}: {field}: the order is not that of the list"
-            if NOBODY in listed[name].checked_by:
+            if UNCHECKED in listed[name].checked_by:
                 yield f"{name}: CrossHair does not confirm it, and nobody checks it instead"
 
 
@@ -334,7 +334,7 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
             print(f"{name}: refuted: {finding.message}")
             refuted += 1
         before = listed[name].checked_by if name in listed else []
-        others = [] if finding.verdict is Verdict.CONFIRMED else before or [NOBODY]
+        others = [] if finding.verdict is Verdict.CONFIRMED else before or [UNCHECKED]
         entries[name] = Entry(found[name].requires, found[name].ensures, others)
     if refuted:
         print(f"{refuted} functions refuted: the list is left as it was")
@@ -363,6 +363,10 @@ def main(functions: Sequence[str], writes: bool, package: str, file: Path) -> No
         found = {name: one for name, one in found.items() if name in functions}
         listed = {name: entry for name, entry in listed.items() if name in functions}
     sys.exit(check(found, listed))
+
+
+# Released names.
+NOBODY: Final = UNCHECKED
 
 
 if __name__ == "__main__":

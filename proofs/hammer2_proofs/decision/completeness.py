@@ -32,7 +32,7 @@ def obligations(
         counts = Counts()
         lifter = Lifter({specification.votes_at: counts.votes_at})
         single = [prop for prop in properties if isinstance(prop, Property)]
-        said = [_said(lifter, prop, inputs.configuration, it) for it in (one, other) for prop in single]
+        said = [_condition(lifter, prop, inputs.configuration, it) for it in (one, other) for prop in single]
         ends = [disjunction(*(equal(it.outcome, outcome) for outcome in Outcome)) for it in (one, other)]
         known = (*inputs.domain, *ends, *said, *counts.facts())
 
@@ -43,7 +43,7 @@ def obligations(
         yield Obligation(name, known, same(inputs.configuration, one, other), reproduce)
 
 
-def _said(lifter: Lifter, prop: Property, configuration: Configuration, verdict: Verdict) -> Truth:
+def _condition(lifter: Lifter, prop: Property, configuration: Configuration, verdict: Verdict) -> Truth:
     given, holds = (lifter.lift(part, configuration, verdict) for part in (prop.given, prop.holds))
     return implies(cast("Truth", given), cast("Truth", holds))
 

@@ -20,7 +20,7 @@ class Example(NamedTuple):
     case: int = 0
 
 
-class Judged(NamedTuple):
+class Evaluation(NamedTuple):
     """The verdicts on an example, and the truth of the hypothesis and the property."""
 
     verdict: Verdict
@@ -35,18 +35,18 @@ def decided(configuration: Configuration, semantics: Semantics) -> Verdict:
     return resolve.resolve(*configuration, semantics)
 
 
-def judge(prop: AnyProperty, example: Example, semantics: Semantics) -> Judged:
+def judge(prop: AnyProperty, example: Example, semantics: Semantics) -> Evaluation:
     """Run an example in CPython."""
     verdict = decided(example.first, semantics)
     if isinstance(prop, Property):
         given = prop.given(example.first, verdict)
-        return Judged(verdict, None, None, given, not given or prop.holds(example.first, verdict))
+        return Evaluation(verdict, None, None, given, not given or prop.holds(example.first, verdict))
     if example.other is None:
         raise ValueError(f"{prop.name} relates two configurations")
     second = prop.second(example.first, verdict, example.other, example.case)
     then = decided(second, semantics)
     given = prop.given(example.first, verdict, second, then)
-    return Judged(verdict, second, then, given, not given or prop.holds(example.first, verdict, second, then))
+    return Evaluation(verdict, second, then, given, not given or prop.holds(example.first, verdict, second, then))
 
 
 def known(prop: AnyProperty, semantics: Semantics, examples: Sequence[Example]) -> Example | None:
@@ -56,11 +56,11 @@ def known(prop: AnyProperty, semantics: Semantics, examples: Sequence[Example]) 
 
 def drawn(prop: AnyProperty, example: Example, semantics: Semantics) -> Iterator[str]:
     """Yield lines that show an example's slots, its verdicts and the commands that reproduce them."""
-    judged = judge(prop, example, semantics)
-    yield from _drawn(example.first, judged.verdict, semantics)
-    if judged.second is not None and judged.then is not None:
+    evaluation = judge(prop, example, semantics)
+    yield from _drawn(example.first, evaluation.verdict, semantics)
+    if evaluation.second is not None and evaluation.then is not None:
         yield "and then"
-        yield from _drawn(judged.second, judged.then, semantics)
+        yield from _drawn(evaluation.second, evaluation.then, semantics)
 
 
 def told(configuration: Configuration, verdicts: Sequence[Verdict]) -> Iterator[str]:
@@ -78,3 +78,7 @@ def told(configuration: Configuration, verdicts: Sequence[Verdict]) -> Iterator[
 def _drawn(configuration: Configuration, verdict: Verdict, semantics: Semantics) -> Iterator[str]:
     yield from told(configuration, [verdict])
     yield f"$ {pasted('resolve', '--semantics', describe(semantics), *arguments(configuration))}"
+
+
+# Released names.
+Judged = Evaluation

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, NoReturn, TypeAlias
 import click
 
 from hammer2_proofs.decision.examples import Example, judge, known
-from hammer2_proofs.decision.property_proofs import Search, Standing, judgement, with_at_least
+from hammer2_proofs.decision.property_proofs import PropertyStatus, Search, judgement, with_at_least
 from hammer2_proofs.decision.stored_matrix import (
     STORED,
     Row,
@@ -105,7 +105,7 @@ def enough_repairs(prop: AnyProperty, examples: list[Example]) -> tuple[list[lis
 # ---------------------------------------------------------------- one row
 
 
-def of_the_seed(prop: AnyProperty) -> Row:
+def check_original(prop: AnyProperty) -> Row:
     """Check a property under the original's semantics, with the smallest counterexample."""
     found = judgement(prop, SEED)
     example = example_as_json(found.example) if found.example else None
@@ -114,8 +114,8 @@ def of_the_seed(prop: AnyProperty) -> Row:
 
 def full_row(prop: AnyProperty) -> Row:
     """Compute one property's row."""
-    seed = of_the_seed(prop)
-    examples = [example_from_json(seed["example"])] if seed["example"] else []
+    original = check_original(prop)
+    examples = [example_from_json(original["example"])] if original["example"] else []
     without = {}
     for repair in RESOLVE_REPAIRS:
         example = Search(prop, REPAIRED._replace(**{repair: False})).smallest(FEW)
@@ -126,7 +126,7 @@ def full_row(prop: AnyProperty) -> Row:
     enough, undecided = enough_repairs(prop, examples)
     return {
         "property": prop.name,
-        "seed": seed,
+        "seed": original,
         "repaired": {"standing": _repaired(enough, undecided).value},
         "refuted_without": without,
         "enough": enough,
@@ -135,10 +135,10 @@ def full_row(prop: AnyProperty) -> Row:
     }
 
 
-def _repaired(enough: Sequence[object], undecided: Sequence[object]) -> Standing:
+def _repaired(enough: Sequence[object], undecided: Sequence[object]) -> PropertyStatus:
     if enough:
-        return Standing.HOLDS
-    return Standing.UNDECIDED if undecided else Standing.REFUTED
+        return PropertyStatus.HOLDS
+    return PropertyStatus.UNDECIDED if undecided else PropertyStatus.REFUTED
 
 
 # ---------------------------------------------------------------- the stored matrix
@@ -149,7 +149,7 @@ def compute(progress: Progress) -> Row:
     rows = []
     for prop in PROPERTIES:
         rows.append(full_row(prop))
-        progress(sentence(rows[-1]))
+        progress(summary_line(rows[-1]))
     return {"decision": "resolve", "sources": digest(), "rows": rows}
 
 
@@ -159,7 +159,7 @@ def store(matrix: Row) -> None:
     STORED.write_text(json.dumps(matrix, indent=1) + "\n")
 
 
-def sentence(row: Row) -> str:
+def summary_line(row: Row) -> str:
     """Summarize a row in one line."""
     sets = [" + ".join(names) or "nothing" for names in row["enough"]]
     return (
@@ -186,14 +186,14 @@ def differences(stored: Row, progress: Progress) -> Iterator[Difference]:
         return
     for prop in PROPERTIES:
         yield from _differences(prop, rows[prop.name])
-        progress(sentence(rows[prop.name]))
+        progress(summary_line(rows[prop.name]))
 
 
 def _differences(prop: AnyProperty, row: Row) -> Iterator[Difference]:
-    seed = of_the_seed(prop)
-    if seed != row["seed"]:
-        undecided = seed["standing"] == Standing.UNDECIDED.value
-        yield Difference(f"{prop.name}, seed: found {seed}, stored {row['seed']}", undecided)
+    original = check_original(prop)
+    if original != row["seed"]:
+        undecided = original["standing"] == PropertyStatus.UNDECIDED.value
+        yield Difference(f"{prop.name}, seed: found {original}, stored {row['seed']}", undecided)
     for repair, example in row["refuted_without"].items():
         if judge(prop, example_from_json(example), REPAIRED._replace(**{repair: False})).holds:
             yield Difference(f"{prop.name}: the stored example does not show that {repair} is needed")
@@ -262,6 +262,11 @@ def main(*, write: bool, renew: bool) -> None:
         click.echo(f"there is no {STORED}: python -m hammer2_proofs.decision.matrix --write", err=True)
         raise SystemExit(2) from None
     _finish(wrong, started)
+
+
+# Released names.
+of_the_seed = check_original
+sentence = summary_line
 
 
 if __name__ == "__main__":

@@ -88,7 +88,7 @@ class Calls:
         def value(**arguments: Value) -> Value:
             result = _result(name, answer, [term for argument in arguments.values() for term in _terms(argument)])
             if name in LEMMAS:
-                self.known.append(_said(LEMMAS[name], {**arguments, "result": result}))
+                self.known.append(_condition(LEMMAS[name], {**arguments, "result": result}))
             return result
 
         return value
@@ -131,12 +131,12 @@ def _number(name: str, terms: list[z3.ExprRef]) -> z3.ArithRef:
     return z3.Function(name, *(term.sort() for term in terms), z3.IntSort())(*terms)
 
 
-def _said(sentence: Callable[..., bool], named: Named) -> Truth:
+def _condition(predicate: Callable[..., bool], named: Named) -> Truth:
     """Lift a lemma on named values, and check that it is always defined."""
     lifter = Lifter()
-    truth = lifter.lift(sentence, *(named[name] for name in inspect.signature(sentence).parameters))
+    truth = lifter.lift(predicate, *(named[name] for name in inspect.signature(predicate).parameters))
     if lifter.demanded or not (isinstance(truth, bool) or z3.is_bool(truth)):
-        raise Undecided(f"{sentence.__name__} is not always defined")
+        raise Undecided(f"{predicate.__name__} is not always defined")
     return truth
 
 
@@ -212,11 +212,13 @@ def same_function(name: str, module: ModuleType) -> bool:
     for inputs, named in _sizes(name, original, module):
         calls = Calls()
         if name == "choose":
-            calls.known.append(_said(LEMMAS["quorum"], {"result": named["agreed"]}))
+            calls.known.append(_condition(LEMMAS["quorum"], {"result": named["agreed"]}))
         one, one_defined = _lifted(name, original, named, calls)
         other, other_defined = _lifted(name, module, named, calls)
         same = (
-            _said(pass_2_cannot_tell, {**named, "one": one, "other": other}) if name == "quorum" else equal(one, other)
+            _condition(pass_2_cannot_tell, {**named, "one": one, "other": other})
+            if name == "quorum"
+            else equal(one, other)
         )
         if counterexample(conjunction(one_defined, other_defined, same), [*inputs.domain, *calls.known]) is not None:
             return False
@@ -234,12 +236,15 @@ def unproved_lemmas() -> tuple[str, ...]:
         for inputs, named in _sizes(name, original):
             calls = Calls()
             result, _ = _lifted(name, original, named, calls)
-            if counterexample(_said(lemma, {**named, "result": result}), [*inputs.domain, *calls.known]) is not None:
+            if (
+                counterexample(_condition(lemma, {**named, "result": result}), [*inputs.domain, *calls.known])
+                is not None
+            ):
                 unproved.append(lemma.__name__)
     for inputs, named in _sizes("choose", original):
         other = Quorum._make([*z3.Ints("other_tid other_nmasters other_ttlmasters"), z3.Bool("other_reached")])
         verdicts = [_lifted("choose", original, {**named, "agreed": x}, Calls())[0] for x in (named["agreed"], other)]
-        alike = _said(pass_2_cannot_tell, {**named, "one": named["agreed"], "other": other})
+        alike = _condition(pass_2_cannot_tell, {**named, "one": named["agreed"], "other": other})
         if counterexample(equal(*verdicts), [*inputs.domain, alike]) is not None:
             unproved.append(pass_2_cannot_tell.__name__)
     return tuple(unproved)

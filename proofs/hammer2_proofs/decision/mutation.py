@@ -94,10 +94,10 @@ class MutationTester:
         """Yield each mutant's result, in order."""
         for mutant in mutants:
             start = time.process_time()
-            outcome, obligation, kill = self._judge(mutant)
+            outcome, obligation, kill = self._classify(mutant)
             yield MutantResult(mutant, outcome, obligation, kill, broken_by(kill), time.process_time() - start)
 
-    def _judge(self, mutant: Mutant) -> tuple[Outcome, str, Kill | None]:
+    def _classify(self, mutant: Mutant) -> tuple[Outcome, str, Kill | None]:
         module = load(mutant)
         kill = self.calls.kill(module.resolve)
         if kill:

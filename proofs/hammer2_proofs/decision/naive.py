@@ -49,7 +49,7 @@ def like(slots: Sequence[Slot], members: int, i: int) -> int:
     return found
 
 
-def spokesmen(slots: Sequence[Slot], pfs_nmasters: int, semantics: Semantics) -> int:
+def deciding_masters(slots: Sequence[Slot], pfs_nmasters: int, semantics: Semantics) -> int:
     """Return the masters at the deciding tid: the candidates with no higher candidate."""
     masters = having(slots, pfs_nmasters, PfsType.MASTER)
     voters = sound(slots, masters) if semantics.sound_votes else masters
@@ -68,7 +68,7 @@ def spokesmen(slots: Sequence[Slot], pfs_nmasters: int, semantics: Semantics) ->
     return found
 
 
-def champion(slots: Sequence[Slot], members: int, ranked: bool) -> int:
+def best_member(slots: Sequence[Slot], members: int, ranked: bool) -> int:
     """Return the first member of a set, or 8 if it is empty. If ranked: no error, highest tid, lowest error."""
     for i in range(len(slots)):
         beaten = False
@@ -108,10 +108,10 @@ def decide(
         for i in range(len(slots)):
             before = (1 << i) - 1
             if soft_masters >> i & 1 and soft_masters & before:
-                first = champion(slots, soft_masters, False)
+                first = best_member(slots, soft_masters, False)
                 return Verdict(Outcome.KKASSERT_L510, slot_or_none(first), slots[first].error, flags)
             if soft_slaves >> i & 1 and soft_slaves & before and not soft_masters & before:
-                first = champion(slots, soft_slaves, False)
+                first = best_member(slots, soft_slaves, False)
                 return Verdict(Outcome.KKASSERT_L520, slot_or_none(first), slots[first].error, flags)
 
     voting = 0
@@ -122,7 +122,7 @@ def decide(
             if semantics.counted_masters and slots[i].type == PfsType.MASTER:
                 configured += 1
         count = max(configured, pfs_nmasters + 0)  # the addition tells numba that it is not None
-        deciding = spokesmen(slots, count, semantics)
+        deciding = deciding_masters(slots, count, semantics)
         voting = sound(slots, deciding) if semantics.sound_votes else deciding
         if 2 * size(voting) > count:
             for i in range(len(slots)):
@@ -133,11 +133,11 @@ def decide(
     error = 0
     found = 8
     if soft_masters:
-        found = champion(slots, soft_masters, semantics.ranked_soft)
+        found = best_member(slots, soft_masters, semantics.ranked_soft)
     elif soft_slaves:
-        found = champion(slots, soft_slaves, semantics.ranked_soft)
+        found = best_member(slots, soft_slaves, semantics.ranked_soft)
     elif roots and semantics.ranked_roots:
-        found = champion(slots, roots, True)
+        found = best_member(slots, roots, True)
     elif roots:
         for i in range(len(slots)):
             if roots >> i == 1:
@@ -145,9 +145,9 @@ def decide(
     elif prior is not None and not semantics.fresh_focus:
         kept = prior
     elif believed & masters:
-        found = champion(slots, believed & masters, False)
+        found = best_member(slots, believed & masters, False)
     elif believed:
-        found = champion(slots, believed, False)
+        found = best_member(slots, believed, False)
     elif semantics.no_focus_error:
         error = Error.INCOMPLETE
     focus = kept if found == 8 else slot_or_none(found)
@@ -156,10 +156,10 @@ def decide(
 
     flags &= ~0x3F00
     usable = not semantics.honest_access or (error == 0 and focus is not None)
-    quorum_speaks = not semantics.honest_access or (soft_masters | soft_slaves) == 0
-    if usable and quorum_speaks and (roots or believed & masters):
+    quorum_decides = not semantics.honest_access or (soft_masters | soft_slaves) == 0
+    if usable and quorum_decides and (roots or believed & masters):
         flags |= ClusterFlag.WRHARD
-    if usable and quorum_speaks and (roots or believed):
+    if usable and quorum_decides and (roots or believed):
         flags |= ClusterFlag.RDHARD
     if usable and soft_masters:
         flags |= ClusterFlag.WRSOFT
@@ -170,3 +170,8 @@ def decide(
     if believed & slaves == slaves:
         flags |= ClusterFlag.SSYNCED
     return Verdict(Outcome.OK, focus, error, flags)
+
+
+# Released names.
+spokesmen = deciding_masters
+champion = best_member

@@ -278,7 +278,7 @@ def _least(solver: z3.Solver, x: z3.ArithRef) -> bool:
 # ---------------------------------------------------------------- results
 
 
-class Standing(Enum):
+class PropertyStatus(Enum):
     """The status of a property under some semantics."""
 
     HOLDS = "holds"
@@ -289,7 +289,7 @@ class Standing(Enum):
 class Judgement(NamedTuple):
     """A property's status, with its counterexample if it is refuted."""
 
-    standing: Standing
+    standing: PropertyStatus
     example: Example | None = None
     detail: str = ""
 
@@ -299,8 +299,8 @@ def proved(prop: AnyProperty, semantics: Semantics, timeout: float = TIMEOUT_SEC
     for obligation in obligations(prop, semantics):
         result = discharge(replace(obligation, reproduce=None), timeout=timeout)
         if result.status is not Status.PROVED:
-            return Judgement(Standing.UNDECIDED, detail=f"{result.name}: {result.status.value} {result.detail}")
-    return Judgement(Standing.HOLDS)
+            return Judgement(PropertyStatus.UNDECIDED, detail=f"{result.name}: {result.status.value} {result.detail}")
+    return Judgement(PropertyStatus.HOLDS)
 
 
 FEW: Final = 4
@@ -313,10 +313,14 @@ def judgement(prop: AnyProperty, semantics: Semantics) -> Judgement:
     example = search.smallest(FEW)
     if example is not None:
         if search.undecided:
-            return Judgement(Standing.UNDECIDED, example, "refuted, but maybe there is a smaller example")
-        return Judgement(Standing.REFUTED, example)
+            return Judgement(PropertyStatus.UNDECIDED, example, "refuted, but maybe there is a smaller example")
+        return Judgement(PropertyStatus.REFUTED, example)
     held = proved(prop, semantics)
-    if held.standing is Standing.HOLDS:
+    if held.standing is PropertyStatus.HOLDS:
         return held
     example = search.smallest()
-    return Judgement(Standing.REFUTED, example) if example and not search.undecided else held
+    return Judgement(PropertyStatus.REFUTED, example) if example and not search.undecided else held
+
+
+# Released names.
+Standing = PropertyStatus

@@ -39,7 +39,7 @@ def _question(prop: AnyProperty, count: int) -> tuple[tuple[Truth, ...], Truth]:
     verdicts = any_verdict("one_"), any_verdict("other_")
     known = (*inputs.domain, *(_within(verdict, count) for verdict in verdicts))
     if isinstance(prop, Property):
-        return known, _said_alike(lifter, prop, [inputs.configuration], verdicts[:1])
+        return known, _same_truth_value(lifter, prop, [inputs.configuration], verdicts[:1])
     other = any_configuration(count, "other_").configuration
     goals: list[Truth] = []
     for case in prop.cases:
@@ -50,7 +50,7 @@ def _question(prop: AnyProperty, count: int) -> tuple[tuple[Truth, ...], Truth]:
             wider = lifter.lift(prop.second, wide(inputs.configuration), verdicts[0], wide(other), case)
             goals += [
                 equal(cast("Value", wide(second)), wider),
-                _said_alike(lifter, prop, [inputs.configuration, second], verdicts),
+                _same_truth_value(lifter, prop, [inputs.configuration, second], verdicts),
             ]
     return known, conjunction(*goals)
 
@@ -66,7 +66,7 @@ def _within(verdict: Verdict, count: int) -> Truth:
     return disjunction(focus.none, focus.value < count)  # type: ignore[operator]  # a number
 
 
-def _said_alike(
+def _same_truth_value(
     lifter: Lifter,
     prop: Property | PairProperty,
     configurations: list[Configuration],
@@ -76,5 +76,8 @@ def _said_alike(
     narrow = [part for pair in pairs for part in pair]
     wider = [part for configuration, verdict in pairs for part in (wide(configuration), verdict)]
     return conjunction(
-        *(equal(lifter.lift(said, *narrow), lifter.lift(said, *wider)) for said in (prop.given, prop.holds))
+        *(
+            equal(lifter.lift(predicate, *narrow), lifter.lift(predicate, *wider))
+            for predicate in (prop.given, prop.holds)
+        )
     )

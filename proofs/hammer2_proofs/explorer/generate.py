@@ -246,7 +246,7 @@ class Kernels:
         self._unoptimised: Machine | None = None
         self._loading = threading.Lock()
         self._steps = Translator(model, self.layout, "f_", variants)
-        self._sentences = Translator(model, self.layout, "s_")
+        self._predicates = Translator(model, self.layout, "s_")
         words = self.layout.words
         own = [
             pack_text(self.layout, self.alike),
@@ -255,13 +255,13 @@ class Kernels:
             table_text(words),
             self._reset(),
             *self._acts(),
-            self._judge(),
+            self._check_state(),
             self._successors(),
             self._expand(),
             self._edges(),
         ]
         choice = [f"{CHOICE} = 0", CHOOSE] if variants else []
-        self.text = "\n\n\n".join([*choice, *self._steps.texts, *self._sentences.texts, *own])
+        self.text = "\n\n\n".join([*choice, *self._steps.texts, *self._predicates.texts, *own])
 
     @property
     def functions(self) -> Sequence[Callable[..., object]]:
@@ -314,7 +314,7 @@ class Kernels:
         inner = pad + "    "
         for index, invariant in enumerate(self._model.step_invariants):
             if invariant.covers(action.name):
-                holds = self._sentences.function(invariant.holds).name
+                holds = self._predicates.function(invariant.holds).name
                 lines.append(f"{inner}if log[{LOG_STEPS + index}] < 0 and not {holds}(m, s, {after}):")
                 lines.append(f"{inner}    log[{LOG_STEPS + index}] = me")
         lane = f"i{action.over.index(action.fair_over)}" if action.fair_over else "0"
@@ -326,15 +326,15 @@ class Kernels:
         ]
         return "\n".join([*lines, "    return n"])
 
-    def _judge(self) -> str:
+    def _check_state(self) -> str:
         """Return the kernel that checks the invariants and witnesses of one state."""
         lines = ["def judge(m: ints, s: values, broken: ints, reached: ints, me: int):"]
-        for array, sentences, negation in (
+        for array, predicates, negation in (
             ("broken", self._model.invariants, "not "),
             ("reached", self._model.witnesses, ""),
         ):
-            for number, function in enumerate(sentences):
-                name = self._sentences.function(function).name
+            for number, function in enumerate(predicates):
+                name = self._predicates.function(function).name
                 lines.append(f"    if {array}[{number}] < 0 and {negation}{name}(m, s):")
                 lines.append(f"        {array}[{number}] = me")
         return "\n".join([*lines, "    return"])
@@ -346,7 +346,7 @@ class Kernels:
         """
         acts = (f"n = act{it}(m, s, w, rows, log, symmetry, me, n)" for it in range(len(self._model.actions)))
         after, normalize = f"w[j * {vector_size(self.layout)}:]", self._model.normalize
-        within_bounds = "True" if normalize is None else f"{self._sentences.function(normalize).name}(m, {after})"
+        within_bounds = "True" if normalize is None else f"{self._predicates.function(normalize).name}(m, {after})"
         return f"""def successors({ACT_PARAMETERS}) -> int:
     reset(s, w)
     n = 0
@@ -394,7 +394,7 @@ def expand(m: ints, store: words, first: int, last: int, stride: int, worker: in
     def _edges(self) -> str:
         """Return the kernel that records the graph of fault-free actions, for the liveness check."""
         words = self.layout.words
-        goal = "False" if self._model.goal is None else f"{self._sentences.function(self._model.goal).name}(m, s)"
+        goal = "False" if self._model.goal is None else f"{self._predicates.function(self._model.goal).name}(m, s)"
         return f'''@entry
 def edges(m: ints, table: links, size: int, store: words, first: int, last: int, symmetry: int, s: values, w: values,
           rows: words, log: ints, starts: ints, targets: links, labels: marks, label_of: ints, goals: marks,

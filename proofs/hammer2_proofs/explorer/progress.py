@@ -16,7 +16,7 @@ from hammer2_proofs.explorer.partition import Notes
 from hammer2_proofs.explorer.report import steps_of, violation
 from hammer2_proofs.explorer.search import Found
 from hammer2_proofs.explorer.trace import Trace, follow, trace_to
-from hammer2_spec.transition_system import sentence
+from hammer2_spec.transition_system import stable_name
 
 UNFAIR = -1
 FAULT = -2
@@ -78,7 +78,7 @@ def failures(found: Found) -> Iterator[Failure]:
     """Yield each kind of liveness violation."""
     if found.model.goal is None:
         raise ValueError(f"{found.model.name} has no goal")
-    goal = sentence(found.model.goal)
+    goal = stable_name(found.model.goal)
     starts, targets, labels, goals = edges(found)
     graph = Graph(starts, targets, goals)
     good = graph.reaching()

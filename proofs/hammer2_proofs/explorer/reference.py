@@ -7,7 +7,7 @@ from typing import Any
 from hammer2_proofs.explorer.generate import contribution, mix
 from hammer2_proofs.explorer.layout import Layout, alike_keys
 from hammer2_proofs.explorer.search import indices
-from hammer2_spec.transition_system import Model, sentence
+from hammer2_spec.transition_system import Model, stable_name
 
 WORD = 2**64
 
@@ -43,13 +43,13 @@ def explore(
     layout = Layout(model)
     alike = alike_keys(model, layout) if symmetry else ()
     result = Reference(actions={action.name: 0 for action in model.actions})
-    result.reached = {sentence(witness): None for witness in model.witnesses}
+    result.reached = {stable_name(witness): None for witness in model.witnesses}
     seen: set[tuple[int, ...]] = set()
     frontier = [_normal(model, state) for state in model.initial]
     level = _fresh(layout, alike, seen, frontier)
     while level and (depth is None or result.depth < depth):
         for state in level:
-            _judge(model, result, state)
+            _check_state(model, result, state)
         result.depth += 1
         kept = [layout.unpack(layout.pack(state, alike)) for state in level]
         after = [successor for state in kept for successor in _successors(model, result, state)]
@@ -79,13 +79,13 @@ def _fresh(
     return fresh
 
 
-def _judge(model: Model[Any, Any], result: Reference, state: Any) -> None:  # noqa: ANN401  # a state of any model
+def _check_state(model: Model[Any, Any], result: Reference, state: Any) -> None:  # noqa: ANN401  # a state of any model
     for invariant in model.invariants:
         if not invariant(model.setup, state):
-            result.broken.setdefault(sentence(invariant), result.depth)
+            result.broken.setdefault(stable_name(invariant), result.depth)
     for witness in model.witnesses:
-        if result.reached[sentence(witness)] is None and witness(model.setup, state):
-            result.reached[sentence(witness)] = result.depth
+        if result.reached[stable_name(witness)] is None and witness(model.setup, state):
+            result.reached[stable_name(witness)] = result.depth
 
 
 def _successors(model: Model[Any, Any], result: Reference, state: Any) -> list[Any]:  # noqa: ANN401  # a state of any model
@@ -97,7 +97,7 @@ def _successors(model: Model[Any, Any], result: Reference, state: Any) -> list[A
                 continue
             for step in model.step_invariants:
                 if step.covers(action.name) and not step.holds(model.setup, state, after):
-                    result.broken.setdefault(sentence(step.holds), result.depth)
+                    result.broken.setdefault(stable_name(step.holds), result.depth)
             after = _normal(model, after)
             if after is None:
                 result.outside += 1

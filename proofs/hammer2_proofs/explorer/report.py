@@ -5,14 +5,14 @@ from typing import Any
 from hammer2_proofs.explorer.itf import value
 from hammer2_proofs.explorer.search import Found
 from hammer2_proofs.explorer.trace import Trace, changes, trace_of_step, trace_to
-from hammer2_spec.transition_system import sentence
+from hammer2_spec.transition_system import stable_name
 
 
 def traces(found: Found) -> dict[str, Trace]:
     """Return the shortest counterexample of each violated invariant."""
     result = {name: trace_to(found, state) for name, state in found.broken.items()}
     for step in found.model.step_invariants:
-        name = sentence(step.holds)
+        name = stable_name(step.holds)
         if name in found.stepped:
             result[name] = trace_of_step(found, found.stepped[name], step)
     return result
@@ -64,10 +64,15 @@ def steps_of(trace: Trace) -> list[dict[str, Any]]:
     before = trace.initial
     for step in trace.steps:
         made = step.state if step.made is None else step.made
-        told = {"action": step.title, "name": step.action, "index": dict(step.index), "changes": _changed(before, made)}
+        entry = {
+            "action": step.title,
+            "name": step.action,
+            "index": dict(step.index),
+            "changes": _changed(before, made),
+        }
         if step.made is not None:
-            told["renumbered"] = _changed(made, step.state)
-        steps.append(told)
+            entry["renumbered"] = _changed(made, step.state)
+        steps.append(entry)
         before = step.state
     return steps
 

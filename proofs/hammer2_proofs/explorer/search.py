@@ -7,11 +7,12 @@ counterexample do not depend on the number of workers.
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 import numpy as np
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_proofs.explorer import partition
 from hammer2_proofs.explorer.dialect.signatures import setup_vector
 from hammer2_proofs.explorer.generate import (
     LOG_CULPRIT,
@@ -22,7 +23,7 @@ from hammer2_proofs.explorer.generate import (
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.explorer.partition import FULLEST, Notes, Numbers, Plan, Pool, Tally
 from hammer2_proofs.explorer.workers import Threads, Workers
-from hammer2_spec.transition_system import Action, Model, sentence
+from hammer2_spec.transition_system import Action, Model, stable_name
 
 if TYPE_CHECKING:
     from hammer2_proofs.explorer.machine import Machine
@@ -279,13 +280,13 @@ def _conclude(found: Found, tallies: Sequence[Tally], began: float) -> None:
     for number, invariant in enumerate(model.invariants):
         state = first([note.broken for note in notes], number)
         if state is not None:
-            found.broken[sentence(invariant)] = state
+            found.broken[stable_name(invariant)] = state
     for number, step in enumerate(model.step_invariants):
         state = first([note.stepped for note in notes], number)
         if state is not None:
-            found.stepped[sentence(step.holds)] = state
+            found.stepped[stable_name(step.holds)] = state
     for number, witness in enumerate(model.witnesses):
-        found.reached[sentence(witness)] = first([note.reached for note in notes], number)
+        found.reached[stable_name(witness)] = first([note.reached for note in notes], number)
 
 
 def _distance(found: Found, state: int) -> int:
@@ -293,3 +294,9 @@ def _distance(found: Found, state: int) -> int:
     while (state := found.parent(state)) >= 0:
         steps += 1
     return steps
+
+
+# Released names.
+FIRST_TABLE = partition.FIRST_TABLE
+Words: TypeAlias = partition.Words
+Values: TypeAlias = partition.Values

@@ -64,12 +64,12 @@ def _head(record: str) -> str:
 def _cells(model: Model[Any, Any], records: list[str], values: Mapping[str, object], state: Any) -> list[str]:  # noqa: ANN401  # of any model
     everything = fields(state)
     return [
-        "\n".join(dict.fromkeys(_told(model, path, everything) for path in values if _column(path) == record))
+        "\n".join(dict.fromkeys(_format_field(model, path, everything) for path in values if _column(path) == record))
         for record in records
     ]
 
 
-def _told(model: Model[Any, Any], path: str, state: Mapping[str, object]) -> str:
+def _format_field(model: Model[Any, Any], path: str, state: Mapping[str, object]) -> str:
     """Format a field. A tid is shown together with its content."""
     record, name = path.rpartition(".")[::2]
     version, part = name.rpartition("_")[::2]

@@ -13,7 +13,7 @@ from hammer2_proofs.explorer.search import Found, indices
 from hammer2_spec.transition_system import Model, StepInvariant
 
 
-class TwinsDisagree(Exception):
+class ReplayMismatch(Exception):
     """Raised when compiled code took a step that plain Python cannot take: a bug in the explorer."""
 
 
@@ -99,7 +99,7 @@ def follow(
         within = ((step, after) for step, after in normal if after is not None)
         taken = next(((step, after) for step, after in within if layout.pack(after, alike) == target), None)
         if taken is None:
-            raise TwinsDisagree(f"no action leads from {current} to {layout.unpack(target)}")
+            raise ReplayMismatch(f"no action leads from {current} to {layout.unpack(target)}")
         # Under symmetry the stored state is a permutation of this one. Keep the nodes' identities for the reader.
         step, current = taken
         steps.append(Step(step.action, step.index, current, step.state if step.state != current else None))
@@ -117,7 +117,7 @@ def trace_of_step(found: Found, state: int, broken: StepInvariant[Any, Any]) -> 
     for step in _possible(found.model, last):
         if broken.covers(step.action) and not broken.holds(found.model.setup, last, step.state):
             return Trace(trace.initial, (*trace.steps, step))
-    raise TwinsDisagree(f"no action breaks it in {last}")
+    raise ReplayMismatch(f"no action breaks it in {last}")
 
 
 def _normal(model: Model[Any, Any], state: Any) -> Any:  # noqa: ANN401  # a state of any model
@@ -164,3 +164,7 @@ def shown(model: Model[Any, Any], path: str, value: object) -> str:
         return "yes" if value else "no"
     name = getattr(value, "name", None)
     return name.lower() if isinstance(name, str) else str(value)
+
+
+# Released names.
+TwinsDisagree = ReplayMismatch

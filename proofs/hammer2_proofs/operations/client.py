@@ -43,7 +43,7 @@ class Client(Reader):
 
     def _about_to_write(self, cluster: Cluster, under: Cluster | None = None) -> Write:
         """Record the state before a write to a cluster, under a parent if it needs one."""
-        decides = self.who_decides(cluster)
+        decides = self.deciding_type(cluster)
         granted = CLUSTER_WROK & cluster.flags & (CLUSTER_WROK if under is None else under.flags)
         above = None if under is None else {node.number for node, _ in self.deciding(under, decides)}
         able = sum(above is None or node.number in above for node, _ in self.deciding(cluster))
@@ -53,13 +53,13 @@ class Client(Reader):
             others |= {chain: _state(chain) for _, chain in each.members() if chain not in may}
         return Write(decides, granted, able if granted else 0, others)
 
-    def _judge_left_alone(self, write: Write) -> None:
+    def _check_unchanged(self, write: Write) -> None:
         for chain, (fields, content) in write.others.items():
             now, content_now = _state(chain)
             same = now == fields and content_now in (None, content)  # it may have left and been unlocked
             self.demand(same, "Unwritable members are unchanged", f"chain {chain.id} of node {chain.hmp}")
 
-    def _judge_enough(self, write: Write, done: int, rule: str) -> None:
+    def _check_quorum(self, write: Write, done: int, rule: str) -> None:
         self.demand(done >= self.needed(write.decides), rule, f"{done} nodes")
 
     def modify(self, cluster: Cluster, flags: int = 0) -> bool:
@@ -67,15 +67,15 @@ class Client(Reader):
         follows, write = cluster.slot_of(cluster.focus), self._about_to_write(cluster)
         error = self.perform(modifying.modify, cluster, flags)
         self.passes_on("modify", flags)
-        self._judge_left_alone(write)
+        self._check_unchanged(write)
         if error:
-            self.judge_refused(cluster, error, write)
+            self.check_refused(cluster, error, write)
             return False
         self.obeys(rules.can_be_written, cluster)
         self.obeys(rules.the_focus_is_modified if flags & Modify.OPTDATA else rules.the_focus_can_be_written, cluster)
         modified = sum(bool(c.flags & ChainFlag.MODIFIED) for _, c in self.deciding(cluster, write.decides))
-        self._judge_enough(write, modified, "A successful modify reaches a quorum")
-        self.judge_resolved(cluster, follows)
+        self._check_quorum(write, modified, "A successful modify reaches a quorum")
+        self.check_resolved(cluster, follows)
         return True
 
     def modify_ip(self, cluster: Cluster, number: int = 0) -> bool:
@@ -85,21 +85,21 @@ class Client(Reader):
         follows, write = cluster.slot_of(cluster.focus), self._about_to_write(cluster)
         chain = self.perform(modifying.modify_ip, inode, cluster, 0)
         self.passes_on("modify", 0)
-        self._judge_left_alone(write)
+        self._check_unchanged(write)
         marked = inode.flags == InodeFlag.MTIME | InodeFlag.MODIFIED
         self.demand(marked, "modify_ip marks the inode modified, and nothing else")
         if chain is None:
             self.demand(
                 not self.noted("repoint") and not self.noted("dirty"), "A failed modify_ip does not dirty the inode"
             )
-            self.judge_refused(cluster, cluster.error or Error.INCOMPLETE, write)
+            self.check_refused(cluster, cluster.error or Error.INCOMPLETE, write)
             return False
         self.demand(self.noted("repoint") == [(inode, cluster)], "modify_ip repoints the inode to the cluster")
         dirty = [(inode,)] if inode.vp else []
         self.demand(self.noted("dirty") == dirty, "The inode's vnode is dirty, if it has one")
         self.demand(chain is cluster.focus, "The data to write is the focus's")
         self.obeys(rules.the_focus_can_be_written, cluster)
-        self.judge_resolved(cluster, follows)
+        self.check_resolved(cluster, follows)
         return True
 
     def edit(self, cluster: Cluster, offset: int, byte: int, *, clear_embedded: bool = False) -> bool:
@@ -118,18 +118,18 @@ class Client(Reader):
         like = [c for _, c in self.deciding(cluster) if (c.bytes, c.bref.type) == (focus.bytes, focus.bref.type)]
         able = sum(chain in before and bool(chain.flags & ChainFlag.MODIFIED) for chain in like)
         error = self.perform(modifying.modsync, cluster)
-        self._judge_left_alone(write)
+        self._check_unchanged(write)
         if error:
-            self.judge_refused(cluster, error, write._replace(able=min(able, write.able)))
+            self.check_refused(cluster, error, write._replace(able=min(able, write.able)))
             return False
         carried = self.deciding(cluster, write.decides)
         for _, chain in carried:
-            self._judge_carried(chain, focus, edited, before)
-        self._judge_enough(write, len(carried), "A successful modsync reaches a quorum")
-        self.judge_usable(cluster)
+            self._check_propagated(chain, focus, edited, before)
+        self._check_quorum(write, len(carried), "A successful modsync reaches a quorum")
+        self.check_usable(cluster)
         return True
 
-    def _judge_carried(self, chain: Chain, focus: Chain, edited: bytes, before: dict[Chain, bytes]) -> None:
+    def _check_propagated(self, chain: Chain, focus: Chain, edited: bytes, before: dict[Chain, bytes]) -> None:
         rule = "Every deciding member has the focus's edit"
         self.demand(chain.data is not None, rule)
         assert chain.data is not None  # noqa: S101 - just demanded
@@ -169,15 +169,15 @@ class Client(Reader):
         error = self.perform(modifying.resize, inode, parent, cluster, nradix, 0x10)
         self.passes_on("resize", inode)
         self.passes_on("modify", 0x10)
-        self._judge_left_alone(write)
+        self._check_unchanged(write)
         if error:
-            self.judge_refused(cluster, error, write._replace(able=write.able - elsewhere))
+            self.check_refused(cluster, error, write._replace(able=write.able - elsewhere))
             return False
         self.obeys(rules.the_focus_is_modified, cluster)
-        self.judge_resolved(cluster, follows)
+        self.check_resolved(cluster, follows)
         sizes = [chain.bytes for _, chain in self.deciding(cluster, write.decides)]
         self.demand(all(size == 2**nradix for size in sizes), "Every deciding member has the new size")
-        self._judge_enough(write, len(sizes), "A successful resize reaches a quorum")
+        self._check_quorum(write, len(sizes), "A successful resize reaches a quorum")
         return True
 
     def create(
@@ -198,7 +198,7 @@ class Client(Reader):
         made = self.perform(topology.create, pfs, parent, supplied, key, KEYBITS, type, INODE_BYTES, flags)
         error, cluster = made
         self.passes_on("create", flags)
-        self._judge_left_alone(write)
+        self._check_unchanged(write)
         self.demand(error is not None, "create returns a value that was set")
         new = [chain for chain in self.model.chains[old:] if chain.bref.type != BrefType.INDIRECT]
         if error:
@@ -209,14 +209,14 @@ class Client(Reader):
             self.demand(gone, "A new chain that is rolled back is destroyed")
             kept = not any(chain.flags & ChainFlag.DESTROY for chain in attached)
             self.demand(kept, "A supplied chain that is rolled back is only detached")
-            self.judge_usable(parent)
+            self.check_usable(parent)
             shown = supplied if supplied is not None and rules.can_be_written(parent) else parent
-            self.judge_refused(shown, error, write)
+            self.check_refused(shown, error, write)
             return None
         self.demand(cluster is not None, "A creation that succeeds returns a cluster")
         assert cluster is not None  # noqa: S101 - just demanded
         self.demand(cluster.pmp is parent.pmp, "A new element belongs to its parent's PFS")
-        self._judge_enough(write, self.holders(key, write.decides), "A successful create reaches a quorum")
+        self._check_quorum(write, self.holders(key, write.decides), "A successful create reaches a quorum")
         for chain in new:
             asked = (chain.bref.type, chain.bytes) == (type, INODE_BYTES)
             self.demand(asked, "A new element has the requested type and size")
@@ -228,12 +228,12 @@ class Client(Reader):
             right = chain.parent is parent.array[i].chain or chain not in self.may_be_written(cluster)
             self.demand(right, "A new element is under its parent", f"member {i}")
         if supplied is None:
-            self.judge_new(cluster, parent)
+            self.check_derived(cluster, parent)
             self.demand(rules.is_locked(cluster), "A new element is locked")
             inode = type == BrefType.INODE
             self.demand(bool(cluster.ddflag) == inode, "The flag ddflag says whether the elements are inodes")
-        self.judge_resolved(parent, follows)
-        self.judge_resolved(cluster, follows)
+        self.check_resolved(parent, follows)
+        self.check_resolved(cluster, follows)
         return cluster
 
     def delete(self, parent: Cluster | None, cluster: Cluster, flags: int = Delete.NOSTATS) -> bool:
@@ -248,7 +248,7 @@ class Client(Reader):
         writable = rules.can_be_written(cluster)
         error = self.perform(topology.delete, parent, cluster, flags)
         self.passes_on("delete", flags)
-        self._judge_left_alone(write)
+        self._check_unchanged(write)
         for chain, right in chains:
             deleted = bool(chain.flags & ChainFlag.DELETED) and chain.parent is None
             excused = (chain,) in self.noted("not deleted") or not (right and writable)
@@ -262,17 +262,17 @@ class Client(Reader):
             self.demand(self.noted("no parent") == [()], "A delete without a parent is reported")
             self.demand(error == Error.INCOMPLETE, "A delete without a parent fails")
         else:
-            self.judge_resolved(parent, follows_above)
+            self.check_resolved(parent, follows_above)
         if error:
             if parent is not None:
                 wrong = sum(not right for _, right in chains)
-                self.judge_refused(cluster, error, write._replace(able=write.able - wrong))
+                self.check_refused(cluster, error, write._replace(able=write.able - wrong))
             return False
         kept = {chain for chain, above in parents.items() if above is not None and above.error}
         decide = [chain for _, chain in self.deciding(cluster, write.decides)]
         gone = sum(bool(chain.flags & ChainFlag.DELETED) and chain not in kept for chain in decide)
-        self._judge_enough(write, gone, "A successful delete reaches a quorum")
-        self.judge_resolved(cluster, follows)
+        self._check_quorum(write, gone, "A successful delete reaches a quorum")
+        self.check_resolved(cluster, follows)
         return True
 
     def rename(self, parent: Cluster, cluster: Cluster, key: int | None) -> bool:
@@ -284,22 +284,22 @@ class Client(Reader):
         asked_for = {c: None if key is None else replace(b, key=key, keybits=KEYBITS) for c, b in before.items()}
         same = all(each in [*asked_for.items()] for each in self.noted("new bref"))
         self.demand(same, "Only key and keybits come from the argument")
-        self._judge_left_alone(write)
+        self._check_unchanged(write)
         if error:
-            self.judge_refused(cluster, error, write)
+            self.check_refused(cluster, error, write)
             return False
         wanted = next(iter(before.values())).key if key is None else key
-        self._judge_enough(write, self.holders(wanted, write.decides), "A successful rename reaches a quorum")
+        self._check_quorum(write, self.holders(wanted, write.decides), "A successful rename reaches a quorum")
         for _, chain in self.deciding(cluster, write.decides):
             self.demand(chain.bref.key == wanted, "A renamed element has the requested key")
-        self.judge_resolved(parent, follows_above)
-        self.judge_resolved(cluster, follows)
+        self.check_resolved(parent, follows_above)
+        self.check_resolved(cluster, follows)
         return True
 
     def overtake(self, top: Cluster, write: str, cluster: Cluster) -> None:
         """Check a write under a parent that a late node has not locked yet, without waiting for that node."""
         error: int = Error.INCOMPLETE
-        decides, needed = self.who_decides(cluster), self.needed(self.who_decides(cluster))
+        decides, needed = self.deciding_type(cluster), self.needed(self.deciding_type(cluster))
         with self.behind():
             parent = self.do(lookups.lookup_init, top, 0)
             if parent is not None:
@@ -360,7 +360,7 @@ class Client(Reader):
         stuck = {chain for (chain,) in self.noted("not deleted")}
         self.demand(len(unlocked) == created, "Each new directory is unlocked once")
         if error:
-            self.judge_refused(cluster, error, write._replace(able=min(able, write.able)))
+            self.check_refused(cluster, error, write._replace(able=min(able, write.able)))
             left = [n.number for n, chains in made if chains - stuck and not n.super_root.error]
             self.demand(not left, "A snapshot that fails leaves nothing behind", f"on nodes {left}")
             taken = [chain for chain in self.model.chains[known:] if chain.flags & ChainFlag.DELETED]
@@ -376,13 +376,13 @@ class Client(Reader):
                     continue
                 if self.model.types[node.number] == write.decides:
                     holders.add(node)
-                ids.add(self._judge_snapshot(chain, sources[node.number]))
-        self._judge_enough(write, len(holders), "A snapshot is on a quorum")
+                ids.add(self._check_snapshot(chain, sources[node.number]))
+        self._check_quorum(write, len(holders), "A snapshot is on a quorum")
         self.demand(len(ids) <= 1, "A snapshot has one filesystem id and one cluster id on all nodes")
-        self.judge_resolved(cluster, cluster.slot_of(cluster.focus))
+        self.check_resolved(cluster, cluster.slot_of(cluster.focus))
         return True
 
-    def _judge_snapshot(self, chain: Chain, source: bytes | bytearray | None) -> tuple[bytes, bytes]:
+    def _check_snapshot(self, chain: Chain, source: bytes | bytearray | None) -> tuple[bytes, bytes]:
         made = bytes(chain.data) if chain.data is not None else self.model.stored(chain)
         marked = chain.bref.flags == BrefFlag.PFSROOT | NEW_DIRECTORY
         self.demand(marked, "A snapshot is flagged as a PFS root, beside what a directory is flagged as")

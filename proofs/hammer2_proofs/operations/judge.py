@@ -48,7 +48,7 @@ class Observer(Protocol):
         """Note its exception."""
 
 
-class Nobody:
+class NullObserver:
     """An observer that ignores everything."""
 
     def begins(self, operation: str, args: dict[str, object]) -> None:
@@ -104,7 +104,7 @@ def specified(slots: tuple[Slot, ...], nmasters: int | None) -> Verdict:
     return specification.resolve(slots, nmasters, None, 0, REPAIRED)
 
 
-class Heard(Straight):
+class LoggingRunner(Straight):
     """A sequential runner that logs the members that leave a cluster."""
 
     def __init__(self, chains: ChainLayer, semantics: Semantics, notes: list[tuple[object, ...]]) -> None:
@@ -131,8 +131,8 @@ class Judge:
         if self.checks_version_2 and nmasters is not None:  # quorums intersect only if every master counts
             nmasters = self.model.nmasters = max(nmasters, sum(spec.type == PfsType.MASTER for spec in specs))
         self.nmasters = nmasters
-        self.on: Runner = Heard(self.model, semantics, self.model.notes)
-        self.observer: Observer = Nobody()
+        self.on: Runner = LoggingRunner(self.model, semantics, self.model.notes)
+        self.observer: Observer = NullObserver()
         self.doing = "nothing"
         self._broken = False
         self.bad = 0
@@ -163,7 +163,7 @@ class Judge:
         for rule in frame.violations(result) if frame else ():
             self.demand(False, rule)
         for cluster, chains in members[:1] if operation is lookups.next else members:  # next refills its second cluster
-            self._judge_who_is_reported(cluster, chains)
+            self._check_departures_are_reported(cluster, chains)
         self.bad = self.bad_answers() - before
         made = {cluster.id for cluster in (result if isinstance(result, tuple) else (result,)) if is_cluster(cluster)}
         left = {*self.model.clusters} - clusters - made
@@ -171,7 +171,7 @@ class Judge:
         self.judge()
         return result
 
-    def _judge_who_is_reported(self, cluster: Cluster, before: Sequence[Chain | None]) -> None:
+    def _check_departures_are_reported(self, cluster: Cluster, before: Sequence[Chain | None]) -> None:
         """Check that every member that left the cluster was queued for resynchronization (C81)."""
         if cluster.refs == 0:
             return
@@ -288,7 +288,7 @@ class Judge:
             slots[i] = Slot(True, self.type_in(cluster, i), self.tid(chain), chain.error)
         return specified(tuple(slots), None if cluster.pmp is None else self.nmasters)
 
-    def who_decides(self, cluster: Cluster) -> int:
+    def deciding_type(self, cluster: Cluster) -> int:
         """Return the deciding PfsType: soft master, soft slave, super-root or master, in that order."""
         there = {self.model.types[i] for i, _ in cluster.members()}
         return next((pfs_type for pfs_type in ALONE if pfs_type in there), PfsType.MASTER)
@@ -299,7 +299,7 @@ class Judge:
 
     def deciding(self, cluster: Cluster, pfs_type: int | None = None) -> list[tuple[Node, Chain]]:
         """Return the error-free members of the deciding type. Masters must be at the quorum's tid."""
-        wanted = self.who_decides(cluster) if pfs_type is None else pfs_type
+        wanted = self.deciding_type(cluster) if pfs_type is None else pfs_type
         nodes, types = self.model.nodes, self.model.types
         sound = [(nodes[i], c) for i, c in cluster.members() if types[i] == wanted and not c.error]
         if wanted != PfsType.MASTER:
@@ -324,18 +324,18 @@ class Judge:
 
     def enough(self, cluster: Cluster) -> bool:
         """Return whether the cluster has enough deciding members."""
-        return len(self.deciding(cluster)) >= self.needed(self.who_decides(cluster))
+        return len(self.deciding(cluster)) >= self.needed(self.deciding_type(cluster))
 
-    def speaks(self, cluster: Cluster, chain: Chain) -> bool:
+    def answer_counts(self, cluster: Cluster, chain: Chain) -> bool:
         """Return whether a member's answer counts. Among members that decide alone, only the focus's does."""
-        return self.who_decides(cluster) == PfsType.MASTER or chain is cluster.focus
+        return self.deciding_type(cluster) == PfsType.MASTER or chain is cluster.focus
 
     def may_be_read(self, cluster: Cluster) -> list[int]:
         """Return the members that the specified verdict allows to be read."""
         flags, types = self.verdict_on(cluster).flags, self.model.types
         hard = (PfsType.MASTER, PfsType.SLAVE, PfsType.SUPROOT) if flags & ClusterFlag.RDHARD else ()
         soft = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE) if flags & ClusterFlag.RDSOFT else ()
-        return [i for i, c in cluster.members() if types[i] in (*hard, *soft) and self.standing(cluster, c)]
+        return [i for i, c in cluster.members() if types[i] in (*hard, *soft) and self.is_trusted(cluster, c)]
 
     def may_be_written(self, cluster: Cluster) -> list[Chain]:
         """Return the members that the specified verdict allows to be written."""
@@ -344,7 +344,7 @@ class Judge:
         types |= {PfsType.SOFT_MASTER} if flags & ClusterFlag.WRSOFT else set()
         return [chain for pfs_type in sorted(types) for _, chain in self.deciding(cluster, pfs_type)]
 
-    def standing(self, cluster: Cluster, chain: Chain) -> bool:
+    def is_trusted(self, cluster: Cluster, chain: Chain) -> bool:
         """Return whether a member is trustworthy: error-free, and soft or at the tid of an error-free majority."""
         pfs_type = self.type_in(cluster, self.model.node_of(chain).number)
         if chain.error or pfs_type in SOFT_AND_SUPROOT:
@@ -357,9 +357,9 @@ class Judge:
         """Return whether the deciding members agree on the first element of a range, and that element."""
         answers: Counter[object] = Counter()
         found: dict[object, Chain | None] = {}
-        decides = self.who_decides(cluster)
+        decides = self.deciding_type(cluster)
         for node, chain in self.deciding(cluster):
-            if not self.speaks(cluster, chain):
+            if not self.answer_counts(cluster, chain):
                 continue
             first = self.first_of(node, chain, beg, end)
             what = None if first is None else lookups.element(first)
@@ -389,7 +389,7 @@ class Judge:
 
     # ---- checks after particular operations
 
-    def judge_resolved(self, cluster: Cluster, follows: int | None = None) -> None:
+    def check_resolved(self, cluster: Cluster, follows: int | None = None) -> None:
         """Check a resolved cluster against the specification.
 
         follows: the slot that must be the focus if it is as good as the one that resolve chooses.
@@ -415,7 +415,7 @@ class Judge:
             assert chosen is not None  # noqa: S101 - without an error there is a focus
             if follows is not None and self.type_in(cluster, follows) == self.type_in(cluster, chosen):
                 candidate = cluster.array[follows].chain
-                fit = candidate is not None and candidate.error == 0 and self.standing(cluster, candidate)
+                fit = candidate is not None and candidate.error == 0 and self.is_trusted(cluster, candidate)
                 if fit and self.had_answered(cluster, follows):
                     chosen = follows
             self.demand(
@@ -424,17 +424,17 @@ class Judge:
                 f"member {slot}, expected {chosen}",
             )
 
-    def judge_unservable(self, cluster: Cluster) -> None:
+    def check_unservable(self, cluster: Cluster) -> None:
         """Check that a refused cluster really could not be served."""
         self.demand(self.verdict_on(cluster).error, "A cluster whose quorum, or soft member, responds can be locked")
 
-    def judge_usable(self, cluster: Cluster) -> None:
+    def check_usable(self, cluster: Cluster) -> None:
         """Check that a cluster's chains are locked, and that it has a focus or an error."""
         self.obeys(rules.what_is_locked_holds_its_chains_locked, cluster)
         self.obeys(rules.without_an_error_there_is_a_focus_without_error, cluster)
         self.obeys(rules.an_error_grants_no_access, cluster)
 
-    def judge_new(self, cluster: Cluster, like: Cluster, refs: int = 1, *, is_above: bool = False) -> None:
+    def check_derived(self, cluster: Cluster, like: Cluster, refs: int = 1, *, is_above: bool = False) -> None:
         """Check that a derived cluster has the PFS and the slots of its source.
 
         is_above: it may instead be a cluster of super-roots above the PFS.
@@ -447,7 +447,7 @@ class Judge:
             cluster.refs == refs, "A new cluster has one reference, others those that were taken", f"{cluster.refs}"
         )
 
-    def judge_refused(self, cluster: Cluster, error: int, write: "Write") -> None:
+    def check_refused(self, cluster: Cluster, error: int, write: "Write") -> None:
         """Check that a failed write really was impossible, and that it reported the cause."""
         fit = write.able - self.bad >= self.needed(write.decides)
         self.demand(not fit, "A write succeeds where a quorum of nodes is fit for it", f"{write.able} are")
@@ -459,3 +459,18 @@ class Judge:
         others = ~(CLUSTER_ZFLAGS | ClusterFlag.LOCKED)
         self.demand(rules.is_locked(cluster) == locked, "LOCKED says whether a cluster is locked")
         self.demand(cluster.flags & others == before & others, "Flags that are no verdict stay", f"{cluster.flags:#x}")
+
+    # Released names.
+    who_decides = deciding_type
+    speaks = answer_counts
+    standing = is_trusted
+    judge_resolved = check_resolved
+    judge_unservable = check_unservable
+    judge_usable = check_usable
+    judge_new = check_derived
+    judge_refused = check_refused
+
+
+# Released names.
+Nobody = NullObserver
+Heard = LoggingRunner

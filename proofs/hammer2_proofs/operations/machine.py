@@ -9,7 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_proofs.operations.client import Client
-from hammer2_proofs.operations.judge import Nobody, Observer
+from hammer2_proofs.operations.judge import NullObserver, Observer
 from hammer2_proofs.operations.programs import WORLDS
 from hammer2_spec import cluster_rules as rules
 from hammer2_spec.semantics import REPAIRED_2
@@ -30,7 +30,7 @@ class RandomAnswers:
 class OperationsMachine(RuleBasedStateMachine):
     """Several clusters over shared chains, used in any order that the contracts allow."""
 
-    observer: Observer = Nobody()
+    observer: Observer = NullObserver()
 
     @initialize(seed=st.integers(0, 2**32), world=st.sampled_from(sorted(WORLDS)), bad=st.integers(0, 5))
     def begin(self, seed: int, world: str, bad: int) -> None:

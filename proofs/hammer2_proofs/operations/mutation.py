@@ -29,7 +29,7 @@ from hammer2_proofs.operations.probes import (
 )
 from hammer2_proofs.operations.specialised import Code, functions_of
 from hammer2_proofs.support.cpu_timer import cpu_limit
-from hammer2_proofs.support.isolation import Died, apart
+from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_spec.semantics import Semantics
 
 MUTANT_SECONDS: Final = 60
@@ -140,7 +140,7 @@ def coverage_of(judge: Judge) -> Coverage:
                     cases.setdefault(where, []).append(case)
         return Coverage(frozenset(ways), cases), None
 
-    coverage, broken = apart(work)
+    coverage, broken = in_subprocess(work)
     if broken is not None:
         raise ValueError(f"case {broken} of the judge {judge.name!r} is broken with nothing mutated")
     return coverage
@@ -197,7 +197,7 @@ def run_mutant(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> MutantResu
         return MutantResult(mutant, Outcome.ALIVE, None, len(cases))
 
     try:
-        return apart(work)
+        return in_subprocess(work)
     except Died:  # out of memory, or a crash
         return MutantResult(mutant, Outcome.KILLED, None, 0)
 

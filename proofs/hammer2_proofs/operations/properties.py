@@ -12,7 +12,7 @@ from hammer2_proofs.operations.misuses import MISUSES, Misused
 from hammer2_proofs.operations.probes import Way, note_ways
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Case, Coverage, cases, late_cases, runs
-from hammer2_proofs.support.isolation import apart
+from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_spec.semantics import REPAIRED_2
 
 MOST_BAD: Final = 1
@@ -36,7 +36,7 @@ ALIKE: Final = 2
 """The number of runs kept for each world and coverage."""
 
 
-class TellingRun(NamedTuple):
+class CoveringRun(NamedTuple):
     """A case, and the chain layer's answers."""
 
     case: Case
@@ -48,7 +48,7 @@ class TellingRun(NamedTuple):
         return None if violation is None else violation.operation
 
 
-def telling_runs(every: Sequence[Case], most_bad: int) -> list[TellingRun | Misused]:
+def covering_runs(every: Sequence[Case], most_bad: int) -> list[CoveringRun | Misused]:
     """Select the runs to keep, in a subprocess."""
 
     def work() -> list[tuple[int, tuple[int, ...]]]:
@@ -65,7 +65,7 @@ def telling_runs(every: Sequence[Case], most_bad: int) -> list[TellingRun | Misu
                 kept.append((number[run.case.program_name, run.case.world_name], run.picks))
         return kept
 
-    return [TellingRun(every[n], picks) for n, picks in apart(work)]
+    return [CoveringRun(every[n], picks) for n, picks in in_subprocess(work)]
 
 
 class Properties:
@@ -79,12 +79,12 @@ class Properties:
         some = {name: WORLDS[name] for name in WORLDS_WITH_MORE_BAD}
         others = {name: world for name, world in WORLDS.items() if name not in some}
         late = late_cases(PROGRAMS, {name: WORLDS[name] for name in LATE_WORLDS})
-        self._cases: list[TellingRun | Misused] = telling_runs(cases(PROGRAMS, others), most_bad)
-        self._cases += telling_runs(cases(PROGRAMS, some), most_bad + 1)
+        self._cases: list[CoveringRun | Misused] = covering_runs(cases(PROGRAMS, others), most_bad)
+        self._cases += covering_runs(cases(PROGRAMS, some), most_bad + 1)
         self._parts = {"runs": len(self._cases)}
         self._cases += MISUSES
         self._parts["misuses"] = len(self._cases)
-        self._cases += telling_runs(late, most_bad)
+        self._cases += covering_runs(late, most_bad)
         self._parts["runs with a member that is late"] = len(self._cases)
 
     def parts(self) -> Mapping[str, int]:
@@ -98,3 +98,8 @@ class Properties:
     def wrong_in(self, case: int) -> str | None:
         """Return the operation that violates a rule or fails to report a misuse, if any."""
         return self._cases[case].wrong_in()
+
+
+# Released names.
+TellingRun = CoveringRun
+telling_runs = covering_runs

@@ -72,12 +72,12 @@ class Reader(Judge):
             self.demand(error == cluster.error, "A lock that fails says why")
             self.demand(cluster.refs == refs, "A lock that fails leaves no reference")
             self.obeys(rules.an_unlocked_cluster_has_no_focus, cluster)
-            self.judge_unservable(cluster)
+            self.check_unservable(cluster)
             return False
         self.demand(cluster.error == 0, "A lock reports what keeps the cluster from being used")
         taken = 0 if how & Resolve.NOREF else 1
         self.demand(cluster.refs == refs + taken, "A lock takes a reference, or the caller's")
-        self.judge_resolved(cluster)
+        self.check_resolved(cluster)
         return True
 
     def unlock(self, cluster: Cluster) -> None:
@@ -106,7 +106,7 @@ class Reader(Judge):
     def resolve(self, cluster: Cluster) -> None:
         """Check resolve, and that it is idempotent."""
         self.perform(locking.resolve, cluster)
-        self.judge_resolved(cluster)
+        self.check_resolved(cluster)
         decided = cluster.focus, cluster.error, cluster.flags
         self.perform(locking.resolve, cluster)
         same = (cluster.focus, cluster.error, cluster.flags) == decided
@@ -116,7 +116,7 @@ class Reader(Judge):
         """Check copy."""
         new: Cluster = self.perform(life_cycle.copy, cluster)
         self.demand(not rules.is_locked(new), "A copy is not locked")
-        self.judge_new(new, cluster)
+        self.check_derived(new, cluster)
         self.obeys(rules.an_unlocked_cluster_has_no_focus, new)
         same = [item.chain for item in new.array] == [item.chain for item in cluster.array]
         self.demand(same, "A copy has the same members")
@@ -148,11 +148,11 @@ class Reader(Judge):
         self.passes_on("lock", Resolve.ALWAYS | (Resolve.SHARED if flags & Lookup.SHARED else 0))
         if new is None:
             self.demand(cluster.error != 0, "A lookup that cannot begin says why")
-            self.judge_unservable(cluster)
+            self.check_unservable(cluster)
             return None
         self.demand(new.error == 0, "A lookup begins only if its parent can be used")
-        self.judge_new(new, cluster)
-        self.judge_resolved(new)
+        self.check_derived(new, cluster)
+        self.check_resolved(new)
         return new
 
     def close(self, cluster: Cluster | None) -> None:
@@ -161,7 +161,7 @@ class Reader(Judge):
         if cluster is not None:
             self.is_gone(cluster, last=True)
 
-    def _judge_found(
+    def _check_found(
         self,
         parent: Cluster,
         found: Cluster | None,
@@ -170,7 +170,7 @@ class Reader(Judge):
         refs: int = 1,
     ) -> None:
         is_agreed, expected = agreed
-        self._judge_who_left(parent, found, before)
+        self._check_departures(parent, found, before)
         if found is not None:
             self.demand(rules.can_be_read(parent), "Nothing is found under a parent that cannot be read")
             self.obeys(rules.has_members, found)
@@ -178,11 +178,11 @@ class Reader(Judge):
             chains = rules.chains_of(found)
             inodes = all(chain.bref.type == BrefType.INODE for chain in chains)
             self.demand(bool(found.ddflag) == inodes, "The flag ddflag says whether the elements are inodes")
-            self.judge_new(found, parent, refs)
+            self.check_derived(found, parent, refs)
             follows = before.follows
             if follows is not None and self.was_late(follows) and self.had_answered(found, follows):
                 follows = parent.slot_of(parent.focus)  # it was late while ascending, so the focus moved
-            self.judge_resolved(found, follows)
+            self.check_resolved(found, follows)
         if parent.error and self.verdict_on(parent).error == 0:
             self.demand(parent.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
             self.demand(self.bad or not is_agreed, "A lookup returns the quorum's answer, even if that is empty")
@@ -224,7 +224,7 @@ class Reader(Judge):
             there[i] = None if first is None else lookups.element(first)
         return None if there == before.there else before._replace(there=there)
 
-    def _judge_who_left(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
+    def _check_departures(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
         """Check that exactly the outvoted members left the parent, and that the others are in the result."""
         if parent.error:
             return
@@ -272,10 +272,10 @@ class Reader(Judge):
             agreed, before = self.first_of_quorum(parent, beg, end), changed
         if not (parent_flags | parent.flags) & CLUSTER_RDOK:
             agreed = False, None  # an unreadable parent gives no answer
-        self._judge_found(parent, found, self._unless_unread(agreed, parent, before, beg, end), before)
-        self.judge_usable(parent)
-        self._judge_key_next(parent, found, after)
-        self._judge_way_up(parent, found, before, flags)
+        self._check_found(parent, found, self._unless_unread(agreed, parent, before, beg, end), before)
+        self.check_usable(parent)
+        self._check_key_next(parent, found, after)
+        self._check_ascent(parent, found, before, flags)
         return found, after
 
     def overtake_scan(self, top: Cluster, cluster: Cluster, key_next: int) -> Cluster | None:
@@ -306,7 +306,7 @@ class Reader(Judge):
             return agreed
         return self.first_of_quorum(parent, beg, end)
 
-    def _judge_way_up(self, parent: Cluster, found: Cluster | None, before: Before, flags: int) -> None:
+    def _check_ascent(self, parent: Cluster, found: Cluster | None, before: Before, flags: int) -> None:
         """Check that a search ascends only if needed, and then holds no lock that could cause a deadlock."""
         locks = [how for (how,) in self.noted("lock") if isinstance(how, int)]
         self.demand(not (locks and before.is_above), "A search that need not ascend locks no ancestor")
@@ -325,7 +325,7 @@ class Reader(Judge):
             waited_for = [c for c in others if deref(c.hmp) > deref(was.hmp) or c.bref.type == BrefType.INDIRECT]
             self.demand(not waited_for, "An ascending search holds no lock that a descending client needs")
 
-    def _judge_key_next(self, parent: Cluster, found: Cluster | None, after: int) -> None:
+    def _check_key_next(self, parent: Cluster, found: Cluster | None, after: int) -> None:
         nowhere = found is not None or parent.error or after == 0
         self.demand(nowhere, "key_next is 0 if nothing is found")
         if found is None or found.focus is None or found.focus is parent.focus:
@@ -349,8 +349,10 @@ class Reader(Judge):
         agreed, before = self.first_of_quorum(parent, beg, end), self._before(parent, beg, end, cluster)
         if any(self.inode_of(chain) is focus for _, chain in parent.members()):
             agreed, before = (True, None), before._replace(there={})  # embedded data is the only element
-        decides = self.who_decides(parent)
-        held = [cluster.array[n.number].chain is not None for n, c in self.deciding(parent) if self.speaks(parent, c)]
+        decides = self.deciding_type(parent)
+        held = [
+            cluster.array[n.number].chain is not None for n, c in self.deciding(parent) if self.answer_counts(parent, c)
+        ]
         is_held = sum(held) >= self.needed(decides)
         parent_flags, refs = parent.flags, cluster.refs
         found, after = self.perform(lookups.next, parent, cluster, key_next, beg & KEY_MAX, end, flags)
@@ -364,10 +366,10 @@ class Reader(Judge):
         if changed := self._changed_meanwhile(parent, before, beg, end):
             agreed, before = self.first_of_quorum(parent, beg, end), changed
         agreed = self._unless_unread(agreed if is_held else (False, None), parent, before, beg, end)
-        self._judge_found(parent, found, agreed, before, refs)
-        self.judge_usable(parent)
-        self._judge_key_next(parent, found, after)
-        self._judge_way_up(parent, found, before, flags)
+        self._check_found(parent, found, agreed, before, refs)
+        self.check_usable(parent)
+        self._check_key_next(parent, found, after)
+        self._check_ascent(parent, found, before, flags)
         return found, after
 
     def scan(
@@ -403,11 +405,11 @@ class Reader(Judge):
         held = Counter(
             lookups.element(c)
             for node, chain in self.deciding(parent)
-            if self.speaks(parent, chain)
+            if self.answer_counts(parent, chain)
             for c in node.elements(self.inode_of(chain))
             if beg <= c.bref.key <= end
         )
-        return sorted(e.key for e, n in held.items() if n >= self.needed(self.who_decides(parent)))
+        return sorted(e.key for e, n in held.items() if n >= self.needed(self.deciding_type(parent)))
 
     def parent(self, cluster: Cluster) -> Cluster:
         """Check parent."""
@@ -417,7 +419,7 @@ class Reader(Judge):
         rule = "parent() holds no child while it waits for a parent"
         self.demand(open_to_others.isdisjoint(before.values()), rule)
         self.demand(rules.is_locked(above) and rules.is_locked(cluster), "Parent and child are locked")
-        self.judge_new(above, cluster, is_above=True)
+        self.check_derived(above, cluster, is_above=True)
         for i, chain in cluster.members():
             held = above.array[i].chain
             left = held is None and chain.parent is not None
@@ -426,12 +428,12 @@ class Reader(Judge):
             self.demand(same, "The parent holds the parent of each member")
         self.passes_on("lock", Resolve.ALWAYS)
         self.demand(above.ddflag == 0, "parent() clears ddflag")
-        if self._judge_directories(before, cluster, above, follows):
-            self.judge_resolved(above, follows)
-        self.judge_resolved(cluster, follows)
+        if self._check_directories(before, cluster, above, follows):
+            self.check_resolved(above, follows)
+        self.check_resolved(cluster, follows)
         return above
 
-    def _judge_directories(
+    def _check_directories(
         self, before: Mapping[int, Chain], cluster: Cluster, above: Cluster, follows: int | None
     ) -> bool:
         """Check that the parent's members are all one directory. Return False if it rightly reports no agreement."""
@@ -464,7 +466,7 @@ class Reader(Judge):
         """Check load_async."""
         delivered: list[Iocb] = []
         token = object()
-        sound = {chain for _, chain in cluster.members() if not chain.error and self.standing(cluster, chain)}
+        sound = {chain for _, chain in cluster.members() if not chain.error and self.is_trusted(cluster, chain)}
         sound = {chain for chain in sound if chain.flags & ChainFlag.MODIFIED} or sound  # slaves lack unflushed writes
         blank = {chain for chain in sound if chain.data is None and chain.flags & ChainFlag.INITIAL}
         ready = {chain for chain in sound if chain.data is not None} | blank

@@ -379,9 +379,9 @@ class _Sweeper(ast.NodeTransformer):
         collected = Counter(name for node in ast.walk(function) if (name := self._appended_to(node)))
         self._read = Counter(n.id for n in names) - collected
         self._function = function
-        self._unheard = {step: parts for node in ast.walk(function) for step, parts in self._what_nobody_hears(node)}
+        self._unheard = {step: parts for node in ast.walk(function) for step, parts in self._unused_answers(node)}
 
-    def _what_nobody_hears(self, node: ast.AST) -> Iterator[tuple[str, frozenset[int] | None]]:
+    def _unused_answers(self, node: ast.AST) -> Iterator[tuple[str, frozenset[int] | None]]:
         """Yield each step that is used once, with the unused parts of its answer (None for all)."""
         match node:
             case ast.AsyncFor(target=target, iter=ast.Call(args=[_, ast.Name(id=step), *_])) if self._read[step] == 1:

@@ -21,17 +21,17 @@ from hammer2_proofs.protocol.findings import (
     HOLDS,
     STORED,
     STUCK,
-    asked,
-    complaints,
+    all_problems,
+    describe_ablation,
     digest,
+    format_row,
     load,
     model_of,
-    told,
 )
-from hammer2_proofs.protocol.models import INGREDIENTS_OF, switches_of
+from hammer2_proofs.protocol.models import MECHANISMS_OF, switches_of
 from hammer2_spec.protocol.state import UNLIMITED
 
-SEED_STEPS: Final = 10
+ORIGINAL_DEPTH: Final = 10
 """The depth to which the original design is explored. Its violations are shallower."""
 
 
@@ -183,7 +183,7 @@ def _steps(trace: Trace | None) -> list[list[Any]]:
     return [] if trace is None else [[step.action, [i for _, i in step.index]] for step in trace.steps]
 
 
-def take_away(attempt: Attempt) -> dict[str, Any]:
+def ablate(attempt: Attempt) -> dict[str, Any]:
     """Explore a situation without some mechanisms, and return a row with the first violation, if any."""
     situation = BY_NAME[attempt.situation]
     row = _row(situation, attempt)
@@ -205,11 +205,11 @@ def _without_progress(stuck: Stuck) -> dict[str, Any]:
     return {"sentence": stuck.what, "steps": _steps(stuck.trace), "cycle": _steps(stuck.cycle)}
 
 
-def seed_rows() -> Iterator[dict[str, Any]]:
+def original_rows() -> Iterator[dict[str, Any]]:
     """Yield the shortest counterexample for each invariant that the original design violates."""
     for situation in (ONE_CLIENT, TWO_CLIENTS, SITUATIONS[-1]):
         row = _described(situation, ["seed"], [], switches_of(situation.model, "seed"))
-        found = search(model_of(row), symmetry=situation.symmetry, depth=SEED_STEPS, keep_going=True)
+        found = search(model_of(row), symmetry=situation.symmetry, depth=ORIGINAL_DEPTH, keep_going=True)
         for name, trace in traces(found).items():
             yield {**row, "standing": BROKEN, "sentence": name, "steps": _steps(trace)}
 
@@ -217,17 +217,17 @@ def seed_rows() -> Iterator[dict[str, Any]]:
 def rows() -> Iterator[dict[str, Any]]:
     """Explore and yield all rows: the original design, then every ablation."""
     seen: set[str] = set()
-    for row in seed_rows():
+    for row in original_rows():
         if row["sentence"] not in seen:
             seen.add(row["sentence"])
             yield row
-    yield from map(take_away, attempts())
+    yield from map(ablate, attempts())
 
 
 def attempts() -> Iterator[Attempt]:
     """Yield all ablations: single mechanisms, combinations and alternatives."""
     for situation in SITUATIONS:
-        for name in INGREDIENTS_OF[situation.model]:
+        for name in MECHANISMS_OF[situation.model]:
             if not situation.only or name in situation.only:
                 yield Attempt(situation.name, (name,))
     yield from TOGETHER
@@ -241,20 +241,20 @@ def gaps(found: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     stored = [{name: row[name] for name in head} for row in found if row["without"] != ["seed"]]
     for row in wanted:
         if stored.count(row) != 1:
-            yield f"stored {stored.count(row)} times: {asked(row)}"
+            yield f"stored {stored.count(row)} times: {describe_ablation(row)}"
     for row in stored:
         if row not in wanted:
-            yield f"stored, but not an ablation: {asked(row)}"
+            yield f"stored, but not an ablation: {describe_ablation(row)}"
 
 
 def differences(stored: Sequence[Mapping[str, Any]], anew: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     """Yield the differences between new and stored results."""
     for row in anew:
         if row not in stored:
-            yield f"found, but not stored: {told(row)}"
+            yield f"found, but not stored: {format_row(row)}"
     for row in stored:
         if row not in anew:
-            yield f"stored, but not found again: {told(row)}"
+            yield f"stored, but not found again: {format_row(row)}"
 
 
 def store(found: Sequence[Mapping[str, Any]]) -> None:
@@ -268,7 +268,7 @@ def explored(progress: Callable[[str], None]) -> list[dict[str, Any]]:
     found = []
     for row in rows():
         found.append(row)
-        progress(told(row))
+        progress(format_row(row))
     return found
 
 
@@ -281,7 +281,7 @@ def main(*, again: bool, write: bool) -> None:
     if write:
         store(explored(click.echo))
     found = load()
-    wrong = [*gaps(found), *complaints(found)]
+    wrong = [*gaps(found), *all_problems(found)]
     if again:
         wrong += differences(found, json.loads(json.dumps(explored(click.echo))))
     for line in wrong:
@@ -294,6 +294,12 @@ def main(*, again: bool, write: bool) -> None:
         f"{time.process_time() - started:.0f} CPU-seconds"
     )
     raise SystemExit(1 if wrong else 0)
+
+
+# Released names.
+SEED_STEPS: Final = ORIGINAL_DEPTH
+take_away = ablate
+seed_rows = original_rows
 
 
 if __name__ == "__main__":

@@ -22,7 +22,7 @@ from hammer2_spec.configuration import Quorum, Slot, Verdict
 from hammer2_spec.protocol import invariants, reading, writing
 from hammer2_spec.protocol.state import Node, Setup, State, majority, reached, usable
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
-from hammer2_spec.transition_system import Model, sentence
+from hammer2_spec.transition_system import Model, stable_name
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
 
 Slots = tuple[Slot, ...]
@@ -82,22 +82,22 @@ def seen_by_a_session(m: Setup, s: State, c: int) -> Slots:
     )
 
 
-def like_the_seed(m: Setup) -> Setup:
+def with_original_defects(m: Setup) -> Setup:
     """Add the original's quorum defects: errored masters vote, and the highest tid decides (F02, F03)."""
     return m._replace(sound_votes=False, majority_tid=False)
 
 
-def a_quorum_answers_a_read_as_the_decision_says(m: Setup, s: State) -> bool:
+def hard_reads_agree_with_resolve(m: Setup, s: State) -> bool:
     """A hard read gets an answer of a master iff the masters agree on that master's tid."""
-    return _read_alike(m, s, REPAIRED)
+    return _reads_agree(m, s, REPAIRED)
 
 
-def so_it_is_in_the_seed(m: Setup, s: State) -> bool:
+def hard_reads_agree_with_the_original_resolve(m: Setup, s: State) -> bool:
     """The same holds for the original ``resolve`` and a model with its defects."""
-    return _read_alike(like_the_seed(m), s, SEED)
+    return _reads_agree(with_original_defects(m), s, SEED)
 
 
-def _read_alike(m: Setup, s: State, semantics: Semantics) -> bool:
+def _reads_agree(m: Setup, s: State, semantics: Semantics) -> bool:
     slots = seen_by_a_reader(m, s)
     found = agreed(slots, m.masters, semantics)
     return all(
@@ -115,7 +115,7 @@ def _read_through(m: Setup, s: State, semantics: Semantics) -> Node | None:
     return s.nodes[verdict.focus]
 
 
-def what_the_decision_lets_be_read_has_everything_acknowledged(m: Setup, s: State) -> bool:
+def the_read_focus_has_all_acknowledged_writes(m: Setup, s: State) -> bool:
     """The focus of a hard read has every acknowledged write."""
     node = _read_through(m, s, REPAIRED)
     return node is None or invariants.contains(m, node.durable_content, s.known)
@@ -128,7 +128,7 @@ def _at_its_version(m: Setup, s: State, c: int) -> bool:
     return may_write and agreed(slots, m.masters, REPAIRED).tid == s.clients[c].tid
 
 
-def a_write_may_begin_where_the_decision_allows_it(m: Setup, s: State) -> bool:
+def write_access_agrees_with_resolve(m: Setup, s: State) -> bool:
     """A majority has a session's version iff the decision grants hard writing at that version."""
     return all(
         (writing.at_the_last_version(m, s, c) >= majority(m)) == _at_its_version(m, s, c)
@@ -137,7 +137,7 @@ def a_write_may_begin_where_the_decision_allows_it(m: Setup, s: State) -> bool:
     )
 
 
-def the_focus_is_the_one_that_is_decided(m: Setup, s: State) -> bool:
+def the_focus_agrees_with_resolve(m: Setup, s: State) -> bool:
     """If a session may write, it reads through the focus that ``resolve`` chooses."""
     return all(
         invariants.focus(m, s, c) == decided(seen_by_a_session(m, s, c), m.masters, REPAIRED).focus
@@ -146,7 +146,7 @@ def the_focus_is_the_one_that_is_decided(m: Setup, s: State) -> bool:
     )
 
 
-def msynced_and_ssynced_are_those_that_are_decided(m: Setup, s: State) -> bool:
+def synced_flags_agree_with_resolve(m: Setup, s: State) -> bool:
     """If a session may write, its synchronization flags equal those of ``resolve``."""
     for c, _ in enumerate(s.clients):
         if invariants.serves(s, c) and _at_its_version(m, s, c):
@@ -157,36 +157,36 @@ def msynced_and_ssynced_are_those_that_are_decided(m: Setup, s: State) -> bool:
     return True
 
 
-SENTENCES: Final[tuple[Callable[[Setup, State], bool], ...]] = (
-    a_quorum_answers_a_read_as_the_decision_says,
-    so_it_is_in_the_seed,
-    what_the_decision_lets_be_read_has_everything_acknowledged,
-    a_write_may_begin_where_the_decision_allows_it,
-    the_focus_is_the_one_that_is_decided,
-    msynced_and_ssynced_are_those_that_are_decided,
+PROPERTIES: Final[tuple[Callable[[Setup, State], bool], ...]] = (
+    hard_reads_agree_with_resolve,
+    hard_reads_agree_with_the_original_resolve,
+    the_read_focus_has_all_acknowledged_writes,
+    write_access_agrees_with_resolve,
+    the_focus_agrees_with_resolve,
+    synced_flags_agree_with_resolve,
 )
 
 
-LETS, DENIES, WRITES = "resolve allows a read", "resolve denies a read", "a session may write"
-SEED_DENIES = "the original denies a valid read"
-SEED_ALLOWS = "the original allows a read without an error-free majority"
-SEED_LACKS = "the original's focus lacks an acknowledged write"
-SITUATIONS: Final = (LETS, DENIES, WRITES, SEED_DENIES, SEED_ALLOWS, SEED_LACKS)
+ALLOWS, DENIES, WRITES = "resolve allows a read", "resolve denies a read", "a session may write"
+ORIGINAL_DENIES = "the original denies a valid read"
+ORIGINAL_ALLOWS = "the original allows a read without an error-free majority"
+ORIGINAL_LACKS = "the original's focus lacks an acknowledged write"
+SITUATIONS: Final = (ALLOWS, DENIES, WRITES, ORIGINAL_DENIES, ORIGINAL_ALLOWS, ORIGINAL_LACKS)
 """Each must occur, so that the comparison is not vacuous."""
 
 
 def situations(m: Setup, s: State) -> Iterator[str]:
     """Yield the situations that a state is in."""
-    repaired, seed = _read_through(m, s, REPAIRED), _read_through(m, s, SEED)
-    yield LETS if repaired else DENIES
+    repaired, original = _read_through(m, s, REPAIRED), _read_through(m, s, SEED)
+    yield ALLOWS if repaired else DENIES
     if any(invariants.serves(s, c) and _at_its_version(m, s, c) for c, _ in enumerate(s.clients)):
         yield WRITES
-    if repaired and not seed:
-        yield SEED_DENIES
-    if seed and not repaired:
-        yield SEED_ALLOWS
-    if seed and not invariants.contains(m, seed.durable_content, s.known):
-        yield SEED_LACKS
+    if repaired and not original:
+        yield ORIGINAL_DENIES
+    if original and not repaired:
+        yield ORIGINAL_ALLOWS
+    if original and not invariants.contains(m, original.durable_content, s.known):
+        yield ORIGINAL_LACKS
 
 
 @dataclass
@@ -201,9 +201,9 @@ class Comparison:
         """Compare the model and ``resolve`` in one state."""
         self.states += 1
         self.met.update(situations(m, s))
-        for judged in SENTENCES:
-            if not judged(m, s):
-                self.refuted.setdefault(sentence(judged), s)
+        for holds in PROPERTIES:
+            if not holds(m, s):
+                self.refuted.setdefault(stable_name(holds), s)
 
     @property
     def problems(self) -> list[str]:
@@ -243,10 +243,25 @@ def main() -> None:
     for line in result.problems:
         print(line)
     print(
-        f"{len(SENTENCES) - len(result.refuted)} of {len(SENTENCES)} properties of resolve hold "
+        f"{len(PROPERTIES) - len(result.refuted)} of {len(PROPERTIES)} properties of resolve hold "
         f"in {result.states:,} states of the protocol"
     )
     sys.exit(1 if result.problems else 0)
+
+
+# Released names.
+a_quorum_answers_a_read_as_the_decision_says = hard_reads_agree_with_resolve
+so_it_is_in_the_seed = hard_reads_agree_with_the_original_resolve
+what_the_decision_lets_be_read_has_everything_acknowledged = the_read_focus_has_all_acknowledged_writes
+a_write_may_begin_where_the_decision_allows_it = write_access_agrees_with_resolve
+the_focus_is_the_one_that_is_decided = the_focus_agrees_with_resolve
+msynced_and_ssynced_are_those_that_are_decided = synced_flags_agree_with_resolve
+like_the_seed = with_original_defects
+SENTENCES: Final = PROPERTIES
+LETS: Final = ALLOWS
+SEED_DENIES: Final = ORIGINAL_DENIES
+SEED_ALLOWS: Final = ORIGINAL_ALLOWS
+SEED_LACKS: Final = ORIGINAL_LACKS
 
 
 if __name__ == "__main__":

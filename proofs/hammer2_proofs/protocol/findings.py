@@ -19,7 +19,7 @@ from hammer2_proofs.support.paths import DATA
 from hammer2_proofs.support.source_hash import source_hash
 from hammer2_spec import protocol
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
-from hammer2_spec.transition_system import Model, sentence
+from hammer2_spec.transition_system import Model, for_display, stable_name
 
 STORED: Final = DATA / "findings" / "protocol.jsonl"
 BROKEN, STUCK, HOLDS = "broken", "stuck", "holds"
@@ -94,19 +94,19 @@ def followed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]])
 
 def broken_by(model: Model[Any, Any], action: str, before: Any, after: Any) -> set[str]:  # noqa: ANN401  # states of any model
     """Return the invariants that a step violates."""
-    found = {sentence(invariant) for invariant in model.invariants if not invariant(model.setup, after)}
+    found = {stable_name(invariant) for invariant in model.invariants if not invariant(model.setup, after)}
     steps = (step for step in model.step_invariants if step.covers(action))
-    return found | {sentence(step.holds) for step in steps if not step.holds(model.setup, before, after)}
+    return found | {stable_name(step.holds) for step in steps if not step.holds(model.setup, before, after)}
 
 
-def objections(row: Mapping[str, Any]) -> Iterator[str]:
+def problems_of(row: Mapping[str, Any]) -> Iterator[str]:
     """Yield the problems of a row. Its trace must violate its invariant in the last step, and nothing earlier."""
     if row["standing"] == HOLDS:
         return
     model = model_of(row)
     if row["standing"] == STUCK:
         for way in ways(row):
-            yield from _progress_in(way, model)
+            yield from _liveness_problems(way, model)
         return
     try:
         _, broken = _run(row, model)
@@ -132,7 +132,7 @@ def _run(row: Mapping[str, Any], model: Model[Any, Any]) -> tuple[Any, list[set[
     return along[-1], [broken_by(model, name, before, after) for (name, _), before, after in pairs]
 
 
-def _progress_in(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[str]:
+def _liveness_problems(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[str]:
     try:
         last, broken = _run(row, model)
     except ValueError as error:
@@ -140,12 +140,12 @@ def _progress_in(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[str
         return
     if any(broken) or (model.goal is not None and model.goal(model.setup, last)):
         yield "a trace to a state without progress breaks nothing and does not end at the goal"
-    if row["sentence"].startswith("may stop before") and (due := sorted(_due(model, last))):
+    if row["sentence"].startswith("may stop before") and (due := sorted(_enabled_fair_actions(model, last))):
         yield f"something has to happen: {', '.join(due)}"
-    yield from _not_for_ever(row, model)
+    yield from _cycle_problems(row, model)
 
 
-def _due(model: Model[Any, Any], state: Any) -> set[str]:  # noqa: ANN401  # a state of any model
+def _enabled_fair_actions(model: Model[Any, Any], state: Any) -> set[str]:  # noqa: ANN401  # a state of any model
     """Return the enabled fair actions."""
     return {
         action.name
@@ -156,7 +156,7 @@ def _due(model: Model[Any, Any], state: Any) -> set[str]:  # noqa: ANN401  # a s
     }
 
 
-def _not_for_ever(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[str]:
+def _cycle_problems(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[str]:
     try:
         states = recurring(row)
     except ValueError as error:
@@ -171,26 +171,26 @@ def _not_for_ever(row: Mapping[str, Any], model: Model[Any, Any]) -> Iterator[st
         yield f"the cycle contains faults: {', '.join(faulty)}"
 
 
-def alone(found: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+def single_ablations(found: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
     """Return the rows in which one mechanism is disabled, without an alternative."""
     return [row for row in found if len(row["without"]) == 1 and not row["instead"] and row["without"] != ["seed"]]
 
 
 def shortest(found: Sequence[dict[str, Any]], ingredient: str) -> dict[str, Any] | None:
     """Return the shortest counterexample without a mechanism, preferring safety to liveness violations."""
-    its = [row for row in alone(found) if row["without"] == [ingredient] and row["standing"] != HOLDS]
+    its = [row for row in single_ablations(found) if row["without"] == [ingredient] and row["standing"] != HOLDS]
     return min(its, key=lambda row: (row["standing"] == STUCK, len(row["steps"])), default=None)
 
 
-def told(row: Mapping[str, Any]) -> str:
+def format_row(row: Mapping[str, Any]) -> str:
     """Format a row as one line."""
     what = {HOLDS: f"holds ({row.get('states', 0):,} states)", STUCK: "no progress", BROKEN: "broken"}[row["standing"]]
-    told = [] if row["standing"] == HOLDS else [row, *row.get("also", ())]
-    ends = (f" after {len(it['steps'])} steps: {it['sentence']}" for it in told)
-    return f"{asked(row)}: {what}{';'.join(ends)}"
+    traces = [] if row["standing"] == HOLDS else [row, *row.get("also", ())]
+    ends = (f" after {len(it['steps'])} steps: {it['sentence']}" for it in traces)
+    return for_display(f"{describe_ablation(row)}: {what}{';'.join(ends)}")
 
 
-def asked(row: Mapping[str, Any]) -> str:
+def describe_ablation(row: Mapping[str, Any]) -> str:
     """Describe a row's disabled mechanisms, alternatives and situation."""
     without = f"without {', '.join(row['without'])}" if row["without"] else ""
     instead = f"with {', '.join(row['instead'])}" if row["instead"] else ""
@@ -198,14 +198,22 @@ def asked(row: Mapping[str, Any]) -> str:
     return f"{what}, {row['situation']}".replace("without seed", "the original")
 
 
-def complaints(found: Sequence[dict[str, Any]]) -> Iterator[str]:
+def all_problems(found: Sequence[dict[str, Any]]) -> Iterator[str]:
     """Yield the problems of the stored results."""
     for row in found:
-        for objection in objections(row):
-            yield f"{told(row)}: {objection}"
+        for problem in problems_of(row):
+            yield f"{format_row(row)}: {problem}"
     for number, finding in PROTOCOL_FINDINGS.items():
         if shortest(found, finding.repair) is None:
             yield f"{number}: nothing breaks without {finding.repair}"
-    needed = {row["without"][0] for row in alone(found) if row["standing"] != HOLDS}
+    needed = {row["without"][0] for row in single_ablations(found) if row["standing"] != HOLDS}
     for name in sorted(needed - {finding.repair for finding in PROTOCOL_FINDINGS.values()}):
         yield f"{name} is needed, and no finding says so"
+
+
+# Released names.
+objections = problems_of
+complaints = all_problems
+alone = single_ablations
+asked = describe_ablation
+told = format_row

@@ -4,8 +4,8 @@ import ast
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from hammer2_spec.protocol.state import ALTERNATIVES, INGREDIENTS
-from hammer2_spec.protocol.tree import INGREDIENTS as TREE_INGREDIENTS
+from hammer2_spec.protocol.state import ALTERNATIVES, MECHANISMS
+from hammer2_spec.protocol.tree import MECHANISMS as TREE_MECHANISMS
 
 BOUNDS: Final = ("writes", "elections", "faults", "losses", "fault_epochs", "most_tids")
 LIMITS: Final = ("EPOCHS", "SEQUENCES", "UNLIMITED")
@@ -117,7 +117,7 @@ def _is_bound(node: ast.AST) -> bool:
     return False
 
 
-EVERYTHING: Final = dict.fromkeys((*INGREDIENTS, *TREE_INGREDIENTS), True) | dict.fromkeys(ALTERNATIVES, False)
+EVERYTHING: Final = dict.fromkeys((*MECHANISMS, *TREE_MECHANISMS), True) | dict.fromkeys(ALTERNATIVES, False)
 
 
 def folded(text: str, record: str = "m", switches: Mapping[str, bool] = EVERYTHING) -> ast.FunctionDef:

@@ -18,7 +18,7 @@ from hammer2_proofs.smt.values import Bits, Optional, Truth, conjunction, disjun
 from hammer2_spec.protocol import invariants, model
 from hammer2_spec.protocol.inductive import CONSEQUENCES, INDUCTIVE
 from hammer2_spec.protocol.state import UNLIMITED, Client, Node, Phase, Setup, Soft, State, Sync
-from hammer2_spec.transition_system import Action, StepInvariant, sentence
+from hammer2_spec.transition_system import Action, StepInvariant, stable_name
 
 MASTERS: Final = 3
 NODES: Final = 3
@@ -48,21 +48,21 @@ ACTIONS: Final = tuple(
 STEPS: Final = (
     *model.STRENGTHENING_STEPS,
     *model.STEPS_OF_SOFT_MASTERS,
-    StepInvariant(invariants.the_media_of_a_write_disabled_node_stays, exempt=("SyncFinish",)),
-    StepInvariant(invariants.a_session_that_may_write_gives_up_only_if_it_is_refused, only=("GiveUp",)),
-    StepInvariant(invariants.what_is_known_is_never_forgotten),
-    StepInvariant(invariants.what_is_acknowledged_is_known, only=("Acknowledge",)),
-    StepInvariant(invariants.what_a_read_returned_is_known, only=("Read",)),
+    StepInvariant(invariants.write_disabled_media_is_unchanged, exempt=("SyncFinish",)),
+    StepInvariant(invariants.writable_sessions_end_only_when_preempted, only=("GiveUp",)),
+    StepInvariant(invariants.known_writes_stay_known),
+    StepInvariant(invariants.acknowledged_writes_become_known, only=("Acknowledge",)),
+    StepInvariant(invariants.writes_returned_by_a_read_become_known, only=("Read",)),
 )
 PROVED: Final = {*INDUCTIVE, *CONSEQUENCES, *(step.holds for step in STEPS)}
 CHECKED: Final[tuple[Callable[..., bool], ...]] = (
     *model.INVARIANTS,
     *model.TWO_CLIENTS,
-    *model.IN_PARTS,
-    *(s.holds for s in (*model.STEP_INVARIANTS, *model.STEPS_IN_PARTS, *model.STEPS_OF_SOFT_MASTERS)),
+    *model.NONATOMIC_READS,
+    *(s.holds for s in (*model.STEP_INVARIANTS, *model.STEPS_OF_NONATOMIC_READS, *model.STEPS_OF_SOFT_MASTERS)),
 )
 ONLY_EXPLORED: Final = (
-    *(sentence(judged) for judged in CHECKED if judged not in PROVED),
+    *(stable_name(predicate) for predicate in CHECKED if predicate not in PROVED),
     "progress",
     "and all of it where media is lost",
 )
@@ -157,9 +157,9 @@ class Induction:
     setup: Setup
     state: State = field(default_factory=any_state)
 
-    def holds(self, judged: Callable[..., bool], *states: Any) -> Truth:  # noqa: ANN401  # symbolic
+    def holds(self, predicate: Callable[..., bool], *states: Any) -> Truth:  # noqa: ANN401  # symbolic
         """Lift an invariant to SMT."""
-        result: Any = Lifter().lift(judged, self.setup, *states)
+        result: Any = Lifter().lift(predicate, self.setup, *states)
         return result
 
     @cached_property
@@ -173,35 +173,35 @@ class Induction:
         opened = closed._replace(clients=(Client(phase=Phase.READY), *closed.clients[1:]))
         for name, state in (("at the start", closed), ("with a session open", opened)):
             for kept in INDUCTIVE:
-                yield Obligation(f"{name}: {sentence(kept)}", (), kept(self.setup, state))
+                yield Obligation(f"{name}: {stable_name(kept)}", (), kept(self.setup, state))
 
     def of_action(self, action: Action[Setup, State], wanted: Wanted) -> Iterator[Obligation]:
         """Yield the obligations that an action raises nothing, and preserves the state and step invariants."""
-        kept_too = [(kept, f"{action.name} keeps: {sentence(kept)}") for kept in INDUCTIVE]
-        steps_too = [(s.holds, f"{action.name}: {sentence(s.holds)}") for s in STEPS if s.covers(action.name)]
+        kept_too = [(kept, f"{action.name} keeps: {stable_name(kept)}") for kept in INDUCTIVE]
+        steps_too = [(s.holds, f"{action.name}: {stable_name(s.holds)}") for s in STEPS if s.covers(action.name)]
         safe = f"{action.name} raises nothing"
         if not any(map(wanted, (safe, *(name for _, name in kept_too + steps_too)))):
             return
         steps = [lifted(self.setup, action, self.state, index) for index in indices(action)]
         raises = disjunction(*(step.raises for step in steps))
         yield Obligation(safe, self.before, negation(raises))
-        for judged, name in kept_too + steps_too:
+        for predicate, name in kept_too + steps_too:
             if wanted(name):
-                given = () if judged in INDUCTIVE else (self.state,)
+                given = () if predicate in INDUCTIVE else (self.state,)
                 goal = conjunction(
-                    *(disjunction(negation(step.happens), self.holds(judged, *given, step.after)) for step in steps)
+                    *(disjunction(negation(step.happens), self.holds(predicate, *given, step.after)) for step in steps)
                 )
-                yield Obligation(name, (*self.before, negation(raises)), goal, self._reproduce(action, judged))
+                yield Obligation(name, (*self.before, negation(raises)), goal, self._reproduce(action, predicate))
 
-    def _reproduce(self, action: Action[Setup, State], judged: Callable[..., bool]) -> Callable[[Read], str]:
+    def _reproduce(self, action: Action[Setup, State], predicate: Callable[..., bool]) -> Callable[[Read], str]:
         def run(read: Read) -> str:
             before = _plain(read(self.state))
             for index in indices(action):
                 numbers = tuple(read(x) for x in index)
                 after = action.step(self.setup, before, *numbers)
                 if after is not None:
-                    states = (after,) if judged in INDUCTIVE else (before, after)
-                    if not judged(self.setup, *states):
+                    states = (after,) if predicate in INDUCTIVE else (before, after)
+                    if not predicate(self.setup, *states):
                         return f"{action.name}{numbers} in {before}"
             raise NotReproduced(f"{action.name} in {before}")
 
@@ -210,7 +210,7 @@ class Induction:
     def consequences(self) -> Iterator[Obligation]:
         """Yield the obligations that the invariants imply their consequences."""
         for follows in CONSEQUENCES:
-            yield Obligation(f"so that {sentence(follows)}", self.before, self.holds(follows, self.state))
+            yield Obligation(f"so that {stable_name(follows)}", self.before, self.holds(follows, self.state))
 
 
 def obligations(wanted: Wanted, setup: Setup = SETUP) -> Iterator[Obligation]:

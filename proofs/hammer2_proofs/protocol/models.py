@@ -5,13 +5,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from hammer2_proofs.explorer import calibration
-from hammer2_spec.protocol.findings import SEED_HAS
-from hammer2_spec.protocol.model import INSTEAD, WHY, protocol
-from hammer2_spec.protocol.state import ALTERNATIVES, INGREDIENTS, UNLIMITED, Setup
-from hammer2_spec.protocol.tree import INGREDIENTS as TREE_INGREDIENTS
+from hammer2_spec.protocol.findings import ORIGINAL_MECHANISMS
+from hammer2_spec.protocol.model import ALTERNATIVE_DESCRIPTIONS, DESCRIPTIONS, protocol
+from hammer2_spec.protocol.state import ALTERNATIVES, MECHANISMS, UNLIMITED, Setup
+from hammer2_spec.protocol.tree import MECHANISMS as TREE_MECHANISMS
 from hammer2_spec.protocol.tree import TreeSetup
+from hammer2_spec.protocol.tree_model import DESCRIPTIONS as TREE_DESCRIPTIONS
 from hammer2_spec.protocol.tree_model import FIRST_LEAF, PARENTS, tree_model
-from hammer2_spec.protocol.tree_model import WHY as TREE_WHY
 from hammer2_spec.switches import chosen
 from hammer2_spec.transition_system import Model
 
@@ -70,8 +70,8 @@ PROTOCOL_SWITCHES = {
     "split-views": "of two clients, one does not reach the last master, the other not the first: a partition",
     "faithful-clients": "no session ends without need",
     "steady-nodes": "no node goes away, or crashes",
-    **{name.replace("_", "-"): f"instead: {what}" for name, what in INSTEAD.items()},
-    **{f"without-{name}": f"take away: {why}" for name, why in WHY.items()},
+    **{name.replace("_", "-"): f"instead: {what}" for name, what in ALTERNATIVE_DESCRIPTIONS.items()},
+    **{f"without-{name}": f"disable: {why}" for name, why in DESCRIPTIONS.items()},
 }
 
 
@@ -98,7 +98,7 @@ def _protocol(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[Any,
         # Clients that write forever would exhaust an epoch's tids.
         rank_tids=bool({"rank", "free-epochs", "endless"} & switches) or bounds["elections"] >= UNLIMITED,
         **{name: name.replace("_", "-") in switches for name in (*SCENARIOS, *ALTERNATIVES)},
-        **{name: f"without-{name}" not in switches for name in INGREDIENTS},
+        **{name: f"without-{name}" not in switches for name in MECHANISMS},
     )
     return protocol(
         setup,
@@ -111,8 +111,8 @@ def _protocol(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[Any,
 
 
 def _tree(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[Any, Any]:
-    ingredients = {name: f"without-{name}" not in switches for name in TREE_INGREDIENTS}
-    return tree_model(TreeSetup(PARENTS, len(PARENTS), FIRST_LEAF, bounds["tids"], **ingredients))
+    mechanisms = {name: f"without-{name}" not in switches for name in TREE_MECHANISMS}
+    return tree_model(TreeSetup(PARENTS, len(PARENTS), FIRST_LEAF, bounds["tids"], **mechanisms))
 
 
 PROTOCOL_NODES = 5
@@ -147,7 +147,7 @@ MODELS: dict[str, Entry] = {
     "tree": Entry(
         "resynchronization below the root: subtrees are certified by their tids",
         {"tids": Bound(2, 1, 4, "transaction ids")},
-        {f"without-{name}": f"take away: {why}" for name, why in TREE_WHY.items()},
+        {f"without-{name}": f"disable: {why}" for name, why in TREE_DESCRIPTIONS.items()},
         _tree,
     ),
     "calibration": Entry(
@@ -163,7 +163,7 @@ MODELS: dict[str, Entry] = {
 }
 
 
-INGREDIENTS_OF = {"protocol": INGREDIENTS, "tree": TREE_INGREDIENTS}
+MECHANISMS_OF = {"protocol": MECHANISMS, "tree": TREE_MECHANISMS}
 
 
 def switches_of(name: str, semantics: str) -> frozenset[str]:
@@ -172,11 +172,11 @@ def switches_of(name: str, semantics: str) -> frozenset[str]:
     Raises:
         ValueError: the model has no mechanisms, or the text names an unknown one.
     """
-    if name not in INGREDIENTS_OF:
-        raise ValueError(f"{name} has no ingredients: --semantics is for {' and '.join(INGREDIENTS_OF)}")
-    names = INGREDIENTS_OF[name]
-    on = chosen(semantics, names, {"seed": SEED_HAS & {*names}, "repaired": frozenset(names)})
-    return frozenset(f"without-{ingredient}" for ingredient in names if ingredient not in on)
+    if name not in MECHANISMS_OF:
+        raise ValueError(f"{name} has no mechanisms: --semantics is for {' and '.join(MECHANISMS_OF)}")
+    names = MECHANISMS_OF[name]
+    on = chosen(semantics, names, {"seed": ORIGINAL_MECHANISMS & {*names}, "repaired": frozenset(names)})
+    return frozenset(f"without-{mechanism}" for mechanism in names if mechanism not in on)
 
 
 def build(name: str, given: Mapping[str, int | None], switches: frozenset[str]) -> Model[Any, Any]:
@@ -206,13 +206,13 @@ def build(name: str, given: Mapping[str, int | None], switches: frozenset[str]) 
 def parameters(model: Model[Any, Any]) -> list[str]:
     """Describe a model's bounds, enabled switches and disabled mechanisms."""
     entry = MODELS[model.name]
-    told = []
+    parts = []
     for name, value in model.bounds.items():
         what = name.replace("_", " ")
         if value == 1:
             what = what.removesuffix("es" if what == "losses" else "s")
-        told.append(f"{'any number of' if entry.bounds[name].unbounded(value) else value} {what}")
-    return told + [option(switch) for switch in sorted(model.switches, key=lambda name: name.startswith(WITHOUT))]
+        parts.append(f"{'any number of' if entry.bounds[name].unbounded(value) else value} {what}")
+    return parts + [option(switch) for switch in sorted(model.switches, key=lambda name: name.startswith(WITHOUT))]
 
 
 def option(switch: str) -> str:
@@ -227,6 +227,10 @@ def _none_such(entry: Entry, switch: str) -> str:
     if switch.startswith(WITHOUT):
         known = [option(name).removeprefix("without ") for name in entry.switches if name.startswith(WITHOUT)]
         named = option(switch).removeprefix("without ")
-        return f"no ingredient {named!r}: expected one of {', '.join(known) or 'none'}"
+        return f"no mechanism {named!r}: expected one of {', '.join(known) or 'none'}"
     known = [name for name in entry.switches if not name.startswith(WITHOUT)]
     return f"no switch {switch!r}: expected one of {', '.join(known) or 'none'}"
+
+
+# Released names.
+INGREDIENTS_OF = MECHANISMS_OF

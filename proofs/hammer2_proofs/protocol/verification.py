@@ -24,7 +24,7 @@ from hammer2_proofs.support.options import report_option
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.status import Status
 from hammer2_spec.protocol.state import UNLIMITED
-from hammer2_spec.transition_system import sentence
+from hammer2_spec.transition_system import for_display, stable_name
 
 HOLDS, REFUTED, UNDECIDED = Status.AGREE, Status.DIFFER, Status.UNDECIDED
 MEMORY = 4 * 1024 * MEBIBYTE
@@ -136,13 +136,13 @@ def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[s
     found = search(build(run.model, run.bounds, run.switches), symmetry=run.symmetry, memory=memory, few=0)
     result = as_object(found, traces(found))
     problems = [f"broken after {len(v['steps'])} steps: {v['invariant']}" for v in result["violations"]]
-    sentences = [sentence(function) for function in found.model.invariants]
-    sentences += [sentence(step.holds) for step in found.model.step_invariants]
+    checked = [stable_name(function) for function in found.model.invariants]
+    checked += [stable_name(step.holds) for step in found.model.step_invariants]
     if run.live and found.complete:
         # An omitted successor could complete a cycle.
         problems += [f"{found.outside} successors left out"] * bool(found.outside)
         problems += [failure.what for failure in check(found)] if not found.outside else []
-        sentences.append(f"once faults stop, eventually: {sentence(found.model.goal or check)}")
+        checked.append(f"once faults stop, eventually: {stable_name(found.model.goal or check)}")
     if found.complete:
         problems += [f"never: {name}" for name in result["never"] if name not in run.never]
         problems += [f"occurs unexpectedly: {name}" for name in sorted(run.never - {*result["never"]})]
@@ -151,7 +151,7 @@ def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[s
             f"{name} {result[name]}, recorded {expected[name]}" for name in COUNTS if result[name] != expected[name]
         ]
     result["run"] = run.name
-    result["checked"] = sentences
+    result["checked"] = checked
     result["problems"] = problems
     result["cpu_seconds"] = round(time.process_time() - began, 1)
     return result
@@ -160,9 +160,9 @@ def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[s
 def printed(run: Run, result: Mapping[str, Any]) -> None:
     """Print a run's verdict and bounds, and the counts of its actions and witnesses."""
     verdict = "; ".join(result["problems"]) or ("holds" if result["complete"] else f"undecided: {result['stopped']}")
-    print(f"\n{run.name}: {verdict}")
-    told = parameters(build(run.model, run.bounds, run.switches))
-    _lines("bounds", [*told, "with symmetry" if run.symmetry else "without symmetry"])
+    print(f"\n{run.name}: {for_display(verdict)}")
+    bounds = parameters(build(run.model, run.bounds, run.switches))
+    _lines("bounds", [*bounds, "with symmetry" if run.symmetry else "without symmetry"])
     counted = [f"{result['states']:,} states", f"{result['transitions']:,} transitions", f"depth {result['depth']}"]
     _lines("found", [*counted, f"hash {result['hash']}", f"{result['cpu_seconds']} CPU-s"])
     _lines("actions", [f"{name} {count:,}" for name, count in result["actions"].items()])
@@ -173,7 +173,8 @@ def printed(run: Run, result: Mapping[str, Any]) -> None:
 
 
 def _lines(what: str, parts: Iterable[str]) -> None:
-    print(fill(", ".join(parts), WIDTH, initial_indent=f"  {what:8} ", subsequent_indent=" " * 11), flush=True)
+    text = for_display(", ".join(parts))
+    print(fill(text, WIDTH, initial_indent=f"  {what:8} ", subsequent_indent=" " * 11), flush=True)
 
 
 def tally(results: Iterable[Mapping[str, Any]]) -> Counter[str]:
@@ -207,7 +208,7 @@ def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) 
 def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[str, Any], *, deep: bool) -> int:
     print("\nproperties, and the number of runs that checked each:")
     for name, many in tally(results).items():
-        print(f"  {many:2}  {name}")
+        print(f"  {many:2}  {for_display(name)}")
     refuted = sum(bool(result["problems"]) for result in results)
     new = sum(r["complete"] and key(run) not in record for run, r in zip(runs, results, strict=False))
     # A run with a record has finished before, and must finish again.

@@ -56,7 +56,7 @@ class Clients:
             self._runner.paused.discard(c)
             self._runner.start(c, operation(c))
 
-    def _patience(self) -> Patience:
+    def _retry_policy(self) -> Patience:
         return Patience(again=self._chance.random() < 0.3, ticks=20 * self.engine.grace)
 
     def lock(self, *, shared: bool) -> None:
@@ -73,7 +73,7 @@ class Clients:
             await lookup_done(on, locked)
 
         with suppress(FilesystemError, Cancelled):
-            await on.perform(hold, LOST, self._patience())
+            await on.perform(hold, LOST, self._retry_policy())
 
     def modify(self, change: Change) -> None:
         """Let an idle client begin a change."""
@@ -83,7 +83,7 @@ class Clients:
         on, session, files, _ = self.engine.clients[c]
         self._model.begin(change)
         try:
-            await on.perform(session.writing(partial(_make, change, files)), LOST, self._patience())
+            await on.perform(session.writing(partial(_make, change, files)), LOST, self._retry_policy())
         except (NotFoundError, ExistsError):
             self._model.answered(change, succeeded=False)
         except (Unwritten, Cancelled, GeneratorExit):

@@ -27,7 +27,7 @@ class Died(ChildProcessError):
         self.cpu_seconds = cpu_seconds
 
 
-def apart(work: Callable[[], Result], cpu_seconds: int | None = None) -> Result:
+def in_subprocess(work: Callable[[], Result], cpu_seconds: int | None = None) -> Result:
     """Run a function in a forked process, and return its picklable result.
 
     ``cpu_seconds`` limits the process, unless it is None. Raise Died if there is no result.
@@ -94,3 +94,7 @@ def _taken(pipe: IO[bytes]) -> list[Any]:
         raise some
     taken: list[Any] = some
     return taken
+
+
+# Released names.
+apart = in_subprocess

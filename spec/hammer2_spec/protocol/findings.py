@@ -289,7 +289,7 @@ PROTOCOL_FINDINGS: dict[str, Finding] = {
     ),
 }
 
-SEED_HAS = frozenset(
+ORIGINAL_MECHANISMS = frozenset(
     {
         "disable_on_disconnect",  # L1403
         "disable_on_write_failure",  # L1395-1401
@@ -301,3 +301,7 @@ SEED_HAS = frozenset(
     }
 )
 """The mechanisms that the original's comments describe, read literally."""
+
+
+# Released names.
+SEED_HAS = ORIGINAL_MECHANISMS

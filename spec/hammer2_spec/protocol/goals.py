@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from hammer2_spec._released_names import released_predicates
 from hammer2_spec.protocol.state import Phase, Setup, State, majority, reached, usable
 
 
@@ -21,7 +22,7 @@ def synchronized(m: Setup, s: State, c: int) -> bool:
     )
 
 
-def in_step(m: Setup, s: State, c: int) -> bool:
+def view_in_sync(m: Setup, s: State, c: int) -> bool:
     """Return whether every node in a client's view is in sync with its session, which may be writing."""
     client = s.clients[c]
     return client.phase in (Phase.READY, Phase.WRITE) and all(
@@ -38,11 +39,11 @@ def all_nodes_are_synchronized(m: Setup, s: State) -> bool:
     If clients write forever, the nodes are never all flushed at once, so the goal is only that they are in sync.
     """
     if m.endless:
-        return any(in_step(m, s, c) for c, _client in enumerate(s.clients))
+        return any(view_in_sync(m, s, c) for c, _client in enumerate(s.clients))
     return any(synchronized(m, s, c) for c, _client in enumerate(s.clients))
 
 
-def all_that_is_there_is_synchronized(m: Setup, s: State) -> bool:
+def all_connected_nodes_are_synchronized(m: Setup, s: State) -> bool:
     """If a majority of masters is connected, all connected nodes are synchronized."""
     there = sum(1 for i, node in enumerate(s.nodes) if i < m.masters and node.connected and not node.blank)
     if there < majority(m):
@@ -58,7 +59,7 @@ def all_that_is_there_is_synchronized(m: Setup, s: State) -> bool:
     )
 
 
-def no_write_is_under_way(_m: Setup, s: State) -> bool:
+def no_write_is_pending(_m: Setup, s: State) -> bool:
     """Every write that began has been acknowledged, or its session has ended."""
     return not any(client.phase == Phase.WRITE for client in s.clients)
 
@@ -66,5 +67,10 @@ def no_write_is_under_way(_m: Setup, s: State) -> bool:
 def goal_of(setup: Setup) -> Callable[[Setup, State], bool]:
     """Return the liveness goal for a setup."""
     if setup.stay_away:
-        return all_that_is_there_is_synchronized
+        return all_connected_nodes_are_synchronized
     return all_nodes_are_synchronized
+
+
+# Released names.
+in_step = view_in_sync
+__getattr__ = released_predicates(globals())

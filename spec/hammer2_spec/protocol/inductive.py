@@ -1,19 +1,20 @@
 """Inductive invariants: if all hold before an action, all hold after it, for unbounded tids.
 
-They strengthen ``a tid has one content`` until it is inductive, provided that no media is lost. ``hammer2-cluster prove
-protocol`` proves them.
+They strengthen ``equal_tids_have_equal_content`` until it is inductive, provided that no media is lost.
+``hammer2-cluster prove protocol`` proves them.
 """
 
 from collections.abc import Callable
 
+from hammer2_spec._released_names import released_predicates
 from hammer2_spec.protocol.invariants import (
-    a_mixture_of_versions_never_looks_synchronized,
-    a_node_declared_synchronized_is,
-    a_tid_has_one_content,
-    msynced_and_ssynced_mean_what_they_say,
-    nobody_else_has,
+    all_copies_match,
+    equal_tids_have_equal_content,
+    msynced_and_ssynced_are_accurate,
+    nodes_reported_in_sync_are_up_to_date,
+    partial_copies_never_appear_in_sync,
     the_focus_is_valid,
-    two_views_that_may_both_write_share_a_master,
+    writable_sessions_share_a_master,
 )
 from hammer2_spec.protocol.state import (
     Client,
@@ -50,7 +51,7 @@ def memory_is_not_behind_media(_m: Setup, s: State) -> bool:
     return not any(node.volatile_tid < node.durable_tid for node in s.nodes)
 
 
-def a_write_disabled_node_has_nothing_dirty(_m: Setup, s: State) -> bool:
+def write_disabled_nodes_have_no_dirty_data(_m: Setup, s: State) -> bool:
     """A write-disabled node has no dirty data (C86)."""
     return not any(
         not node.eligible and (node.volatile_tid != node.durable_tid or node.volatile_content != node.durable_content)
@@ -58,7 +59,7 @@ def a_write_disabled_node_has_nothing_dirty(_m: Setup, s: State) -> bool:
     )
 
 
-def no_version_is_of_a_later_epoch_than_was_promised(_m: Setup, s: State) -> bool:
+def version_epochs_do_not_exceed_the_promised_epoch(_m: Setup, s: State) -> bool:
     """A node that has a version of an epoch has promised that epoch, or a later one."""
     return not any(epoch_of(node.volatile_tid) > node.promised for node in s.nodes)
 
@@ -82,7 +83,7 @@ def _counts_in_its_epoch(client: Client) -> bool:
     return client.prior_content & ~client.content == 0
 
 
-def a_session_counts_in_its_own_epoch(_m: Setup, s: State) -> bool:
+def session_tids_belong_to_the_session_epoch(_m: Setup, s: State) -> bool:
     """A session's version has its epoch, and contains the version before it; evidence is of earlier epochs."""
     return all(_counts_in_its_epoch(client) for client in s.clients)
 
@@ -99,7 +100,7 @@ def a_pass_copies_a_version_of_its_session(_m: Setup, s: State) -> bool:
     return True
 
 
-def no_replies_outlive_their_use(_m: Setup, s: State) -> bool:
+def idle_and_ready_clients_hold_no_replies(_m: Setup, s: State) -> bool:
     """An idle or ready client holds no replies."""
     for c, client in enumerate(s.clients):
         if client.phase in (Phase.IDLE, Phase.READY) and any(holds_reply(node, c) for node in s.nodes):
@@ -124,7 +125,7 @@ def _client_ahead(other: Client, client: Client) -> bool:
     return _ahead(other.prior_tid, client) or (other.phase != Phase.ELECT and _ahead(other.tid, client))
 
 
-def nothing_is_ahead_of_a_session_in_its_epoch(_m: Setup, s: State) -> bool:
+def sessions_have_the_highest_tid_of_their_epoch(_m: Setup, s: State) -> bool:
     """No copy has a tid of a session's epoch that the session has not yet assigned."""
     for client in s.clients:
         if in_session(client):
@@ -180,7 +181,7 @@ def every_epoch_was_promised_by_a_majority(m: Setup, s: State) -> bool:
     return True
 
 
-def a_promise_in_a_pocket_was_given(m: Setup, s: State) -> bool:
+def held_promises_are_genuine_and_exclusive(m: Setup, s: State) -> bool:
     """A master whose promise a client holds has promised its epoch, or a later one; to one client only."""
     for c, client in enumerate(s.clients):
         if client.phase == Phase.ELECT:
@@ -195,7 +196,7 @@ def a_promise_in_a_pocket_was_given(m: Setup, s: State) -> bool:
     return True
 
 
-def nobody_can_win_an_epoch_that_was_won(m: Setup, s: State) -> bool:
+def no_epoch_can_be_won_twice(m: Setup, s: State) -> bool:
     """If an epoch was already won, a majority has promised it or a later one, but not to a client requesting it now."""
     for c, client in enumerate(s.clients):
         if client.phase == Phase.ELECT and won(s, client.epoch):
@@ -209,7 +210,7 @@ def nobody_can_win_an_epoch_that_was_won(m: Setup, s: State) -> bool:
     return True
 
 
-def no_two_sessions_have_one_epoch(_m: Setup, s: State) -> bool:
+def sessions_have_distinct_epochs(_m: Setup, s: State) -> bool:
     """Two sessions have different epochs, so they assign different tids."""
     for c, client in enumerate(s.clients):
         for d in range(c):
@@ -218,11 +219,11 @@ def no_two_sessions_have_one_epoch(_m: Setup, s: State) -> bool:
     return True
 
 
-def what_was_recovered_is_known_exactly(_m: Setup, s: State) -> bool:
+def recovered_content_matches_every_copy(_m: Setup, s: State) -> bool:
     """Every copy of the version that a session recovers from has the content that it found."""
     for c, client in enumerate(s.clients):
         if client.phase == Phase.RECOVER:
-            if not nobody_else_has(s, client.prior_tid, client.prior_content):
+            if not all_copies_match(s, client.prior_tid, client.prior_content):
                 return False
             for d in range(c):
                 other = s.clients[d]
@@ -261,7 +262,7 @@ def no_version_is_a_mixture(m: Setup, s: State) -> bool:
     return not any((client.content | client.prior_content) & mask != 0 for client in s.clients)
 
 
-def what_is_over_leaves_nothing_behind(_m: Setup, s: State) -> bool:
+def finished_activities_leave_no_state(_m: Setup, s: State) -> bool:
     """A finished pass, session or election leaves no state behind."""
     for node in s.nodes:
         if not syncing(node):
@@ -277,12 +278,12 @@ def what_is_over_leaves_nothing_behind(_m: Setup, s: State) -> bool:
     return True
 
 
-def a_node_that_is_away_takes_part_in_nothing(_m: Setup, s: State) -> bool:
+def disconnected_nodes_are_inactive(_m: Setup, s: State) -> bool:
     """A node that is not connected is write-disabled, and no pass copies to it."""
     return not any(not node.connected and (node.eligible or syncing(node)) for node in s.nodes)
 
 
-def a_pass_never_goes_back(_m: Setup, s: State) -> bool:
+def passes_never_copy_an_older_version(_m: Setup, s: State) -> bool:
     """The target of a pass is write-disabled, and the copied version is not older than the one on its media."""
     return not any(syncing(node) and (node.eligible or node.durable_tid > node.snapshot_tid) for node in s.nodes)
 
@@ -291,32 +292,32 @@ INDUCTIVE = (
     no_number_is_negative,
     no_media_is_blank_or_torn,
     memory_is_not_behind_media,
-    a_write_disabled_node_has_nothing_dirty,
-    no_version_is_of_a_later_epoch_than_was_promised,
-    a_session_counts_in_its_own_epoch,
+    write_disabled_nodes_have_no_dirty_data,
+    version_epochs_do_not_exceed_the_promised_epoch,
+    session_tids_belong_to_the_session_epoch,
     a_pass_copies_a_version_of_its_session,
-    no_replies_outlive_their_use,
-    nothing_is_ahead_of_a_session_in_its_epoch,
+    idle_and_ready_clients_hold_no_replies,
+    sessions_have_the_highest_tid_of_their_epoch,
     every_epoch_was_promised_by_a_majority,
-    a_promise_in_a_pocket_was_given,
-    nobody_can_win_an_epoch_that_was_won,
-    no_two_sessions_have_one_epoch,
-    what_was_recovered_is_known_exactly,
+    held_promises_are_genuine_and_exclusive,
+    no_epoch_can_be_won_twice,
+    sessions_have_distinct_epochs,
+    recovered_content_matches_every_copy,
     the_first_version_is_empty,
     no_version_is_a_mixture,
-    what_is_over_leaves_nothing_behind,
-    a_node_that_is_away_takes_part_in_nothing,
-    a_pass_never_goes_back,
-    a_tid_has_one_content,
+    finished_activities_leave_no_state,
+    disconnected_nodes_are_inactive,
+    passes_never_copy_an_older_version,
+    equal_tids_have_equal_content,
 )
 """The conjunction is inductive if no media is lost."""
 
 CONSEQUENCES = (
-    a_node_declared_synchronized_is,
-    a_mixture_of_versions_never_looks_synchronized,
+    nodes_reported_in_sync_are_up_to_date,
+    partial_copies_never_appear_in_sync,
     the_focus_is_valid,
-    msynced_and_ssynced_mean_what_they_say,
-    two_views_that_may_both_write_share_a_master,
+    msynced_and_ssynced_are_accurate,
+    writable_sessions_share_a_master,
 )
 """Invariants that follow from these in each state."""
 
@@ -324,8 +325,8 @@ WHERE_NO_MEDIA_IS_LOST = frozenset(
     {
         no_media_is_blank_or_torn,
         every_epoch_was_promised_by_a_majority,
-        a_promise_in_a_pocket_was_given,
-        nobody_can_win_an_epoch_that_was_won,
+        held_promises_are_genuine_and_exclusive,
+        no_epoch_can_be_won_twice,
     }
 )
 """Promises are lost with their media, so these hold only if no media is lost."""
@@ -334,7 +335,7 @@ WHERE_A_PASS_ENDS_WITH_ITS_SESSION = frozenset({a_pass_copies_a_version_of_its_s
 
 def strengthening(setup: Setup) -> tuple[Callable[[Setup, State], bool], ...]:
     """Return the inductive invariants that apply to these bounds and are not already checked."""
-    absent: set[Callable[[Setup, State], bool]] = {a_tid_has_one_content}
+    absent: set[Callable[[Setup, State], bool]] = {equal_tids_have_equal_content}
     if setup.losses:
         absent |= WHERE_NO_MEDIA_IS_LOST
     if setup.late_finish:
@@ -342,17 +343,17 @@ def strengthening(setup: Setup) -> tuple[Callable[[Setup, State], bool], ...]:
     return tuple(kept for kept in INDUCTIVE if kept not in absent)
 
 
-def the_tid_on_media_never_falls(_m: Setup, before: State, after: State) -> bool:
+def durable_tids_never_decrease(_m: Setup, before: State, after: State) -> bool:
     """No action sets media back to an earlier version."""
     return not any(after.nodes[i].durable_tid < node.durable_tid for i, node in enumerate(before.nodes))
 
 
-def no_promise_is_taken_back(_m: Setup, before: State, after: State) -> bool:
+def promised_epochs_never_decrease(_m: Setup, before: State, after: State) -> bool:
     """A node's promised epoch never decreases."""
     return not any(after.nodes[i].promised < node.promised for i, node in enumerate(before.nodes))
 
 
-def a_node_that_is_away_stays_as_it_is(_m: Setup, before: State, after: State) -> bool:
+def disconnected_nodes_do_not_change(_m: Setup, before: State, after: State) -> bool:
     """A disconnected node does not change."""
     for i, was in enumerate(before.nodes):
         now = after.nodes[i]
@@ -363,3 +364,7 @@ def a_node_that_is_away_stays_as_it_is(_m: Setup, before: State, after: State) -
         if now.eligible != was.eligible or now.blank != was.blank:
             return False
     return True
+
+
+# Released names.
+__getattr__ = released_predicates(globals())

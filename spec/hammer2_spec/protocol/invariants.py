@@ -1,6 +1,7 @@
 """Safety invariants of the protocol. A write is "known" once it has been acknowledged or read."""
 
-from hammer2_spec.protocol.reading import answer_content, quorum_answers, tells_news
+from hammer2_spec._released_names import released_predicates
+from hammer2_spec.protocol.reading import answer_content, has_new_write, quorum_answers
 from hammer2_spec.protocol.resynchronization import needs_sync
 from hammer2_spec.protocol.state import (
     Node,
@@ -26,7 +27,7 @@ def in_set(masters: int, i: int) -> bool:
     return (masters >> i) & 1 == 1
 
 
-def yields_what_is_known(m: Setup, s: State, masters: int) -> bool:
+def has_all_known_writes(m: Setup, s: State, masters: int) -> bool:
     """Return whether the highest version on these masters' media is complete and has every known write."""
     if any(node.blank and in_set(masters, i) for i, node in enumerate(s.nodes)):
         return True
@@ -40,15 +41,15 @@ def yields_what_is_known(m: Setup, s: State, masters: int) -> bool:
     )
 
 
-def every_majority_of_intact_media_yields_what_was_acknowledged(m: Setup, s: State) -> bool:
+def every_intact_majority_has_all_acknowledged_writes(m: Setup, s: State) -> bool:
     """An acknowledged write survives as long as a majority of the masters' media does (C97)."""
     for masters in range(1, 1 << m.masters):
-        if masters.bit_count() >= majority(m) and not yields_what_is_known(m, s, masters):
+        if masters.bit_count() >= majority(m) and not has_all_known_writes(m, s, masters):
             return False
     return True
 
 
-def a_hard_read_returns_everything_acknowledged(m: Setup, s: State) -> bool:
+def hard_reads_return_all_acknowledged_writes(m: Setup, s: State) -> bool:
     """Any answer that a quorum could give now contains every known write (C32, C34)."""
     for i in range(m.masters):
         if quorum_answers(m, s, i) and not contains(m, answer_content(m, s.nodes[i]), s.known):
@@ -56,12 +57,12 @@ def a_hard_read_returns_everything_acknowledged(m: Setup, s: State) -> bool:
     return True
 
 
-def a_session_that_answers_alone_returns_everything_acknowledged(m: Setup, s: State) -> bool:
+def local_reads_return_all_acknowledged_writes(m: Setup, s: State) -> bool:
     """A session that answers reads without contacting a node has every known write."""
     return all(client.phase != Phase.READY or contains(m, client.content, s.known) for client in s.clients)
 
 
-def a_read_in_parts_returns_what_was_acknowledged_before_it_began(m: Setup, s: State) -> bool:
+def nonatomic_reads_return_all_earlier_writes(m: Setup, s: State) -> bool:
     """A read that collects answers one by one returns every write that was known when it began."""
     if not s.reading or sum(1 for node in s.nodes if node.read) < majority(m):
         return True
@@ -80,7 +81,7 @@ def _at(node: Node, tid: int, content: int) -> bool:
     return not syncing(node) or node.snapshot_tid != tid or node.snapshot_content == content
 
 
-def nobody_else_has(s: State, tid: int, content: int) -> bool:
+def all_copies_match(s: State, tid: int, content: int) -> bool:
     """Return whether every copy with this tid, on nodes and in sessions, has this content."""
     for node in s.nodes:
         if not _at(node, tid, content):
@@ -98,34 +99,34 @@ def nobody_else_has(s: State, tid: int, content: int) -> bool:
     return True
 
 
-def a_tid_has_one_content(_m: Setup, s: State) -> bool:
+def equal_tids_have_equal_content(_m: Setup, s: State) -> bool:
     """Copies with equal tids have equal content, so a tid identifies one version (C01)."""
     for node in s.nodes:
         if node.blank:
             continue
         if not node.incomplete:
-            if not nobody_else_has(s, node.durable_tid, node.durable_content):
+            if not all_copies_match(s, node.durable_tid, node.durable_content):
                 return False
             # A copy with the same tid has already been compared.
             if node.volatile_tid != node.durable_tid:
-                if not nobody_else_has(s, node.volatile_tid, node.volatile_content):
+                if not all_copies_match(s, node.volatile_tid, node.volatile_content):
                     return False
-        if syncing(node) and not nobody_else_has(s, node.snapshot_tid, node.snapshot_content):
+        if syncing(node) and not all_copies_match(s, node.snapshot_tid, node.snapshot_content):
             return False
     for client in s.clients:
         if client.phase in (Phase.RECOVER, Phase.READY, Phase.WRITE):
-            if not nobody_else_has(s, client.tid, client.content):
+            if not all_copies_match(s, client.tid, client.content):
                 return False
         if client.phase in (Phase.READY, Phase.WRITE):
-            if not nobody_else_has(s, client.prior_tid, client.prior_content):
+            if not all_copies_match(s, client.prior_tid, client.prior_content):
                 return False
         if client.phase == Phase.ELECT and not client.torn_evidence:
-            if not nobody_else_has(s, client.prior_tid, client.content):
+            if not all_copies_match(s, client.prior_tid, client.content):
                 return False
     return True
 
 
-def in_step(m: Setup, s: State, c: int, i: int) -> bool:
+def appears_in_sync(m: Setup, s: State, c: int, i: int) -> bool:
     """Return whether a node appears in sync: reachable, eligible, and at the session's version or the previous one."""
     client, node = s.clients[c], s.nodes[i]
     return reached(m, s, c, i) and node.eligible and node.volatile_tid in (client.tid, client.prior_tid)
@@ -146,17 +147,17 @@ def serves(s: State, c: int) -> bool:
     return s.clients[c].phase in (Phase.READY, Phase.WRITE)
 
 
-def a_node_declared_synchronized_is(m: Setup, s: State) -> bool:
+def nodes_reported_in_sync_are_up_to_date(m: Setup, s: State) -> bool:
     """A node that appears in sync has exactly the session's version or the previous one (C97)."""
     for c, _client in enumerate(s.clients):
         if serves(s, c):
             for i, _node in enumerate(s.nodes):
-                if in_step(m, s, c, i) and not is_synchronized(m, s, c, i):
+                if appears_in_sync(m, s, c, i) and not is_synchronized(m, s, c, i):
                     return False
     return True
 
 
-def a_mixture_of_versions_never_looks_synchronized(m: Setup, s: State) -> bool:
+def partial_copies_never_appear_in_sync(m: Setup, s: State) -> bool:
     """A resync target shows its old version or the new one, or is marked as incomplete (C95)."""
     for node in s.nodes:
         if (node.durable_content | node.volatile_content) & mixture(m) != 0 and (node.eligible or not node.incomplete):
@@ -167,7 +168,7 @@ def a_mixture_of_versions_never_looks_synchronized(m: Setup, s: State) -> bool:
 def focus(m: Setup, s: State, c: int) -> int:
     """Return the first master that is in sync at the session's version, or -1. The session reads through it."""
     for i in range(m.masters):
-        if in_step(m, s, c, i) and s.nodes[i].volatile_tid == s.clients[c].tid:
+        if appears_in_sync(m, s, c, i) and s.nodes[i].volatile_tid == s.clients[c].tid:
             return i
     return -1
 
@@ -196,7 +197,7 @@ def declared(m: Setup, s: State, c: int, masters: bool) -> bool:
     )
 
 
-def means_what_it_says(m: Setup, s: State, c: int, masters: bool) -> bool:
+def synced_flag_is_accurate(m: Setup, s: State, c: int, masters: bool) -> bool:
     """Check a SYNCED flag: if set, all reachable nodes have the complete version, and otherwise one needs resync."""
     client = s.clients[c]
     if declared(m, s, c, masters):
@@ -209,26 +210,26 @@ def means_what_it_says(m: Setup, s: State, c: int, masters: bool) -> bool:
     )
 
 
-def msynced_and_ssynced_mean_what_they_say(m: Setup, s: State) -> bool:
+def msynced_and_ssynced_are_accurate(m: Setup, s: State) -> bool:
     """MSYNCED and SSYNCED are set iff all reachable masters, or slaves, are fully synchronized (C40)."""
     for c, _client in enumerate(s.clients):
         if serves(s, c):
-            if not means_what_it_says(m, s, c, True) or not means_what_it_says(m, s, c, False):
+            if not synced_flag_is_accurate(m, s, c, True) or not synced_flag_is_accurate(m, s, c, False):
                 return False
     return True
 
 
-def takes_its_writes(m: Setup, s: State, c: int, i: int) -> bool:
+def accepts_writes(m: Setup, s: State, c: int, i: int) -> bool:
     """Return whether a master counts towards a session's write quorum."""
-    return i < m.masters and in_step(m, s, c, i)
+    return i < m.masters and appears_in_sync(m, s, c, i)
 
 
 def may_write(m: Setup, s: State, c: int) -> bool:
     """Return whether enough reachable masters accept a session's writes."""
-    return serves(s, c) and sum(1 for i, _ in enumerate(s.nodes) if takes_its_writes(m, s, c, i)) >= needed(m, s, c)
+    return serves(s, c) and sum(1 for i, _ in enumerate(s.nodes) if accepts_writes(m, s, c, i)) >= needed(m, s, c)
 
 
-def two_views_that_may_both_write_share_a_master(m: Setup, s: State) -> bool:
+def writable_sessions_share_a_master(m: Setup, s: State) -> bool:
     """Any two sessions that may write reach a common master (C34)."""
     for c, _client in enumerate(s.clients):
         for d in range(c):
@@ -238,7 +239,7 @@ def two_views_that_may_both_write_share_a_master(m: Setup, s: State) -> bool:
     return True
 
 
-def a_session_that_may_write_gives_up_only_if_it_is_refused(m: Setup, before: State, after: State) -> bool:
+def writable_sessions_end_only_when_preempted(m: Setup, before: State, after: State) -> bool:
     """A session survives failures while a quorum accepts its writes, unless a node promised a later epoch (C05)."""
     for c, client in enumerate(before.clients):
         if after.clients[c].phase == Phase.IDLE and may_write(m, before, c):
@@ -249,7 +250,7 @@ def a_session_that_may_write_gives_up_only_if_it_is_refused(m: Setup, before: St
     return True
 
 
-def the_media_of_a_write_disabled_node_stays(_m: Setup, before: State, after: State) -> bool:
+def write_disabled_media_is_unchanged(_m: Setup, before: State, after: State) -> bool:
     """Only resynchronization changes the media of a write-disabled node (C86)."""
     for i, was in enumerate(before.nodes):
         now = after.nodes[i]
@@ -269,12 +270,12 @@ def acknowledged_versions_are_nested(_m: Setup, before: State, after: State) -> 
     return True
 
 
-def what_is_known_is_never_forgotten(_m: Setup, before: State, after: State) -> bool:
+def known_writes_stay_known(_m: Setup, before: State, after: State) -> bool:
     """The set of known writes only grows. Otherwise the invariants that depend on it could hold vacuously."""
     return before.known & ~after.known == 0
 
 
-def what_is_acknowledged_is_known(_m: Setup, before: State, after: State) -> bool:
+def acknowledged_writes_become_known(_m: Setup, before: State, after: State) -> bool:
     """An acknowledged write becomes known."""
     for c, client in enumerate(before.clients):
         if client.phase == Phase.WRITE and after.clients[c].phase == Phase.READY and client.content & ~after.known != 0:
@@ -282,15 +283,15 @@ def what_is_acknowledged_is_known(_m: Setup, before: State, after: State) -> boo
     return True
 
 
-def what_a_read_returned_is_known(m: Setup, before: State, after: State) -> bool:
+def writes_returned_by_a_read_become_known(m: Setup, before: State, after: State) -> bool:
     """A read returns a quorum's answer with at least one new write, and all its writes become known."""
     return any(
-        tells_news(m, before, i) and answer_content(m, before.nodes[i]) & ~mixture(m) & ~after.known == 0
+        has_new_write(m, before, i) and answer_content(m, before.nodes[i]) & ~mixture(m) & ~after.known == 0
         for i in range(m.masters)
     )
 
 
-def a_read_in_parts_is_judged_by_what_was_known_when_it_began(_m: Setup, before: State, after: State) -> bool:
+def required_writes_are_fixed_when_a_read_begins(_m: Setup, before: State, after: State) -> bool:
     """The set of writes that a read must return is fixed when the read begins."""
     if not after.reading:
         return True
@@ -299,15 +300,24 @@ def a_read_in_parts_is_judged_by_what_was_known_when_it_began(_m: Setup, before:
     return after.read_since == before.known
 
 
-def what_a_read_in_parts_returned_is_known(m: Setup, before: State, after: State) -> bool:
+def writes_returned_by_a_nonatomic_read_become_known(m: Setup, before: State, after: State) -> bool:
     """The writes that a read returned become known."""
     return before.read_content & ~mixture(m) & ~after.known == 0
 
 
-def what_a_soft_master_wrote_is_changed_by_nobody_else(_m: Setup, before: State, after: State) -> bool:
+def soft_master_writes_are_preserved(_m: Setup, before: State, after: State) -> bool:
     """The quorum never changes a soft master that has writes of its own (L433-436)."""
     for k, was in enumerate(before.soft):
         now = after.soft[k]
         if was.written and (now.tid != was.tid or not now.written):
             return False
     return True
+
+
+# Released names.
+yields_what_is_known = has_all_known_writes
+nobody_else_has = all_copies_match
+means_what_it_says = synced_flag_is_accurate
+takes_its_writes = accepts_writes
+in_step = appears_in_sync
+__getattr__ = released_predicates(globals())

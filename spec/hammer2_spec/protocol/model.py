@@ -13,7 +13,7 @@ from hammer2_spec.protocol import (
     witnesses,
     writing,
 )
-from hammer2_spec.protocol.goals import goal_of, no_write_is_under_way
+from hammer2_spec.protocol.goals import goal_of, no_write_is_pending
 from hammer2_spec.protocol.notation import SHOWN
 from hammer2_spec.protocol.ranks import ranked
 from hammer2_spec.protocol.sessions import EPOCHS
@@ -88,92 +88,92 @@ SOFT_MASTER: tuple[Action[Setup, State], ...] = (
     Action("SoftWrite", soft.soft_write, (SOFT,), fair=False),
 )
 ELECT_FREELY: Action[Setup, State] = Action("ElectFreely", sessions.elect_freely, (CLIENTS, ALL_EPOCHS), fault=True)
-STAY_AWAY: Action[Setup, State] = Action("ComeBack", failures.reconnect, (NODES,), fault=True)
+OPTIONAL_RECONNECT: Action[Setup, State] = Action("ComeBack", failures.reconnect, (NODES,), fault=True)
 ABORT: Action[Setup, State] = Action("Abort", sessions.abort, (CLIENTS,))
 CRASH: Action[Setup, State] = Action("Crash", failures.crash, (NODES,), fault=True)
 
-WHY = {
+DESCRIPTIONS = {
     "promise": "a majority of masters promises an epoch, durably, before a session's first write",
-    "restamp": "a session stamps what it recovered with its own epoch before it serves it",
-    "refuse_lower_epochs": "resynchronization too is refused by a node that promised a higher epoch",
+    "restamp": "a session stamps the recovered version with its own epoch before serving it",
+    "refuse_lower_epochs": "a node that promised a higher epoch also refuses resynchronization",
     "never_lower": "a resynchronization that would lower the tid on a node's media neither begins nor ends",
     "flush_before_ack": "acknowledged means flushed on a majority of masters",
-    "read_flushed": "a hard read counts what is flushed, not what is in memory",
-    "unique_tids": "a tid is never used again; an aborted write keeps its own",
+    "read_flushed": "a hard read counts flushed versions, not those in memory",
+    "unique_tids": "a tid is never reused, even after an aborted write",
     "epoch_in_tid": "a tid begins with the epoch of the session that made it",
-    "check_predecessor": "a write goes only to a node that has exactly the version before it",
-    "disable_on_disconnect": "a node that went away is write-disabled and loses what was dirty",
-    "disable_on_write_failure": "a node that failed to take a write is write-disabled",
-    "resync_before_eligible": "a node that came back takes no writes until it is resynchronized",
-    "blank_is_no_evidence": "replaced media neither promises nor shows a version",
-    "record_replacement": "replaced media is let in again by a recorded write that commits without it",
+    "check_predecessor": "a node accepts a write only if it has exactly the preceding version",
+    "disable_on_disconnect": "a disconnected node is write-disabled and loses its dirty data",
+    "disable_on_write_failure": "a node that failed a write is write-disabled",
+    "resync_before_eligible": "a reconnected node accepts no writes until it is resynchronized",
+    "blank_is_no_evidence": "replaced media makes no promise and reports no version",
+    "record_replacement": "replaced media is admitted by a recorded write that commits without it",
     "disabled_is_evidence": "a write-disabled node's version counts in a recovery",
-    "volatile_is_evidence": "what a node shows in a recovery is the version in memory",
-    "fixed_majority": "a majority is of the masters that the PFS was made with, not of those present",
+    "volatile_is_evidence": "in a recovery, a node reports the version in its memory",
+    "fixed_majority": "a quorum is a majority of the configured masters, not of the reachable ones",
     "keep_old_version": "a node keeps its old version until the copy of the new one is complete",
-    "exclusive_pass": "a resynchronization that was overtaken gets a pass that new writes wait for",
+    "exclusive_pass": "a resynchronization that was overtaken gets a pass that blocks new writes",
     "replacement_first": "recording a replacement precedes other writes",
-    "wait_for_all": "a new write waits for eligible nodes that owe the last one",
-    "sound_votes": "only sound masters with a whole version answer a hard read",
-    "majority_tid": "the version that a majority has decides, not the highest that anybody shows",
+    "wait_for_all": "a new write waits until all eligible nodes have received the last one",
+    "sound_votes": "only error-free masters with a complete version answer a hard read",
+    "majority_tid": "the version that a majority has decides, not the highest one reported",
     "stamp_last": "a copy gets the tid of its version when it is complete, not when it begins",
     "spare_kept_version": "freeing space never removes the version that is kept until a copy is complete",
-    "resolve_at_begin": "whether there is a quorum is decided when a write begins, not when its cluster was locked",
+    "resolve_at_begin": "the quorum is checked when a write begins, not when its cluster was locked",
 }
 """The description of each protocol mechanism."""
 
-INSTEAD = {
-    "settle_at_promise": "a node that promises is write-disabled if it has anything dirty",
+ALTERNATIVE_DESCRIPTIONS = {
+    "settle_at_promise": "a node that makes a promise is write-disabled if it has dirty data",
     "admit_between_writes": "replaced media is filled between writes only",
-    "void_lost_promises": "a promise is void as soon as the media that it was on is lost",
-    "one_torn_at_a_time": "no master is copied to while another has no whole version",
-    "copy_committed_only": "a session copies nothing before it serves",
-    "torn_is_no_evidence": "the tid of an incomplete copy counts for nothing in a recovery",
-    "unmarked_copies": "a copy that was cut short in place is not marked as incomplete",
+    "void_lost_promises": "a promise is void as soon as the media that held it is lost",
+    "one_torn_at_a_time": "no master is resynchronized while another lacks a complete version",
+    "copy_committed_only": "a session starts no resynchronization until it has recovered",
+    "torn_is_no_evidence": "a recovery ignores the tid of an incomplete copy",
+    "unmarked_copies": "an interrupted in-place copy is not marked as incomplete",
     "eligible_votes": "only masters that are not write-disabled answer a hard read",
-    "session_reads": "a session that serves answers reads from its own version, and asks no node",
+    "session_reads": "a session answers reads from its own version, without asking a node",
 }
 """Alternative mechanisms that were explored. None is part of the protocol."""
 
 INVARIANTS = (
-    invariants.every_majority_of_intact_media_yields_what_was_acknowledged,
-    invariants.a_hard_read_returns_everything_acknowledged,
-    invariants.a_tid_has_one_content,
-    invariants.a_node_declared_synchronized_is,
-    invariants.a_mixture_of_versions_never_looks_synchronized,
+    invariants.every_intact_majority_has_all_acknowledged_writes,
+    invariants.hard_reads_return_all_acknowledged_writes,
+    invariants.equal_tids_have_equal_content,
+    invariants.nodes_reported_in_sync_are_up_to_date,
+    invariants.partial_copies_never_appear_in_sync,
     invariants.the_focus_is_valid,
-    invariants.msynced_and_ssynced_mean_what_they_say,
+    invariants.msynced_and_ssynced_are_accurate,
 )
-TWO_CLIENTS = (invariants.two_views_that_may_both_write_share_a_master,)
-ALONE = (invariants.a_session_that_answers_alone_returns_everything_acknowledged,)
-IN_PARTS = (invariants.a_read_in_parts_returns_what_was_acknowledged_before_it_began,)
+TWO_CLIENTS = (invariants.writable_sessions_share_a_master,)
+SESSION_READS = (invariants.local_reads_return_all_acknowledged_writes,)
+NONATOMIC_READS = (invariants.nonatomic_reads_return_all_earlier_writes,)
 STEP_INVARIANTS: tuple[StepInvariant[Setup, State], ...] = (
     StepInvariant(
-        invariants.the_media_of_a_write_disabled_node_stays, exempt=("Restamp", "SyncBegin", "SyncFinish", "LoseMedia")
+        invariants.write_disabled_media_is_unchanged, exempt=("Restamp", "SyncBegin", "SyncFinish", "LoseMedia")
     ),
-    StepInvariant(invariants.a_session_that_may_write_gives_up_only_if_it_is_refused, only=("GiveUp",)),
+    StepInvariant(invariants.writable_sessions_end_only_when_preempted, only=("GiveUp",)),
     StepInvariant(invariants.acknowledged_versions_are_nested, only=("Acknowledge",)),
-    StepInvariant(invariants.what_is_known_is_never_forgotten),
-    StepInvariant(invariants.what_is_acknowledged_is_known, only=("Acknowledge",)),
-    StepInvariant(invariants.what_a_read_returned_is_known, only=("Read",)),
+    StepInvariant(invariants.known_writes_stay_known),
+    StepInvariant(invariants.acknowledged_writes_become_known, only=("Acknowledge",)),
+    StepInvariant(invariants.writes_returned_by_a_read_become_known, only=("Read",)),
 )
-STEPS_IN_PARTS: tuple[StepInvariant[Setup, State], ...] = (
-    StepInvariant(invariants.a_read_in_parts_is_judged_by_what_was_known_when_it_began),
-    StepInvariant(invariants.what_a_read_in_parts_returned_is_known, only=("ReadEnd",)),
+STEPS_OF_NONATOMIC_READS: tuple[StepInvariant[Setup, State], ...] = (
+    StepInvariant(invariants.required_writes_are_fixed_when_a_read_begins),
+    StepInvariant(invariants.writes_returned_by_a_nonatomic_read_become_known, only=("ReadEnd",)),
 )
 STEPS_OF_SOFT_MASTERS: tuple[StepInvariant[Setup, State], ...] = (
-    StepInvariant(invariants.what_a_soft_master_wrote_is_changed_by_nobody_else, exempt=("SoftWrite",)),
+    StepInvariant(invariants.soft_master_writes_are_preserved, exempt=("SoftWrite",)),
 )
 STRENGTHENING_STEPS: tuple[StepInvariant[Setup, State], ...] = (
-    StepInvariant(inductive.the_tid_on_media_never_falls, exempt=("LoseMedia",)),
-    StepInvariant(inductive.no_promise_is_taken_back, exempt=("LoseMedia",)),
-    StepInvariant(inductive.a_node_that_is_away_stays_as_it_is, exempt=("Reconnect", "ComeBack", "LoseMedia", "Crash")),
+    StepInvariant(inductive.durable_tids_never_decrease, exempt=("LoseMedia",)),
+    StepInvariant(inductive.promised_epochs_never_decrease, exempt=("LoseMedia",)),
+    StepInvariant(inductive.disconnected_nodes_do_not_change, exempt=("Reconnect", "ComeBack", "LoseMedia", "Crash")),
 )
 WITNESSES = (
-    witnesses.a_quorum_is_regained_by_a_session_after_a_failure,
-    witnesses.a_returned_node_has_a_tid_that_nobody_else_has,
+    witnesses.a_new_session_has_a_quorum_after_a_failure,
+    witnesses.a_reconnected_master_is_ahead_of_all_others,
     witnesses.two_resynchronizations_at_once,
-    witnesses.everything_was_written_and_acknowledged,
+    witnesses.all_writes_are_acknowledged,
     witnesses.an_unacknowledged_write_survives_a_recovery,
 )
 
@@ -185,7 +185,7 @@ def expected(setup: Setup, soft_masters: int = 0) -> tuple[Callable[[Setup, Stat
         # A session ends when no source is left, and any node that has flushed the pending write is a source.
         result.remove(witnesses.an_unacknowledged_write_survives_a_recovery)
         if not setup.losses:
-            result.remove(witnesses.a_returned_node_has_a_tid_that_nobody_else_has)
+            result.remove(witnesses.a_reconnected_master_is_ahead_of_all_others)
     if setup.writes > 1 or setup.endless:
         result.append(witnesses.a_resynchronization_was_overtaken_by_a_write)
     if setup.faults > setup.masters - majority(setup) and not setup.steady_nodes:
@@ -195,9 +195,9 @@ def expected(setup: Setup, soft_masters: int = 0) -> tuple[Callable[[Setup, Stat
     if any(view.bit_count() > majority(setup) for view in setup.views):
         result.append(witnesses.a_write_was_acknowledged_while_a_node_stalled)
     if setup.losses and setup.masters > majority(setup):
-        result.append(witnesses.a_replaced_master_is_in_step_again)
+        result.append(witnesses.a_replaced_master_is_back_in_sync)
         if setup.losses > 1:
-            result.append(witnesses.media_replaced_a_second_time_is_in_step_again)
+            result.append(witnesses.a_second_replacement_is_back_in_sync)
     if setup.late_finish:
         result.append(witnesses.a_pass_outlived_its_session)
     if setup.space:
@@ -207,7 +207,7 @@ def expected(setup: Setup, soft_masters: int = 0) -> tuple[Callable[[Setup, Stat
         if setup.partitions and setup.faults > 1:
             result.append(witnesses.two_sessions_in_a_partition)
         if setup.free_epochs:
-            result.append(witnesses.a_tid_between_two_epochs_was_chosen)
+            result.append(witnesses.a_client_requests_an_epoch_below_a_promised_one)
     if soft_masters:
         result.append(witnesses.a_soft_master_diverged)
     return tuple(result)
@@ -245,7 +245,7 @@ def enabled_actions(setup: Setup, soft_masters: int = 0) -> tuple[Action[Setup, 
     if setup.free_epochs:
         actions.append(ELECT_FREELY)
     if setup.stay_away:
-        actions = [STAY_AWAY if action.name == "Reconnect" else action for action in actions]
+        actions = [OPTIONAL_RECONNECT if action.name == "Reconnect" else action for action in actions]
     if soft_masters:
         actions.extend(SOFT_MASTER)
     return tuple(actions)
@@ -263,12 +263,12 @@ def protocol(
     """Build the protocol model for these bounds.
 
     Args:
-        setup: bounds and ingredients.
+        setup: bounds and mechanisms.
         slaves: how many nodes besides the masters.
         warm: start with all nodes synchronized and one session open; else with no session.
         soft_masters: how many soft masters.
         operations: the goal is that operations complete, not that all nodes are synchronized.
-        strengthened: check, too, the sentences that make the invariants inductive.
+        strengthened: also check the auxiliary invariants that make the others inductive.
     """
     nodes = setup.masters + slaves
     clients = [Client() for _ in setup.views]
@@ -319,13 +319,13 @@ def protocol(
         invariants=(
             *INVARIANTS,
             *(TWO_CLIENTS if len(clients) > 1 else ()),
-            *(IN_PARTS if setup.reader else ()),
-            *(ALONE if setup.session_reads else ()),
+            *(NONATOMIC_READS if setup.reader else ()),
+            *(SESSION_READS if setup.session_reads else ()),
             *(inductive.strengthening(setup) if strengthened else ()),
         ),
         step_invariants=(
             *STEP_INVARIANTS,
-            *(STEPS_IN_PARTS if setup.reader else ()),
+            *(STEPS_OF_NONATOMIC_READS if setup.reader else ()),
             *(STEPS_OF_SOFT_MASTERS if soft_masters else ()),
             *(STRENGTHENING_STEPS if strengthened else ()),
         ),
@@ -333,6 +333,15 @@ def protocol(
         normalize=ranked if setup.rank_tids else None,
         alike=groups(setup.masters, nodes, setup.views),
         symmetric=NODES,
-        goal=no_write_is_under_way if operations else goal_of(setup),
+        goal=no_write_is_pending if operations else goal_of(setup),
         shown=SHOWN,
     )
+
+
+# Released names.
+ALONE = SESSION_READS
+IN_PARTS = NONATOMIC_READS
+STEPS_IN_PARTS = STEPS_OF_NONATOMIC_READS
+STAY_AWAY = OPTIONAL_RECONNECT
+WHY = DESCRIPTIONS
+INSTEAD = ALTERNATIVE_DESCRIPTIONS

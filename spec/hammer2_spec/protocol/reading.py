@@ -38,7 +38,7 @@ def agreeing(m: Setup, s: State, i: int) -> int:
     return sum(1 for j, node in enumerate(s.nodes) if answers(m, node, j) and answer_tid(m, node) == tid)
 
 
-def outdone(m: Setup, s: State, i: int) -> bool:
+def higher_tid_exists(m: Setup, s: State, i: int) -> bool:
     """Return whether another master shows a higher tid, which defeats the quorum if the highest tid decides (L422)."""
     tid = answer_tid(m, s.nodes[i])
     return not m.majority_tid and any(
@@ -48,10 +48,10 @@ def outdone(m: Setup, s: State, i: int) -> bool:
 
 def quorum_answers(m: Setup, s: State, i: int) -> bool:
     """Return whether a quorum gives the same answer as this node."""
-    return answers(m, s.nodes[i], i) and agreeing(m, s, i) >= quorum_needed(m, s) and not outdone(m, s, i)
+    return answers(m, s.nodes[i], i) and agreeing(m, s, i) >= quorum_needed(m, s) and not higher_tid_exists(m, s, i)
 
 
-def tells_news(m: Setup, s: State, i: int) -> bool:
+def has_new_write(m: Setup, s: State, i: int) -> bool:
     """Return whether a quorum gives this node's answer, and that answer has a write that is not yet known."""
     return quorum_answers(m, s, i) and answer_content(m, s.nodes[i]) & ~s.known != 0
 
@@ -59,7 +59,7 @@ def tells_news(m: Setup, s: State, i: int) -> bool:
 def read(m: Setup, s: State) -> State | None:
     """Perform an atomic hard read. The writes that it returns become known, as if acknowledged."""
     for i in range(m.masters):
-        if tells_news(m, s, i):
+        if has_new_write(m, s, i):
             return s._replace(known=s.known | answer_content(m, s.nodes[i]) & ~mixture(m))
     return None
 
@@ -91,3 +91,8 @@ def read_end(m: Setup, s: State) -> State | None:
     s = s._replace(nodes=tuple(node._replace(read=False) for node in s.nodes))
     known = s.known | s.read_content & ~mixture(m)
     return s._replace(known=known, reading=False, read_tid=0, read_content=0, read_since=0)
+
+
+# Released names.
+tells_news = has_new_write
+outdone = higher_tid_exists

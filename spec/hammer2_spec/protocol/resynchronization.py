@@ -144,7 +144,7 @@ def sync_finish(m: Setup, s: State, i: int) -> State | None:
         return None
     tid = node.snapshot_tid
     epoch = epoch_of_pass(m, client, node)
-    in_step = not orphan and tid in (client.tid, client.prior_tid)
+    up_to_date = not orphan and tid in (client.tid, client.prior_tid)
     node = node._replace(
         durable_tid=tid,
         volatile_tid=tid,
@@ -156,11 +156,11 @@ def sync_finish(m: Setup, s: State, i: int) -> State | None:
     if m.promise:
         node = node._replace(promised=max(node.promised, epoch))
     node = without_sync(node)
-    if in_step:
+    if up_to_date:
         node = node._replace(eligible=True)
     elif m.exclusive_pass and not orphan:
         node = node._replace(sync=Sync.OVERTAKEN, owner=c)
-    if in_step and tid == client.tid and client.phase in (Phase.RECOVER, Phase.WRITE):
+    if up_to_date and tid == client.tid and client.phase in (Phase.RECOVER, Phase.WRITE):
         node = with_reply(node, c)
     return s._replace(nodes=replaced(s.nodes, i, node))
 

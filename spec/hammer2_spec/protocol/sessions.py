@@ -33,7 +33,7 @@ EPOCHS = 15
 """Epochs are less than this."""
 
 
-def somebody_else_is_active(s: State, c: int) -> bool:
+def another_client_is_active(s: State, c: int) -> bool:
     """Return whether another client has a session."""
     return any(d != c and other.phase != Phase.IDLE for d, other in enumerate(s.clients))
 
@@ -100,14 +100,14 @@ def elect_freely(m: Setup, s: State, c: int, epoch: int) -> State | None:
 
 def elect(m: Setup, s: State, c: int) -> State | None:
     """Request an epoch above any that the client sees. It must reach a majority of masters."""
-    if somebody_else_is_active(s, c):
+    if another_client_is_active(s, c):
         return None
     return _elect(m, s, c)
 
 
 def preempt(m: Setup, s: State, c: int) -> State | None:
     """Request an epoch while another client has a session, which ends that session. This counts as a fault."""
-    if not somebody_else_is_active(s, c) or not few_epochs(m, s):
+    if not another_client_is_active(s, c) or not few_epochs(m, s):
         return None
     return _elect(m, s, c)
 
@@ -297,3 +297,7 @@ def abort(m: Setup, s: State, c: int) -> State | None:
     s = s._replace(nodes=tuple(_taken_back(m, node, c, i, client.tid) for i, node in enumerate(s.nodes)))
     client = client._replace(phase=Phase.READY, tid=client.prior_tid, content=client.prior_content)
     return s._replace(clients=replaced(s.clients, c, client))
+
+
+# Released names.
+somebody_else_is_active = another_client_is_active

@@ -44,7 +44,7 @@ class Node(NamedTuple):
         volatile_content: the writes in it.
         connected: whether it can be reached at all.
         eligible: whether it takes new writes; a write-disabled node does not (L1397-1401).
-        blank: its media is new and knows nothing.
+        blank: its media is new and empty.
         incomplete: a copy was begun over its only version and not finished (only where the old one is not kept).
         media_lost: ghost: the number of the loss that took this master's media, from 1; 0: it has its first.
         sync: its resynchronization.
@@ -53,8 +53,8 @@ class Node(NamedTuple):
         snapshot_content: the writes in that.
         replies: the clients (one bit each) that hold its promise or its flush reply.
         read: whether the reader holds its answer.
-        cut: the clients (one bit each) that a partition keeps from it.
-        full: it has run out of space, and takes nothing until some is freed.
+        cut: the clients (one bit each) that a partition separates from it.
+        full: it has run out of space, and accepts no data until some is freed.
         pass_epoch: the epoch of the session that began its pass; only where a pass may outlive its session.
     """
 
@@ -95,7 +95,7 @@ class Client(NamedTuple):
     """A front end's session; all of it is lost when it ends.
 
     Attributes:
-        phase: what it is doing.
+        phase: its phase.
         epoch: the epoch that it was promised or asks for.
         tid: the version that it writes or serves.
         content: the writes in it; while electing: those of the best evidence.
@@ -128,7 +128,7 @@ class State(NamedTuple):
         reading: whether a read is collecting its answers.
         read_tid: the version that the answers so far agree on.
         read_content: the writes in it.
-        read_since: ghost: what was known when the read began.
+        read_since: ghost: the writes that were known when the read began.
         outage: ghost: whether too few masters were connected for a quorum at some time.
         soft: the soft masters.
     """
@@ -165,10 +165,10 @@ class Setup(NamedTuple):
         free_epochs: a client may choose any epoch higher than those it sees, not just the next.
         late_finish: a pass goes on when its session has ended, and may end after it.
         space: nodes may run out of space, and free some.
-        stay_away: a disconnected node may stay away forever.
+        stay_away: a disconnected node may never reconnect.
         history: remember that there was no quorum at some time.
-        faithful_clients: no session ends without need.
-        steady_nodes: no node goes away, or crashes.
+        faithful_clients: clients do not crash.
+        steady_nodes: no node disconnects or crashes.
     """
 
     masters: int
@@ -228,7 +228,7 @@ class Setup(NamedTuple):
     resolve_at_begin: bool = True
 
 
-INGREDIENTS = Setup._fields[Setup._fields.index("promise") :]
+MECHANISMS = Setup._fields[Setup._fields.index("promise") :]
 """The names of the mechanisms."""
 
 ALTERNATIVES = Setup._fields[Setup._fields.index("settle_at_promise") : Setup._fields.index("promise")]
@@ -357,3 +357,7 @@ def after_fault(m: Setup, s: State) -> State:
 def losses_so_far(s: State) -> int:
     """Count the media losses so far."""
     return max((node.media_lost for node in s.nodes), default=0)
+
+
+# Released names.
+INGREDIENTS = MECHANISMS

@@ -1,17 +1,18 @@
-"""Resynchronization below the root: one target's tree is made equal to a snapshot of the others', subtree by subtree.
+"""Resynchronization below the root: a pass makes one target's tree equal to a snapshot, subtree by subtree.
 
-The tree is a root, directories and leaves. The tid of an element is that of the last write below it, so that equal tids
-certify equal subtrees, and a pass need not look below them (L1411-1413). But a flush moves the tids above whatever was
-copied (the chain layer does that), and a pass may be cut short: then the tid of a directory is that of the snapshot
-while one of its leaves is old. Therefore an element whose copying has begun carries a mark, on the media, until all
-below it is done; a marked element certifies nothing.
+The tree has a root, directories and leaves. An element's tid is that of the last write below it, so equal tids certify
+equal subtrees and a pass can skip them (L1411-1413). However, the chain layer raises the tids of a copied leaf's
+ancestors when it flushes. After an interrupted pass, a directory can therefore have the snapshot's tid and a stale
+leaf. To prevent this, an element carries a durable mark until its whole subtree is copied, and a marked element
+certifies nothing.
 
-The front end goes on writing meanwhile; a write may touch several leaves. The content of a leaf is the number of the
-write that made it; the history says which write touched which leaf, so that every version is known.
+The front end keeps writing during a pass, and one write may change several leaves. A leaf's content is the number of
+the write that produced it. The history records the leaves of each write, which determines every version.
 """
 
 from typing import NamedTuple
 
+from hammer2_spec._released_names import released_predicates
 from hammer2_spec.transition_system import replaced
 
 
@@ -19,9 +20,9 @@ class Element(NamedTuple):
     """An element of the target's tree, in memory and on its media.
 
     Attributes:
-        tid: that of the last write in it or below it.
-        content: of a leaf: the write whose data it has, or MIXED.
-        mark: its copying has begun, and is not complete.
+        tid: the tid of the last write in its subtree.
+        content: for a leaf, the write that produced its data, or MIXED.
+        mark: whether it is being copied.
         durable_tid: the same on the media.
         durable_content: the same on the media.
         durable_mark: the same on the media.
@@ -40,11 +41,11 @@ class Tree(NamedTuple):
 
     Attributes:
         elements: the target's tree: the root, the directories, the leaves.
-        tids: how many tids were given out; the version that the others have.
+        tids: the number of tids assigned, which is also the other nodes' version.
         history: for each tid, one bit for each leaf that it wrote, lowest tid first.
-        astray: a tid that a recovery left behind: that of a write of the target alone, or of the source; 0: none.
-        eligible: the target takes new writes.
-        pending: the leaves, one bit each, that the write under way has still to change on the target.
+        astray: the tid of a write that a recovery abandoned, held only by the target or a lost source; 0: none.
+        eligible: whether the target accepts new writes.
+        pending: the leaves, one bit each, that the pending write has yet to change on the target.
         syncing: a pass is running.
         snapshot: the version that it copies (L1440-1443).
         copying: the leaf that is being copied, 0: none.
@@ -86,7 +87,7 @@ class TreeSetup(NamedTuple):
     lower_tids: bool = True
 
 
-INGREDIENTS = TreeSetup._fields[TreeSetup._fields.index("durable_mark") :]
+MECHANISMS = TreeSetup._fields[TreeSetup._fields.index("durable_mark") :]
 """The names of the mechanisms."""
 
 MIXED = 15
@@ -326,13 +327,13 @@ def _as_in_version(m: TreeSetup, s: Tree, e: int, version: int) -> bool:
     )
 
 
-def an_unmarked_root_shows_one_whole_version(m: TreeSetup, s: Tree) -> bool:
+def an_unmarked_root_has_one_complete_version(m: TreeSetup, s: Tree) -> bool:
     """If the root on the media is unmarked, the media has the complete version that its tid indicates."""
     root = s.elements[0]
     return root.durable_mark or _as_in_version(m, s, 0, root.durable_tid)
 
 
-def an_element_that_looks_certified_is(m: TreeSetup, s: Tree) -> bool:
+def certified_subtrees_are_complete(m: TreeSetup, s: Tree) -> bool:
     """An unmarked element with the current tid and no marked ancestor has the complete current subtree."""
     for e, element in enumerate(s.elements):
         if not element.durable_mark and element.durable_tid == tid_of(m, s, e, s.tids):
@@ -341,7 +342,7 @@ def an_element_that_looks_certified_is(m: TreeSetup, s: Tree) -> bool:
     return True
 
 
-def a_target_declared_in_step_is(m: TreeSetup, s: Tree) -> bool:
+def a_writable_target_is_up_to_date(m: TreeSetup, s: Tree) -> bool:
     """A target that accepts writes has the other nodes' version, apart from the pending write."""
     if not s.eligible or s.pending != 0:
         return True
@@ -351,7 +352,7 @@ def a_target_declared_in_step_is(m: TreeSetup, s: Tree) -> bool:
     )
 
 
-def what_a_pass_ends_with_is_on_the_media(m: TreeSetup, before: Tree, after: Tree) -> bool:
+def a_finished_pass_is_durable(m: TreeSetup, before: Tree, after: Tree) -> bool:
     """A finished pass has flushed its snapshot: the data, and every element's tid without a mark."""
     return _as_in_version(m, after, 0, before.snapshot) and not any(
         element.durable_mark or element.durable_tid != tid_of(m, before, e, before.snapshot)
@@ -359,12 +360,12 @@ def what_a_pass_ends_with_is_on_the_media(m: TreeSetup, before: Tree, after: Tre
     )
 
 
-def only_what_a_pass_copies_is_lost_with_its_source(_m: TreeSetup, before: Tree, after: Tree) -> bool:
+def losing_the_source_abandons_only_the_snapshot(_m: TreeSetup, before: Tree, after: Tree) -> bool:
     """The loss of a source abandons only the snapshot, and no later write."""
     return after.astray == before.snapshot
 
 
-def the_target_is_in_step(m: TreeSetup, s: Tree) -> bool:
+def the_target_is_in_sync(m: TreeSetup, s: Tree) -> bool:
     """The target has the other nodes' version on its media."""
     return s.eligible and s.pending == 0 and all(clean(m, element) for element in s.elements)
 
@@ -377,7 +378,7 @@ def a_mark_outlived_its_pass(_m: TreeSetup, s: Tree) -> bool:
     return not s.syncing and s.elements[0].durable_mark
 
 
-def a_tid_above_hides_an_old_leaf_but_for_the_mark(m: TreeSetup, s: Tree) -> bool:
+def a_marked_directory_has_the_current_tid_and_a_stale_leaf(m: TreeSetup, s: Tree) -> bool:
     """A marked directory has the current tid and an old leaf below it. This is why marks are needed."""
     return not s.syncing and any(
         element.durable_mark
@@ -402,17 +403,17 @@ def a_pass_was_overtaken_by_a_write(m: TreeSetup, s: Tree) -> bool:
     return s.syncing and s.snapshot < s.tids and certified(m, s, 0)
 
 
-def a_leaf_was_cut_short_in_the_middle(m: TreeSetup, s: Tree) -> bool:
+def a_leaf_copy_was_interrupted(m: TreeSetup, s: Tree) -> bool:
     """A leaf is neither old nor new, on the media, and no pass is running."""
     return not s.syncing and any(is_leaf(m, e) and x.durable_content == MIXED for e, x in enumerate(s.elements))
 
 
-def a_write_that_went_astray_was_taken_back(m: TreeSetup, s: Tree) -> bool:
+def an_abandoned_write_was_rolled_back(m: TreeSetup, s: Tree) -> bool:
     """The target had a write that no other node has, and is in sync again."""
-    return s.astray != 0 and the_target_is_in_step(m, s)
+    return s.astray != 0 and the_target_is_in_sync(m, s)
 
 
-def half_of_a_copy_was_left_behind_with_its_source(m: TreeSetup, s: Tree) -> bool:
+def an_abandoned_write_was_partly_copied(m: TreeSetup, s: Tree) -> bool:
     """The target has only some leaves of an abandoned write, which can only result from a partial copy."""
     return (
         s.astray != 0
@@ -427,3 +428,8 @@ def half_of_a_copy_was_left_behind_with_its_source(m: TreeSetup, s: Tree) -> boo
 def a_write_of_several_leaves_is_half_done(_m: TreeSetup, s: Tree) -> bool:
     """The target has applied a write to some leaves, and others are pending."""
     return s.pending != 0 and any(element.tid == s.tids for element in s.elements)
+
+
+# Released names.
+INGREDIENTS = MECHANISMS
+__getattr__ = released_predicates(globals())

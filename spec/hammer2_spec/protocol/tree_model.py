@@ -10,15 +10,15 @@ PARENTS = (0, 0, 0, 1, 1, 2)
 """A root, two directories, two leaves in the first and one in the second."""
 FIRST_LEAF = 3
 
-WHY = {
-    "durable_mark": "the mark of an element whose copying has begun is on the media",
+DESCRIPTIONS = {
+    "durable_mark": "an element that is being copied has a mark on the media",
     "compare_equal": "only an equal tid certifies a subtree, a higher one does not",
-    "children_first": "a mark is taken away when all below is certified, not before",
-    "whole_flush": "a flush reaches the media whole or not at all",
-    "flush_between_writes": "a flush waits for the end of a write of several leaves",
-    "mark_leaf": "a leaf is marked too while it is copied",
+    "children_first": "a mark is removed only when the whole subtree is certified",
+    "whole_flush": "a flush is atomic",
+    "flush_between_writes": "a flush waits until a write to several leaves has finished",
+    "mark_leaf": "a leaf is also marked while it is copied",
     "stamp_last": "a leaf gets its tid when its data is complete",
-    "lower_tids": "a pass takes a tid back that went astray",
+    "lower_tids": "a pass lowers the tid of an abandoned write",
 }
 """The description of each mechanism."""
 
@@ -64,24 +64,28 @@ def tree_model(setup: TreeSetup) -> Model[TreeSetup, Tree]:
         },
         actions=(*ACTIONS, FLUSH if setup.whole_flush else FLUSH_ELEMENT),
         invariants=(
-            tree.an_unmarked_root_shows_one_whole_version,
-            tree.an_element_that_looks_certified_is,
-            tree.a_target_declared_in_step_is,
+            tree.an_unmarked_root_has_one_complete_version,
+            tree.certified_subtrees_are_complete,
+            tree.a_writable_target_is_up_to_date,
         ),
         step_invariants=(
-            StepInvariant(tree.what_a_pass_ends_with_is_on_the_media, only=("EndPass",)),
-            StepInvariant(tree.only_what_a_pass_copies_is_lost_with_its_source, only=("LoseSource",)),
+            StepInvariant(tree.a_finished_pass_is_durable, only=("EndPass",)),
+            StepInvariant(tree.losing_the_source_abandons_only_the_snapshot, only=("LoseSource",)),
         ),
         witnesses=(
             tree.a_mark_outlived_its_pass,
-            tree.a_tid_above_hides_an_old_leaf_but_for_the_mark,
+            tree.a_marked_directory_has_the_current_tid_and_a_stale_leaf,
             tree.a_pass_skips_a_subtree,
             tree.a_pass_was_overtaken_by_a_write,
-            tree.a_leaf_was_cut_short_in_the_middle,
-            tree.a_write_that_went_astray_was_taken_back,
-            tree.half_of_a_copy_was_left_behind_with_its_source,
+            tree.a_leaf_copy_was_interrupted,
+            tree.an_abandoned_write_was_rolled_back,
+            tree.an_abandoned_write_was_partly_copied,
             tree.a_write_of_several_leaves_is_half_done,
         ),
-        goal=tree.the_target_is_in_step,
+        goal=tree.the_target_is_in_sync,
         shown=SHOWN_OF_TREES,
     )
+
+
+# Released names.
+WHY = DESCRIPTIONS

@@ -1,11 +1,12 @@
 """Situations that an exploration must reach, to show that the invariants do not hold vacuously."""
 
+from hammer2_spec._released_names import released_predicates
 from hammer2_spec.protocol.invariants import may_write
 from hammer2_spec.protocol.resynchronization import orphaned
 from hammer2_spec.protocol.state import Phase, Setup, State, Sync, reached, syncing
 
 
-def a_quorum_is_regained_by_a_session_after_a_failure(m: Setup, s: State) -> bool:
+def a_new_session_has_a_quorum_after_a_failure(m: Setup, s: State) -> bool:
     """A session of a later epoch serves, and enough masters take its writes."""
     return any(
         client.phase == Phase.READY and client.epoch > 0 and may_write(m, s, c) for c, client in enumerate(s.clients)
@@ -14,10 +15,10 @@ def a_quorum_is_regained_by_a_session_after_a_failure(m: Setup, s: State) -> boo
 
 def a_quorum_was_lost_and_regained(m: Setup, s: State) -> bool:
     """Too few masters were connected, and now a majority is in sync with a session."""
-    return s.outage and a_quorum_is_regained_by_a_session_after_a_failure(m, s)
+    return s.outage and a_new_session_has_a_quorum_after_a_failure(m, s)
 
 
-def a_returned_node_has_a_tid_that_nobody_else_has(m: Setup, s: State) -> bool:
+def a_reconnected_master_is_ahead_of_all_others(m: Setup, s: State) -> bool:
     """A write-disabled, connected master is ahead of all others."""
     return any(
         i < m.masters
@@ -38,8 +39,8 @@ def a_resynchronization_was_overtaken_by_a_write(_m: Setup, s: State) -> bool:
     return any(node.sync == Sync.OVERTAKEN for node in s.nodes)
 
 
-def a_replaced_master_is_in_step_again(_m: Setup, s: State) -> bool:
-    """New media was filled and takes writes."""
+def a_replaced_master_is_back_in_sync(_m: Setup, s: State) -> bool:
+    """New media was filled and accepts writes."""
     return any(node.media_lost > 0 and node.eligible and not node.blank for node in s.nodes)
 
 
@@ -53,7 +54,7 @@ def two_sessions_at_once(_m: Setup, s: State) -> bool:
     return sum(1 for client in s.clients if client.phase in (Phase.READY, Phase.WRITE)) >= 2
 
 
-def everything_was_written_and_acknowledged(m: Setup, s: State) -> bool:
+def all_writes_are_acknowledged(m: Setup, s: State) -> bool:
     """All writes within the bounds are known."""
     return s.known & ((1 << m.writes) - 1) == (1 << m.writes) - 1
 
@@ -98,13 +99,17 @@ def two_sessions_in_a_partition(m: Setup, s: State) -> bool:
     )
 
 
-def media_replaced_a_second_time_is_in_step_again(_m: Setup, s: State) -> bool:
+def a_second_replacement_is_back_in_sync(_m: Setup, s: State) -> bool:
     """After two losses the node with the newest media takes writes."""
     return any(node.media_lost == 2 and node.eligible and not node.blank for node in s.nodes)
 
 
-def a_tid_between_two_epochs_was_chosen(_m: Setup, s: State) -> bool:
+def a_client_requests_an_epoch_below_a_promised_one(_m: Setup, s: State) -> bool:
     """A client asks for an epoch that lies below one already promised."""
     return any(
         client.phase == Phase.ELECT and any(node.promised > client.epoch for node in s.nodes) for client in s.clients
     )
+
+
+# Released names.
+__getattr__ = released_predicates(globals())

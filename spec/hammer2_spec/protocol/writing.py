@@ -36,7 +36,7 @@ def at_the_last_version(m: Setup, s: State, c: int) -> int:
     )
 
 
-def somebody_owes_the_last_write(m: Setup, s: State, c: int) -> bool:
+def last_write_is_undelivered(m: Setup, s: State, c: int) -> bool:
     """Return whether a reachable, eligible node has not yet received the last write."""
     client = s.clients[c]
     return client.prior_tid != client.tid and any(
@@ -67,7 +67,7 @@ def replacement_pending(m: Setup, s: State, c: int) -> bool:
     )
 
 
-def somebody_is_ahead(m: Setup, s: State, c: int) -> bool:
+def a_master_is_ahead(m: Setup, s: State, c: int) -> bool:
     """Return whether a reachable master shows a higher tid than the session's."""
     tid = s.clients[c].tid
     return any(i < m.masters and reached(m, s, c, i) and node.durable_tid > tid for i, node in enumerate(s.nodes))
@@ -80,11 +80,11 @@ def can_begin(m: Setup, s: State, c: int) -> bool:
         return False
     if m.resolve_at_begin and at_the_last_version(m, s, c) < needed(m, s, c):
         return False
-    if m.wait_for_all and somebody_owes_the_last_write(m, s, c):
+    if m.wait_for_all and last_write_is_undelivered(m, s, c):
         return False
     if m.exclusive_pass and exclusive_pass_wanted(m, s, c):
         return False
-    if not m.majority_tid and somebody_is_ahead(m, s, c):
+    if not m.majority_tid and a_master_is_ahead(m, s, c):
         return False
     return sequence_of(client.tid) < SEQUENCES - 2
 
@@ -220,3 +220,8 @@ def acknowledge(m: Setup, s: State, c: int) -> State | None:
     s = without_replies(s, c)
     s = s._replace(clients=replaced(s.clients, c, client._replace(phase=Phase.READY)))
     return s._replace(known=s.known | client.content)
+
+
+# Released names.
+somebody_owes_the_last_write = last_write_is_undelivered
+somebody_is_ahead = a_master_is_ahead

@@ -14,7 +14,7 @@ import properties
 from hammer2_proofs.decision import completeness, counting, matrix, sizes, stored_matrix, symmetry
 from hammer2_proofs.decision.examples import Example, judge
 from hammer2_proofs.decision.inputs import any_configuration, any_verdict
-from hammer2_proofs.decision.property_proofs import Search, Standing, judgement, obligations, proved, question
+from hammer2_proofs.decision.property_proofs import PropertyStatus, Search, judgement, obligations, proved, question
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import Obligation, Status, discharge
 from hammer2_proofs.smt.values import Optional, Truth, count, equal, negation
@@ -99,13 +99,13 @@ def test_an_example_of_two_configurations_is_run_by_the_original() -> None:
     ],
 )
 def test_a_property_is_proved_for_all_configurations(name: str) -> None:
-    assert proved(NAMED[name], REPAIRED).standing is Standing.HOLDS
+    assert proved(NAMED[name], REPAIRED).standing is PropertyStatus.HOLDS
 
 
 def test_a_property_that_does_not_hold_is_not_proved() -> None:
     prop = NAMED["hard_access_needs_a_majority_of_sound_masters_at_one_tid"]
-    assert proved(prop, parse("repaired,-sound_votes"), timeout=2).standing is Standing.UNDECIDED
-    assert judgement(prop, parse("repaired,-sound_votes")).standing is Standing.REFUTED
+    assert proved(prop, parse("repaired,-sound_votes"), timeout=2).standing is PropertyStatus.UNDECIDED
+    assert judgement(prop, parse("repaired,-sound_votes")).standing is PropertyStatus.REFUTED
 
 
 @pytest.mark.slow

@@ -25,7 +25,7 @@ from hammer2_proofs.explorer.search import search
 from hammer2_proofs.explorer.trace import trace_to
 from hammer2_proofs.protocol.models import MODELS, build
 from hammer2_spec.protocol.inductive import no_number_is_negative
-from hammer2_spec.protocol.reading import tells_news
+from hammer2_spec.protocol.reading import has_new_write
 from hammer2_spec.protocol.state import (
     SEQUENCES,
     Client,
@@ -39,7 +39,7 @@ from hammer2_spec.protocol.state import (
     replies,
     without_replies,
 )
-from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced, sentence
+from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced, stable_name
 from tests.proofs.protocol.test_tree_resync import end_pass_without_a_flush, lose_what_was_written_since
 
 MEMORY = 2**28
@@ -123,7 +123,7 @@ def acknowledge_forgetfully(m: Setup, s: State, c: int) -> State | None:
 
 def read_uncounted(m: Setup, s: State) -> State | None:
     """Read without recording the result as known."""
-    if not any(tells_news(m, s, i) for i in range(m.masters)):
+    if not any(has_new_write(m, s, i) for i in range(m.masters)):
         return None
     return s
 
@@ -284,8 +284,8 @@ def test_every_state_is_judged_as_in_plain_python(name: str) -> None:
 
 
 def sentences(models: Sequence[Model[Any, Any]]) -> set[str]:
-    return {sentence(one) for model in models for one in model.invariants} | {
-        sentence(step.holds) for model in models for step in model.step_invariants
+    return {stable_name(one) for model in models for one in model.invariants} | {
+        stable_name(step.holds) for model in models for step in model.step_invariants
     }
 
 
@@ -295,12 +295,12 @@ def test_each_sentence_that_the_models_check_is_broken_somewhere() -> None:
     bounds = {name: dict[str, int]() for name in MODELS} | {"protocol": {"clients": 2, "losses": 0, "soft_masters": 1}}
     assert sentences([build(name, bounds[name], switches[name]) for name in MODELS]) <= checked
     # No state with a negative number is ever packed: the step to it is refused, see below.
-    never = {sentence(no_number_is_negative)}
+    never = {stable_name(no_number_is_negative)}
     assert checked - never == set().union(*(judged(name)[0] for name in EXPLORED))
 
 
 def test_each_witness_of_the_models_is_reached_somewhere() -> None:
-    witnesses = {sentence(witness) for name in EXPLORED for witness in prepared(name)[0].witnesses}
+    witnesses = {stable_name(witness) for name in EXPLORED for witness in prepared(name)[0].witnesses}
     assert witnesses == frozenset().union(*(judged(name)[1] for name in EXPLORED))
 
 

@@ -411,8 +411,8 @@ def test_a_model_that_does_not_exist_or_a_bound_out_of_range_is_one_clear_line()
         ("calibration", {"tids": 16}, set(), "tids is 16: expected 1 to 15"),
         ("calibration", {"writes": 1}, set(), "calibration has no bound 'writes'"),
         ("calibration", {}, {"endless"}, "calibration has no switch 'endless': expected one of bug"),
-        ("calibration", {}, {"without-luck"}, "calibration has no ingredient 'luck': expected one of none"),
-        ("tree", {}, {"without-luck"}, "tree has no ingredient 'luck': expected one of durable-mark, compare-equal"),
+        ("calibration", {}, {"without-luck"}, "calibration has no mechanism 'luck': expected one of none"),
+        ("tree", {}, {"without-luck"}, "tree has no mechanism 'luck': expected one of durable-mark, compare-equal"),
         ("protocol", {"masters": 5, "slaves": 4}, set(), "5 masters and 4 slaves"),
     ):
         with pytest.raises(ValueError, match=message):

@@ -9,7 +9,7 @@ from hammer2_proofs.protocol.models import build
 from hammer2_proofs.protocol.verification import DEEP, STANDARD, Run
 from hammer2_spec.protocol.inductive import INDUCTIVE
 from hammer2_spec.protocol.model import STEPS_IN_PARTS, STEPS_OF_SOFT_MASTERS, STRENGTHENING_STEPS
-from hammer2_spec.transition_system import Model, StepInvariant, sentence
+from hammer2_spec.transition_system import Model, StepInvariant, stable_name
 
 
 class Sentences(NamedTuple):
@@ -214,10 +214,10 @@ def model_of(run: Run) -> Model[Any, Any]:
 def checked_by(run: Run) -> Sentences:
     model = model_of(run)
     return Sentences(
-        {sentence(one) for one in model.invariants},
-        {sentence(step.holds) for step in model.step_invariants},
-        {sentence(one) for one in model.witnesses},
-        sentence(model.goal) if run.live and model.goal else None,
+        {stable_name(one) for one in model.invariants},
+        {stable_name(step.holds) for step in model.step_invariants},
+        {stable_name(one) for one in model.witnesses},
+        stable_name(model.goal) if run.live and model.goal else None,
     )
 
 
@@ -241,13 +241,13 @@ def test_a_sentence_of_steps_speaks_of_the_actions_that_stand_here() -> None:
         *(step for run in (*STANDARD, *DEEP) for step in model_of(run).step_invariants),
         *(*STEPS_IN_PARTS, *STEPS_OF_SOFT_MASTERS, *STRENGTHENING_STEPS),
     }
-    assert {sentence(step.holds): ({*step.only}, {*step.exempt}) for step in steps} == ONLY_AND_EXEMPT
+    assert {stable_name(step.holds): ({*step.only}, {*step.exempt}) for step in steps} == ONLY_AND_EXEMPT
     assert len(steps) == len(ONLY_AND_EXEMPT)
 
 
 def test_what_strengthens_where_media_is_lost_is_all_but_what_only_speaks_of_kept_promises() -> None:
     """Of the twenty inductive invariants, one is always checked, and four do not apply with lost media."""
-    left_out = {sentence(one) for one in INDUCTIVE} - STRENGTHENED - STATES
+    left_out = {stable_name(one) for one in INDUCTIVE} - STRENGTHENED - STATES
     assert left_out == {
         "no media is blank or torn",
         "every epoch was promised by a majority",

@@ -8,7 +8,7 @@ from hammer2_cluster.decision import resolve as implemented
 from hammer2_proofs.protocol import decisions
 from hammer2_spec.configuration import Quorum, Slot, Verdict
 from hammer2_spec.protocol.state import Setup, State
-from hammer2_spec.transition_system import Model, sentence
+from hammer2_spec.transition_system import Model, stable_name
 from hammer2_spec.vocabulary import ClusterFlag
 
 Changed = Callable[[Verdict], Verdict]
@@ -48,7 +48,7 @@ def test_the_decision_agrees_with_the_protocol_in_every_state_of_a_small_cluster
     result = compared(model, states)
     assert result.refuted == {}
     assert result.states == 3_854
-    assert result.met[decisions.LETS]
+    assert result.met[decisions.ALLOWS]
     assert result.met[decisions.WRITES]
 
 
@@ -65,13 +65,13 @@ def always(flag: ClusterFlag) -> Changed:
 @pytest.mark.parametrize(
     ("changed", "noticed"),
     [
-        (through_the_last, decisions.the_focus_is_the_one_that_is_decided),
-        (always(ClusterFlag.MSYNCED), decisions.msynced_and_ssynced_are_those_that_are_decided),
-        (always(ClusterFlag.SSYNCED), decisions.msynced_and_ssynced_are_those_that_are_decided),
-        (always(ClusterFlag.WRHARD), decisions.a_write_may_begin_where_the_decision_allows_it),
+        (through_the_last, decisions.the_focus_agrees_with_resolve),
+        (always(ClusterFlag.MSYNCED), decisions.synced_flags_agree_with_resolve),
+        (always(ClusterFlag.SSYNCED), decisions.synced_flags_agree_with_resolve),
+        (always(ClusterFlag.WRHARD), decisions.write_access_agrees_with_resolve),
         (
             lambda verdict: verdict._replace(focus=0, flags=verdict.flags | ClusterFlag.RDHARD),
-            decisions.what_the_decision_lets_be_read_has_everything_acknowledged,
+            decisions.the_read_focus_has_all_acknowledged_writes,
         ),
     ],
     ids=["another focus", "MSYNCED", "SSYNCED", "writing for all", "reading for all"],
@@ -85,7 +85,7 @@ def test_a_mistake_in_the_verdict_is_noticed(
 ) -> None:
     sound = implemented.choose
     monkeypatch.setattr(implemented, "choose", lambda *given: changed(sound(*given)))
-    assert sentence(noticed) in compared(model, states).refuted
+    assert stable_name(noticed) in compared(model, states).refuted
 
 
 @pytest.mark.usefixtures("decided_anew")
@@ -97,8 +97,8 @@ def test_a_mistake_in_counting_votes_is_noticed(
 
     monkeypatch.setattr(implemented, "quorum", everybody)
     refuted = compared(model, states).refuted
-    assert sentence(decisions.a_quorum_answers_a_read_as_the_decision_says) in refuted
-    assert sentence(decisions.so_it_is_in_the_seed) in refuted
+    assert stable_name(decisions.hard_reads_agree_with_resolve) in refuted
+    assert stable_name(decisions.hard_reads_agree_with_the_original_resolve) in refuted
 
 
 def test_a_situation_that_is_never_met_is_a_problem() -> None:

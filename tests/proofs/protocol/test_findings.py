@@ -9,16 +9,16 @@ from click.testing import CliRunner
 
 from hammer2_proofs.protocol import ablations as protocol_ablations
 from hammer2_proofs.protocol.ablations import differences, gaps
-from hammer2_proofs.protocol.findings import BROKEN, HOLDS, STUCK, complaints, load, objections, shortest, ways
-from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS, SEED_HAS
-from hammer2_spec.protocol.model import INSTEAD
-from hammer2_spec.protocol.state import ALTERNATIVES, INGREDIENTS
-from hammer2_spec.protocol.tree import INGREDIENTS as TREE_INGREDIENTS
+from hammer2_proofs.protocol.findings import BROKEN, HOLDS, STUCK, all_problems, load, problems_of, shortest, ways
+from hammer2_spec.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
+from hammer2_spec.protocol.model import ALTERNATIVE_DESCRIPTIONS
+from hammer2_spec.protocol.state import ALTERNATIVES, MECHANISMS
+from hammer2_spec.protocol.tree import MECHANISMS as TREE_MECHANISMS
 from tests.support.paths import ROOT
 
 ROWS = load()
 PAGE = ROOT / "docs" / "explanation" / "protocol.md"
-NAMED = {*INGREDIENTS, *ALTERNATIVES}
+NAMED = {*MECHANISMS, *ALTERNATIVES}
 NOT_NEEDED = {
     "disable_on_disconnect",
     "disable_on_write_failure",
@@ -30,12 +30,12 @@ NOT_NEEDED = {
 
 
 def test_every_stored_counterexample_breaks_its_sentence_with_its_last_step() -> None:
-    assert list(complaints(ROWS)) == []
+    assert list(all_problems(ROWS)) == []
 
 
 def test_each_ingredient_is_a_finding_or_is_not_needed_at_this_level() -> None:
     needed = {finding.repair for finding in PROTOCOL_FINDINGS.values()}
-    assert needed | NOT_NEEDED == {*INGREDIENTS, *TREE_INGREDIENTS}
+    assert needed | NOT_NEEDED == {*MECHANISMS, *TREE_MECHANISMS}
     assert not needed & NOT_NEEDED
     for name in NOT_NEEDED:
         assert {row["standing"] for row in ROWS if row["without"] == [name]} - {BROKEN} == {HOLDS}
@@ -73,11 +73,11 @@ def test_the_page_tells_the_matrix_as_it_is_stored() -> None:
 
 
 def test_every_other_answer_is_explained_and_tried() -> None:
-    assert {*INSTEAD} == {*ALTERNATIVES} == {name for row in ROWS for name in row["instead"]}
+    assert {*ALTERNATIVE_DESCRIPTIONS} == {*ALTERNATIVES} == {name for row in ROWS for name in row["instead"]}
 
 
 def test_what_the_seed_has_are_ingredients() -> None:
-    assert {*INGREDIENTS, *TREE_INGREDIENTS} >= SEED_HAS
+    assert {*MECHANISMS, *TREE_MECHANISMS} >= ORIGINAL_MECHANISMS
 
 
 def test_with_one_front_end_promises_and_refusals_are_not_needed_even_together() -> None:
@@ -100,7 +100,7 @@ def example(ingredient: str) -> dict[str, Any]:
     ],
 )
 def test_a_stored_counterexample_that_proves_nothing_is_noticed(changed: dict[str, Any], objection: str) -> None:
-    assert objection in next(objections(example("read_flushed") | changed))
+    assert objection in next(problems_of(example("read_flushed") | changed))
 
 
 def test_the_matrix_is_all_that_is_taken_away_and_nothing_else() -> None:
@@ -187,7 +187,7 @@ def test_each_kind_of_missing_progress_is_stored_with_the_shortest_way_to_it() -
 def test_another_way_that_proves_nothing_is_noticed(change: dict[str, Any], objection: str) -> None:
     row = example("disabled_is_evidence")
     spoilt = row | {"also": [row["also"][0] | change]}
-    assert any(objection in line for line in objections(spoilt))
+    assert any(objection in line for line in problems_of(spoilt))
 
 
 @pytest.mark.parametrize(
@@ -200,4 +200,4 @@ def test_another_way_that_proves_nothing_is_noticed(change: dict[str, Any], obje
 )
 def test_what_does_not_recur_for_ever_is_noticed(change: Callable[[list[Any]], list[Any]], objection: str) -> None:
     row = example("exclusive_pass")
-    assert any(objection in line for line in objections(row | {"cycle": change(row["cycle"])}))
+    assert any(objection in line for line in problems_of(row | {"cycle": change(row["cycle"])}))

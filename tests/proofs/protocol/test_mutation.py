@@ -120,8 +120,8 @@ def test_a_mutant_is_equivalent_only_if_that_is_proved(mutants: tuple[Mutant, ..
     assert equivalents.proved_equivalent(found, failures.heal) == proved
 
 
-def fate(mutants: tuple[Mutant, ...], verdict: str) -> mutation.Fate:
-    return mutation.Fate(mutants[0], failures.crash, changed(failures.crash, "i: int", "i: int"), verdict)
+def fate(mutants: tuple[Mutant, ...], verdict: str) -> mutation.MutantResult:
+    return mutation.MutantResult(mutants[0], failures.crash, changed(failures.crash, "i: int", "i: int"), verdict)
 
 
 def test_only_what_a_sentence_notices_raises_the_score(mutants: tuple[Mutant, ...]) -> None:

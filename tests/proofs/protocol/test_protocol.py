@@ -21,11 +21,11 @@ from hammer2_proofs.protocol.models import build
 from hammer2_spec.protocol import model as protocol_model
 from hammer2_spec.protocol import tree_model
 from hammer2_spec.protocol.invariants import may_write
-from hammer2_spec.protocol.model import WHY, protocol
+from hammer2_spec.protocol.model import DESCRIPTIONS, protocol
 from hammer2_spec.protocol.resynchronization import target_tid
 from hammer2_spec.protocol.state import (
     ALTERNATIVES,
-    INGREDIENTS,
+    MECHANISMS,
     SEQUENCES,
     UNLIMITED,
     Phase,
@@ -61,8 +61,8 @@ def setup(*, masters: int = 3, views: tuple[int, ...] = (0b111,), **changes: obj
     return Setup(**values)  # type: ignore[arg-type]  # the bounds of a test
 
 
-def without(bounds: Setup, ingredient: str) -> Setup:
-    return bounds._replace(**{ingredient: False})  # type: ignore[arg-type]  # one of the switches
+def without(bounds: Setup, mechanism: str) -> Setup:
+    return bounds._replace(**{mechanism: False})  # type: ignore[arg-type]  # one of the switches
 
 
 @pytest.mark.slow
@@ -81,7 +81,7 @@ def without(bounds: Setup, ingredient: str) -> Setup:
         ),
     ],
 )
-def test_the_repaired_protocol_holds_with_the_counts_that_another_program_found(
+def test_repaired_protocol_holds_with_the_pinned_counts(
     bounds: Setup, slaves: int, states: int, transitions: int, depth: int
 ) -> None:
     found = search(protocol(bounds, slaves), symmetry=True)
@@ -108,32 +108,32 @@ SHORTEST_WITHOUT = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("ingredient", SHORTEST_WITHOUT)
-def test_without_an_ingredient_one_client_breaks_the_protocol_as_another_program_found(ingredient: str) -> None:
-    """One client, two writes, two elections, faults unlimited, and not the rules that serve progress only."""
-    found = search(protocol(without(setup(), ingredient)), symmetry=True)
+@pytest.mark.parametrize("mechanism", SHORTEST_WITHOUT)
+def test_disabled_mechanism_has_the_pinned_counterexample_with_one_client(mechanism: str) -> None:
+    """The bounds are one client, two writes, two elections and unlimited faults, without the liveness mechanisms."""
+    found = search(protocol(without(setup(), mechanism)), symmetry=True)
     shortest = {name: len(trace.steps) for name, trace in traces(found).items()}
-    assert shortest.items() >= SHORTEST_WITHOUT[ingredient].items()
-    assert min(shortest.values()) == min(SHORTEST_WITHOUT[ingredient].values())
+    assert shortest.items() >= SHORTEST_WITHOUT[mechanism].items()
+    assert min(shortest.values()) == min(SHORTEST_WITHOUT[mechanism].values())
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("ingredient", "steps"),
+    ("mechanism", "steps"),
     [("promise", 12), ("refuse_lower_epochs", 18), ("blank_is_no_evidence", 12), ("volatile_is_evidence", 12)],
 )
-def test_two_clients_need_promises_too(ingredient: str, steps: int) -> None:
-    bounds = without(setup(views=(0b111, 0b111), faults=1), ingredient)
+def test_disabled_mechanism_has_the_pinned_counterexample_with_two_clients(mechanism: str, steps: int) -> None:
+    bounds = without(setup(views=(0b111, 0b111), faults=1), mechanism)
     found = search(protocol(bounds), symmetry=True, depth=steps + 1)
     assert min(len(trace.steps) for trace in traces(found).values()) == steps
 
 
-def test_every_ingredient_is_explained() -> None:
-    assert set(WHY) == set(INGREDIENTS)
+def test_every_mechanism_is_described() -> None:
+    assert set(DESCRIPTIONS) == set(MECHANISMS)
 
 
 @pytest.mark.parametrize(
-    ("planted", "steps", "noticed"),
+    ("injected", "steps", "detected"),
     [
         ("flush_before_ack", 4, MEDIA),
         ("unique_tids", 5, ONE_CONTENT),
@@ -141,9 +141,9 @@ def test_every_ingredient_is_explained() -> None:
     ],
     ids=["an early acknowledgement", "a reused tid", "a premature vote"],
 )
-def test_a_planted_mistake_is_found(planted: str, steps: int, noticed: str) -> None:
-    found = search(protocol(without(setup(), planted)), symmetry=True, depth=steps + 1)
-    assert len(traces(found)[noticed].steps) == steps
+def test_injected_bug_is_found(injected: str, steps: int, detected: str) -> None:
+    found = search(protocol(without(setup(), injected)), symmetry=True, depth=steps + 1)
+    assert len(traces(found)[detected].steps) == steps
 
 
 SCENARIOS: dict[str, dict[str, object]] = {
@@ -160,8 +160,8 @@ SCENARIOS: dict[str, dict[str, object]] = {
 def test_compiled_and_plain_protocol_agree_in_every_scenario(scenario: str) -> None:
     values: dict[str, object] = {"views": (0b11,), "faults": 1, **SCENARIOS[scenario]}
     bounds = setup(masters=2, writes=1, elections=1, losses=0, **values)  # type: ignore[arg-type]  # the bounds of a test
-    found, twin = search(protocol(bounds), few=0), reference.explore(protocol(bounds))
-    assert (found.states, found.hash, found.actions) == (twin.states, twin.hash, twin.actions)
+    found, expected = search(protocol(bounds), few=0), reference.explore(protocol(bounds))
+    assert (found.states, found.hash, found.actions) == (expected.states, expected.hash, expected.actions)
     assert not found.broken
     assert not found.stepped
 
@@ -184,7 +184,7 @@ def reachable(model: Model[Setup, State]) -> set[State]:
     ("masters", "slaves", "changes"),
     [(3, 0, {}), (2, 2, {"elections": 0}), (3, 0, {"flush_before_ack": False}), (3, 0, {"check_predecessor": False})],
 )
-def test_like_nodes_alike_the_states_are_those_of_the_full_run_up_to_the_order_of_nodes(
+def test_symmetry_reduction_keeps_one_state_per_node_permutation(
     masters: int, slaves: int, changes: dict[str, object]
 ) -> None:
     values: dict[str, object] = {"writes": 1, "elections": 1, "faults": 1, "losses": 0, "rank_tids": False, **changes}
@@ -197,7 +197,7 @@ def test_like_nodes_alike_the_states_are_those_of_the_full_run_up_to_the_order_o
     assert (together.depth, together.broken, together.reached) == (apart.depth, apart.broken, apart.reached)
 
 
-def test_a_soft_master_is_no_part_of_the_protocol() -> None:
+def test_soft_master_does_not_affect_the_protocol() -> None:
     bounds = setup(masters=2, views=(0b11,), writes=1, elections=1, faults=1, losses=0)
     plain, beside = reachable(protocol(bounds)), reachable(protocol(bounds, soft_masters=1))
     assert {state._replace(soft=()) for state in beside} == plain
@@ -221,13 +221,11 @@ def forget_that_it_was_written(_m: Setup, s: State, c: int, k: int) -> State | N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("planted", "steps"), [(follow_over_its_own_writes, 8), (forget_that_it_was_written, 2)])
-def test_a_soft_master_that_follows_over_its_own_writes_is_noticed(
-    planted: Callable[..., State | None], steps: int
-) -> None:
+@pytest.mark.parametrize(("injected", "steps"), [(follow_over_its_own_writes, 8), (forget_that_it_was_written, 2)])
+def test_overwriting_a_written_soft_master_is_detected(injected: Callable[..., State | None], steps: int) -> None:
     model = protocol(setup(writes=1, elections=1, faults=1, losses=0), soft_masters=1)
     model = replace(
-        model, actions=tuple(replace(it, step=planted) if it.name == "SoftFollow" else it for it in model.actions)
+        model, actions=tuple(replace(it, step=injected) if it.name == "SoftFollow" else it for it in model.actions)
     )
     broken = traces(search(model, symmetry=True))
     assert {name: len(trace.steps) for name, trace in broken.items()} == {
@@ -240,12 +238,12 @@ def test_a_soft_master_that_follows_over_its_own_writes_is_noticed(
 @pytest.mark.parametrize("rank_tids", [False, True])
 def test_compiled_and_plain_protocol_agree(symmetry: bool, rank_tids: bool) -> None:
     bounds = setup(masters=2, views=(0b11,), writes=1, elections=1, faults=1, rank_tids=rank_tids)
-    found, twin = (
+    found, expected = (
         search(protocol(bounds), symmetry=symmetry, few=0),
         reference.explore(protocol(bounds), symmetry=symmetry),
     )
-    assert (found.states, found.transitions, found.depth) == (twin.states, twin.transitions, twin.depth)
-    assert (found.hash, found.actions) == (twin.hash, twin.actions)
+    assert (found.states, found.transitions, found.depth) == (expected.states, expected.transitions, expected.depth)
+    assert (found.hash, found.actions) == (expected.hash, expected.actions)
 
 
 def endless(**changes: bool) -> Setup:
@@ -259,13 +257,13 @@ def endless(**changes: bool) -> Setup:
 
 
 @pytest.mark.slow
-def test_once_faults_stop_all_nodes_become_synchronized_even_if_clients_write_for_ever() -> None:
+def test_all_nodes_synchronize_after_faults_stop_despite_endless_writes() -> None:
     found = search(protocol(endless()))
     assert found.complete
     assert check(found) == []
 
 
-def test_clients_that_write_for_ever_never_come_to_the_end_of_an_epoch() -> None:
+def test_endless_writes_never_exhaust_an_epoch() -> None:
     found = search(build("protocol", {"elections": 1, "faults": 0, "losses": 0}, frozenset({"endless"})))
     assert found.complete
     states = [found.layout.unpack(found.words(state)) for state in range(found.states)]
@@ -274,13 +272,13 @@ def test_clients_that_write_for_ever_never_come_to_the_end_of_an_epoch() -> None
 
 @pytest.mark.slow
 @pytest.mark.parametrize("rule", ["exclusive_pass", "replacement_first"])
-def test_without_a_rule_of_precedence_endless_writes_starve_a_node(rule: str) -> None:
+def test_endless_writes_starve_a_node_without_a_priority_rule(rule: str) -> None:
     failures = check(search(protocol(endless(**{rule: False}))))
     assert [failure.what.partition(" fair cycles")[1] for failure in failures] == [" fair cycles"]
 
 
 @pytest.mark.parametrize("fair", [True, False])
-def test_a_master_with_new_media_comes_back_because_its_client_has_to_record_it_and_would_not_if_it_were_a_choice(
+def test_replaced_master_rejoins_only_if_recording_it_is_fair(
     fair: bool,
 ) -> None:
     model = build("protocol", {"writes": 1, "elections": UNLIMITED, "fault_epochs": 2}, frozenset())
@@ -299,7 +297,7 @@ def test_a_master_with_new_media_comes_back_because_its_client_has_to_record_it_
 
 
 @pytest.mark.slow
-def test_only_eligible_nodes_as_evidence_is_safe_but_no_way_leads_back_from_a_common_outage() -> None:
+def test_ignoring_disabled_nodes_is_safe_but_cannot_recover_from_an_outage() -> None:
     bounds = setup(writes=1, faults=2, disabled_is_evidence=False)
     found = search(protocol(bounds), symmetry=True)
     assert not found.broken
@@ -308,7 +306,7 @@ def test_only_eligible_nodes_as_evidence_is_safe_but_no_way_leads_back_from_a_co
     assert stuck["may stop before"] <= stuck["unreachable"]
 
 
-def test_a_partition_is_a_switch_of_the_command_line() -> None:
+def test_split_views_switch_creates_a_partition() -> None:
     model = build("protocol", {"clients": 2, "masters": 3}, frozenset({"split-views"}))
     assert model.setup.views == (0b011, 0b110)
 
@@ -320,7 +318,7 @@ def actions_in(module: ModuleType) -> Iterator[Action[Any, Any]]:
                 yield one
 
 
-def test_the_page_says_which_actions_the_usual_steps_are_and_forgets_none() -> None:
+def test_protocol_page_lists_every_action() -> None:
     page = ROOT.joinpath("docs", "explanation", "protocol.md").read_text(encoding="utf-8")
     section = page.partition("## Steps by their usual names")[2].partition("\n## ")[0]
     table = "\n".join(line for line in section.splitlines() if line.startswith("|"))
@@ -331,7 +329,7 @@ def test_the_page_says_which_actions_the_usual_steps_are_and_forgets_none() -> N
         assert step in table
 
 
-def test_the_page_gives_a_reason_for_each_action_that_need_not_happen() -> None:
+def test_protocol_page_explains_every_unfair_action() -> None:
     page = ROOT.joinpath("docs", "explanation", "protocol.md").read_text(encoding="utf-8")
     table = page.partition("| action | need not happen because |")[2].partition("\n\n")[0]
     every = {*actions_in(protocol_model), *actions_in(tree_model)}
@@ -343,7 +341,7 @@ A_READ = [("ReadStart", []), ("ReadAnswer", [0]), ("ReadAnswer", [1])]
 
 
 @pytest.mark.parametrize(
-    ("steps", "forgets", "noticed"),
+    ("steps", "forgets", "detected"),
     [
         ([*A_WRITE, ("Acknowledge", [0])], "the last step", "what is acknowledged is known"),
         ([*A_WRITE, ("Read", [])], "the last step", "what a read returned is known"),
@@ -351,18 +349,18 @@ A_READ = [("ReadStart", []), ("ReadAnswer", [0]), ("ReadAnswer", [1])]
         ([*A_WRITE, ("Acknowledge", [0]), ("Begin", [0])], "everything", "what is known is never forgotten"),
     ],
 )
-def test_where_an_acknowledgement_or_a_read_is_forgotten_a_sentence_says_so(
-    steps: list[tuple[str, list[int]]], forgets: str, noticed: str
+def test_forgetting_a_known_write_violates_a_step_invariant(
+    steps: list[tuple[str, list[int]]], forgets: str, detected: str
 ) -> None:
     """The invariants refer to the known writes, and would be vacuous if those were forgotten."""
     model = protocol(setup(masters=2, views=(0b11,), reader=True))
     *_, before, after = followed(model, steps)
     forgetful = after._replace(known=before.known if forgets == "the last step" else 0)
     assert broken_by(model, steps[-1][0], before, after) == set()
-    assert broken_by(model, steps[-1][0], before, forgetful) == {noticed}
+    assert broken_by(model, steps[-1][0], before, forgetful) == {detected}
 
 
-def asked_by(function: Any, seen: set[object]) -> set[str]:  # any function
+def fields_read_by(function: Any, seen: set[object]) -> set[str]:  # any function
     """Return the fields of the setup that a function or its callees read."""
     if function in seen:
         return set()
@@ -370,26 +368,28 @@ def asked_by(function: Any, seen: set[object]) -> set[str]:  # any function
     tree = ast.parse(inspect.getsource(function))
     names = {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)} & {*Setup._fields}
     called = [function.__globals__.get(name) for name in calls_in(tree)]
-    return names.union(*(asked_by(it, seen) for it in called if inspect.isfunction(it)))
+    return names.union(*(fields_read_by(it, seen) for it in called if inspect.isfunction(it)))
 
 
-def test_no_invariant_knows_what_is_taken_away_but_what_a_read_answers_and_how_many_masters_a_session_needs() -> None:
+def test_invariants_depend_on_mechanisms_only_for_reads_and_quorum_size() -> None:
     """An ablation changes the nodes' behaviour. An invariant that changed with it would prove nothing."""
-    judged = (
+    predicates = (
         *protocol_model.INVARIANTS,
         *protocol_model.TWO_CLIENTS,
-        *protocol_model.IN_PARTS,
-        *protocol_model.ALONE,
-        *(step.holds for step in (*protocol_model.STEP_INVARIANTS, *protocol_model.STEPS_IN_PARTS)),
+        *protocol_model.NONATOMIC_READS,
+        *protocol_model.SESSION_READS,
+        *(step.holds for step in (*protocol_model.STEP_INVARIANTS, *protocol_model.STEPS_OF_NONATOMIC_READS)),
         *(step.holds for step in protocol_model.STEPS_OF_SOFT_MASTERS),
     )
-    asked = {function.__name__: asked_by(function, set()) & {*INGREDIENTS, *ALTERNATIVES} for function in judged}
+    asked = {
+        function.__name__: fields_read_by(function, set()) & {*MECHANISMS, *ALTERNATIVES} for function in predicates
+    }
     of_a_read = {"read_flushed", "fixed_majority", "sound_votes", "majority_tid", "eligible_votes"}
     assert {name: fields for name, fields in asked.items() if fields} == {
-        "a_hard_read_returns_everything_acknowledged": of_a_read,
-        "what_a_read_returned_is_known": of_a_read,
-        "two_views_that_may_both_write_share_a_master": {"fixed_majority"},
-        "a_session_that_may_write_gives_up_only_if_it_is_refused": {"fixed_majority"},
+        "hard_reads_return_all_acknowledged_writes": of_a_read,
+        "writes_returned_by_a_read_become_known": of_a_read,
+        "writable_sessions_share_a_master": {"fixed_majority"},
+        "writable_sessions_end_only_when_preempted": {"fixed_majority"},
     }
 
 
@@ -398,7 +398,7 @@ def two_sessions_may_write(m: Setup, s: State) -> bool:
 
 
 @pytest.mark.slow
-def test_never_may_two_sessions_write_at_once_and_where_they_may_they_need_not_share_a_master() -> None:
+def test_two_sessions_can_both_write_only_without_fixed_majority() -> None:
     """The protocol is stronger than this invariant, which only matters without the majority rule."""
     bounds = setup(views=(0b011, 0b110), writes=1, elections=1, faults=1, losses=0, rank_tids=False)
     for present, steps in ((bounds, None), (without(bounds, "fixed_majority"), 7)):
@@ -408,7 +408,7 @@ def test_never_may_two_sessions_write_at_once_and_where_they_may_they_need_not_s
         assert (found.reached["two sessions may write"] is None) == (steps is None)
 
 
-def test_where_nothing_but_io_errors_happens_all_that_is_expected_is_reached() -> None:
+def test_io_errors_alone_reach_every_expected_action_and_witness() -> None:
     model = build("protocol", {"losses": 0, "faults": UNLIMITED}, frozenset({"faithful-clients", "steady-nodes"}))
     found = search(model, symmetry=True)
     assert (found.states, found.complete, found.broken, found.stepped) == (535, True, {}, {})

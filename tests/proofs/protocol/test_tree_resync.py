@@ -10,8 +10,8 @@ from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search
 from hammer2_proofs.protocol.models import build
-from hammer2_spec.protocol.tree import INGREDIENTS, Tree, TreeSetup, certified
-from hammer2_spec.protocol.tree_model import WHY
+from hammer2_spec.protocol.tree import MECHANISMS, Tree, TreeSetup, certified
+from hammer2_spec.protocol.tree_model import DESCRIPTIONS
 from hammer2_spec.transition_system import Model
 
 WHOLE = "an unmarked root shows one whole version"
@@ -111,4 +111,4 @@ def test_a_tid_that_went_astray_must_be_taken_back() -> None:
 
 
 def test_every_ingredient_is_explained() -> None:
-    assert set(WHY) == set(INGREDIENTS)
+    assert set(DESCRIPTIONS) == set(MECHANISMS)

@@ -1,0 +1,28 @@
+"""Renamed predicates keep their released names in imports and results, and are displayed by their present names."""
+
+import pytest
+
+from hammer2_spec._released_names import RELEASED_NAMES
+from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
+from hammer2_spec.transition_system import for_display, stable_name
+
+
+@pytest.mark.parametrize(("present", "released"), RELEASED_NAMES.items())
+def test_renamed_predicate_keeps_its_released_name(present: str, released: str) -> None:
+    modules = [it for it in (goals, inductive, invariants, tree, witnesses) if present in vars(it)]
+    assert modules
+    for module in modules:
+        predicate = getattr(module, released)
+        assert predicate.__name__ == present
+        assert stable_name(predicate) == released.replace("_", " ")
+        assert for_display(f"violated: {stable_name(predicate)}.") == f"violated: {present.replace('_', ' ')}."
+
+
+def test_other_predicates_are_named_by_their_function() -> None:
+    assert for_display(stable_name(invariants.the_focus_is_valid)) == "the focus is valid"
+
+
+@pytest.mark.parametrize("name", ["no_such_predicate", "a_tid_has_one_content"])
+def test_module_does_not_resolve_unknown_names_or_those_of_other_modules(name: str) -> None:
+    with pytest.raises(AttributeError, match=name):
+        getattr(goals, name)
