@@ -14,7 +14,7 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, ChainFlag, Error, Modify, PfsType, Resolve
 
 
-class Otherwise:
+class OneFault:
     """A chooser that injects one fault and no other."""
 
     def __init__(self, question: str, answer: str) -> None:
@@ -25,11 +25,11 @@ class Otherwise:
 
 
 class Node:
-    """One node, and a directory on it with two elements, of which a client holds everything."""
+    """One node with a directory of two elements. A client holds references to the directory and the first."""
 
     def __init__(self, question: str = "", answer: str = "", pfs_type: int = PfsType.MASTER) -> None:
         spec = NodeSpec(type=pfs_type, keys=(1, 5), indirect=question == "parent when nothing is found")
-        self.model = Model((spec,), 1, Otherwise(question, answer))
+        self.model = Model((spec,), 1, OneFault(question, answer))
         self.root = self.model.nodes[0].root
         self.element = self.model.nodes[0].elements()[0]
         self.root.refs = self.element.refs = 1
@@ -40,7 +40,7 @@ class Node:
         return chain
 
     def directory(self) -> ClusterItem:
-        """The slot of a parent that is locked."""
+        """Lock the directory, and return a slot that holds it."""
         return ClusterItem(self.lock(self.root))
 
     def lookup(self, item: ClusterItem, beg: int, end: int) -> tuple[Chain | None, int]:
@@ -50,13 +50,13 @@ class Node:
         return at_once(self.model.create(item, made, self.model.pfs, 9, 0, BrefType.INODE, INODE_BYTES, 0))
 
     def delete(self) -> ClusterItem:
-        """Delete the element; the slot of its parent."""
+        """Delete the element, and return its parent's slot."""
         item = self.directory()
         at_once(self.model.delete(item.chain, self.lock(self.element), 0))
         return item
 
     def read(self) -> tuple[Iocb, list[Iocb]]:
-        """Ask for a device buffer; who was called back by now."""
+        """Request a device buffer, and return the iocb and the callbacks made so far."""
         called: list[Iocb] = []
         iocb = Iocb(called.append, Cluster(0), self.lock(self.element, Resolve.NEVER), None)
         self.model.io_getblk(iocb)
@@ -64,7 +64,7 @@ class Node:
 
 
 def state(chain: Chain) -> tuple[int, bool, bool]:
-    """Its error, whether its data is there, and whether it is MODIFIED."""
+    """Return a chain's error, whether its data is loaded, and whether it is MODIFIED."""
     return chain.error, chain.data is not None, bool(chain.flags & ChainFlag.MODIFIED)
 
 
@@ -80,7 +80,7 @@ def a_wrong_check_code_comes_with_the_data_and_stays(node: Node) -> bool:
     return all(state(node.lock(node.root)) == (Error.CHECK, True, False) for _ in range(2))
 
 
-def it_stands_below_a_new_block(node: Node) -> bool:
+def it_is_below_a_new_block(node: Node) -> bool:
     return is_new_block(node, node.lock(node.element).parent)
 
 
@@ -119,7 +119,7 @@ def the_slot_goes_down_to_a_block(node: Node) -> bool:
     return found is None and is_new_block(node, item.chain)
 
 
-def what_is_created_stands_below_a_new_block_that_the_slot_holds(node: Node) -> bool:
+def created_chain_is_below_a_new_block(node: Node) -> bool:
     item, made = node.directory(), ClusterItem()
     done = node.create(item, made) == 0
     return done and is_new_block(node, item.chain) and deref(made.chain).parent is item.chain and not node.root.locks
@@ -130,7 +130,7 @@ def an_error_leaves_both_slots_as_they_were(node: Node) -> bool:
     return node.create(item, made) != 0 and item.chain is node.root and made.chain is None
 
 
-def what_is_renamed_stands_below_a_new_block_that_the_slot_holds(node: Node) -> bool:
+def renamed_chain_is_below_a_new_block(node: Node) -> bool:
     item = node.delete()
     at_once(node.model.rename(item, node.element, None, 0))
     return is_new_block(node, item.chain) and node.element.parent is item.chain
@@ -191,10 +191,10 @@ def the_error_comes_later(node: Node) -> bool:
     return not early and called == [iocb] and iocb.error == Error.IO and iocb.dio is None
 
 
-MEANS: dict[tuple[str, str], Callable[[Node], bool]] = {
+EFFECTS: dict[tuple[str, str], Callable[[Node], bool]] = {
     ("load", "read error"): a_read_error_leaves_no_data,
     ("load", "wrong check code"): a_wrong_check_code_comes_with_the_data_and_stays,
-    ("wait for a lock", "moved below a new indirect block"): it_stands_below_a_new_block,
+    ("wait for a lock", "moved below a new indirect block"): it_is_below_a_new_block,
     ("wait for a lock", "modified"): others_have_written_and_its_tid_is_the_same,
     ("wait for a lock", "deleted"): it_is_detached,
     ("wait for a lock", "moved to another directory"): it_is_in_another_directory,
@@ -202,9 +202,9 @@ MEANS: dict[tuple[str, str], Callable[[Node], bool]] = {
     ("key_next when found", "start of the next entry"): the_next_key_is_that_of_the_next_entry,
     ("key_next when nothing is found", "behind the range"): the_next_key_is_behind_the_range,
     ("parent when nothing is found", "a block below"): the_slot_goes_down_to_a_block,
-    ("create", "done below a new indirect block"): what_is_created_stands_below_a_new_block_that_the_slot_holds,
+    ("create", "done below a new indirect block"): created_chain_is_below_a_new_block,
     ("create", "no space"): an_error_leaves_both_slots_as_they_were,
-    ("rename", "done below a new indirect block"): what_is_renamed_stands_below_a_new_block_that_the_slot_holds,
+    ("rename", "done below a new indirect block"): renamed_chain_is_below_a_new_block,
     ("rename", "not done"): it_stays_detached,
     ("delete", "not done"): it_stays_attached,
     ("delete", "write error on the parent"): the_parent_has_the_error,
@@ -219,16 +219,16 @@ MEANS: dict[tuple[str, str], Callable[[Node], bool]] = {
 """The effect of each fault."""
 
 
-@pytest.mark.parametrize("bad", MEANS, ids=": ".join)
-def test_a_bad_answer_is_as_bad_as_the_contract_permits(bad: tuple[str, str]) -> None:
-    node, on_a_good_day = Node(*bad), Node(*bad)
-    on_a_good_day.model.chooser = Otherwise("", "")
-    assert MEANS[bad](node)
-    assert not MEANS[bad](on_a_good_day)
+@pytest.mark.parametrize("bad", EFFECTS, ids=": ".join)
+def test_each_fault_has_its_worst_permitted_effect(bad: tuple[str, str]) -> None:
+    node, fault_free = Node(*bad), Node(*bad)
+    fault_free.model.chooser = OneFault("", "")
+    assert EFFECTS[bad](node)
+    assert not EFFECTS[bad](fault_free)
 
 
-def test_every_bad_answer_is_described() -> None:
-    assert [*MEANS] == [(question, answer) for question, answers in QUESTIONS.items() for answer in answers[1:]]
+def test_every_fault_has_a_checked_effect() -> None:
+    assert [*EFFECTS] == [(question, answer) for question, answers in QUESTIONS.items() for answer in answers[1:]]
 
 
 def modify(node: Node, chain: Chain) -> None:
@@ -254,11 +254,11 @@ def shared_and_exclusively(node: Node) -> None:
         node.lock(node.element, Resolve.ALWAYS | how)
 
 
-def what_overlaps(node: Node) -> None:
+def create_overlapping(node: Node) -> None:
     at_once(node.model.create(node.directory(), ClusterItem(), None, 0, 2, BrefType.INODE, INODE_BYTES, 0))
 
 
-def what_is_attached(node: Node) -> None:
+def rename_attached(node: Node) -> None:
     at_once(node.model.rename(node.directory(), node.lock(node.element), None, 0))
 
 
@@ -267,12 +267,12 @@ def under_no_parent(node: Node) -> None:
     at_once(node.model.rename(ClusterItem(), node.element, None, 0))
 
 
-def what_was_never_written(node: Node) -> None:
+def read_unwritten(node: Node) -> None:
     node.element.flags |= ChainFlag.INITIAL
     node.read()
 
 
-BREAKS: dict[str, Callable[[Node], object]] = {
+VIOLATIONS: dict[str, Callable[[Node], object]] = {
     "a freed chain is never touched": lambda node: node.model.ref(node.model.nodes[0].elements()[1]),
     "a chain is used only while it is referenced": lambda node: node.model.drop(node.model.nodes[0].elements()[1]),
     "only what is locked is unlocked": lambda node: node.model.unlock(node.element),
@@ -287,8 +287,8 @@ BREAKS: dict[str, Callable[[Node], object]] = {
         lambda _: modify(slave := Node(pfs_type=PfsType.SLAVE), slave.lock(slave.element))
     ),
     "a lookup needs the parent's data": without_data,
-    "elements never overlap": what_overlaps,
-    "a chain is attached only when it is detached": what_is_attached,
+    "elements never overlap": create_overlapping,
+    "a chain is attached only when it is detached": rename_attached,
     "an element is put only under a parent that is there": under_no_parent,
     "an element is deleted only under a parent that is there": (
         lambda node: at_once(node.model.delete(None, node.lock(node.element), 0))
@@ -299,15 +299,15 @@ BREAKS: dict[str, Callable[[Node], object]] = {
     "a chain is resized under its own parent": (
         lambda node: at_once(node.model.resize(None, node.element, node.lock(node.element), 10, 0))
     ),
-    "what was never written is not read": what_was_never_written,
+    "what was never written is not read": read_unwritten,
 }
-"""A call against each rule."""
+"""A call that violates each rule."""
 
 
-@pytest.mark.parametrize("rule", BREAKS)
-def test_a_call_that_the_contract_does_not_allow_is_a_misuse(rule: str) -> None:
+@pytest.mark.parametrize("rule", VIOLATIONS)
+def test_call_that_the_contract_does_not_allow_is_a_misuse(rule: str) -> None:
     with pytest.raises(Misuse, match=rule):
-        BREAKS[rule](Node())
+        VIOLATIONS[rule](Node())
 
 
 def test_every_rule_is_broken_by_a_call() -> None:
@@ -319,4 +319,4 @@ def test_every_rule_is_broken_by_a_call() -> None:
         for arg in call.args
         if isinstance(arg, ast.Constant)
     }
-    assert rules == {*BREAKS}
+    assert rules == {*VIOLATIONS}

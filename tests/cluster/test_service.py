@@ -31,7 +31,7 @@ from hammer2_cluster.store.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_kit import Ids, flush_half_way, reopen, tree_of
-from tests.support.stress import HostileDay, nothing, read_all
+from tests.support.stress import StressTest, nothing, read_all
 
 NIGHTLY = settings.get_current_profile_name() == "nightly"
 GRACE = 20
@@ -46,7 +46,7 @@ def new_devices(masters: int = 3, slaves: int = 0) -> list[Device]:
 
 @contextmanager
 def serving(devices: list[Device], grace: int = GRACE, **faults: Fault) -> Iterator[Service]:
-    """faults: for nodes n0, n1, ..."""
+    """Run a service on these devices. The keywords n0, n1, ... inject a fault into that node."""
     struck = [[faults[f"n{n}"]] if f"n{n}" in faults else [] for n in range(len(devices))]
     service = Service(devices, clients=2, grace=grace, faults=struck)
     yield service
@@ -68,14 +68,14 @@ def get(service: Service, name: bytes, c: int = 0) -> bytes:
 @pytest.mark.slow
 @pytest.mark.claims("C02", "C05", "C07", "C85", "C97")
 @pytest.mark.timeout(1200)
-def test_a_hostile_day_ends_with_equal_nodes_and_everything_acknowledged(tmp_path: Path, run_seed: str) -> None:
-    day = HostileDay(tmp_path, 600 if NIGHTLY else 30, int(run_seed))
-    day.run()
-    assert day.done["written"] > day.seconds
-    assert {"Preempt", "SyncFinish", "WriteFail", "Reconnect"} <= {*day.service.control.taken}
+def test_stress_run_ends_with_equal_nodes_and_all_acknowledged_writes(tmp_path: Path, run_seed: str) -> None:
+    stress = StressTest(tmp_path, 600 if NIGHTLY else 30, int(run_seed))
+    stress.run()
+    assert stress.done["written"] > stress.seconds
+    assert {"Preempt", "SyncFinish", "WriteFail", "Reconnect"} <= {*stress.service.control.taken}
 
 
-def test_what_one_client_has_written_another_one_reads() -> None:
+def test_client_reads_the_writes_of_another_client() -> None:
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
         assert get(service, b"c", 1) == BIG
@@ -85,7 +85,7 @@ def test_what_one_client_has_written_another_one_reads() -> None:
 
 
 @pytest.mark.claims("C31", "C32")
-def test_a_client_goes_on_reading_through_one_node_when_the_quorum_is_lost() -> None:
+def test_client_goes_on_reading_through_one_node_when_the_quorum_is_lost() -> None:
     with serving(new_devices(3, 1)) as service:
         put(service, b"c", BIG)
         assert service.wait_for_nodes(20) == []
@@ -103,7 +103,7 @@ def test_a_client_goes_on_reading_through_one_node_when_the_quorum_is_lost() -> 
 
 
 @pytest.mark.claims("C90", "C92")
-def test_a_slave_is_written_by_resynchronization_alone() -> None:
+def test_slave_is_written_only_by_resync() -> None:
     with serving(new_devices(3, 1)) as service:
         put(service, b"c", BIG)
         put(service, b"d", BIG)
@@ -116,7 +116,7 @@ def test_a_slave_is_written_by_resynchronization_alone() -> None:
 
 @pytest.mark.claims("C02", "C90", "C93")
 @pytest.mark.parametrize(("kind", "why"), [(Kind.HANG, "does not answer"), (Kind.READ_ERROR, "cannot be read")])
-def test_a_node_that_cannot_be_opened_takes_no_part_and_comes_back_by_itself_when_it_can(kind: Kind, why: str) -> None:
+def test_node_that_cannot_be_opened_is_excluded_and_rejoins_later(kind: Kind, why: str) -> None:
     with serving(new_devices(), n1=Fault(kind)) as service:
         assert why in service.trouble[1]
         put(service, b"c", BIG)
@@ -132,7 +132,7 @@ def test_a_node_that_cannot_be_opened_takes_no_part_and_comes_back_by_itself_whe
     assert len({tree_of(volume) for volume in volumes if volume is not None}) == 1
 
 
-def test_a_flush_that_one_node_has_confirmed_is_done_on_all_when_a_service_begins() -> None:
+def test_flush_confirmed_by_one_node_is_completed_on_all_at_startup() -> None:
     devices = new_devices()
     store = Store.open(devices, Ids())
     filesystem = store.mount()
@@ -147,7 +147,7 @@ def test_a_flush_that_one_node_has_confirmed_is_done_on_all_when_a_service_begin
 
 
 @pytest.mark.claims("C90", "C97")
-def test_what_only_a_node_has_that_could_not_be_opened_at_first_is_not_forgotten() -> None:
+def test_write_held_only_by_a_late_mounted_node_is_not_lost() -> None:
     devices = new_devices()
     store = Store.open([devices[0], devices[1], None], Ids())
     filesystem = store.mount()
@@ -164,11 +164,11 @@ def test_what_only_a_node_has_that_could_not_be_opened_at_first_is_not_forgotten
             time.sleep(0.01)
         service.failures.disconnected(0)
         put(service, b"d", BIG)
-        assert get(service, b"c") == BIG, "node 2 alone has never heard of it"
+        assert get(service, b"c") == BIG, "node 2 never had this file"
 
 
 @pytest.mark.claims("C02", "C06", "C85")
-def test_a_node_that_hangs_in_the_middle_of_a_write_costs_only_itself() -> None:
+def test_node_that_hangs_during_a_write_affects_only_itself() -> None:
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
         device = service.devices[2]
@@ -177,12 +177,12 @@ def test_a_node_that_hangs_in_the_middle_of_a_write_costs_only_itself() -> None:
         put(service, b"d", BIG)
         put(service, b"e", BIG)
         assert service.failures.causes.get(2, Cause.STALL) is Cause.STALL
-        assert service.wait_for_nodes(20) == [], "the call that hung is forgotten with the memory of the node"
+        assert service.wait_for_nodes(20) == [], "the remount discards the hung call"
         assert get(service, b"e") == BIG
 
 
 @pytest.mark.claims("C82", "C93")
-def test_a_full_node_waits_for_space_and_is_brought_into_sync_when_there_is_some() -> None:
+def test_full_node_waits_for_space_and_is_brought_into_sync_when_there_is_some() -> None:
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
         device = service.devices[2]
@@ -202,7 +202,7 @@ def test_a_full_node_waits_for_space_and_is_brought_into_sync_when_there_is_some
 
 
 @pytest.mark.claims("C90")
-def test_a_node_that_was_evicted_is_tried_again_though_nobody_does_anything() -> None:
+def test_evicted_node_is_retried_while_the_service_is_idle() -> None:
     service = Service(new_devices(), grace=GRACE)
     put(service, b"c", BIG)
     device = service.devices[1]
@@ -219,7 +219,7 @@ def test_a_node_that_was_evicted_is_tried_again_though_nobody_does_anything() ->
     service.close()
 
 
-def test_a_single_node_that_failed_once_is_in_sync_when_it_is_written_again() -> None:
+def test_single_node_that_failed_once_is_in_sync_when_it_is_written_again() -> None:
     with serving(new_devices(1)) as service:
         put(service, b"c", BIG)
         device = service.devices[0]
@@ -232,7 +232,7 @@ def test_a_single_node_that_failed_once_is_in_sync_when_it_is_written_again() ->
         assert service.wait_for_nodes(20) == []
 
 
-def test_what_a_session_has_found_in_sync_is_read_as_of_one_node_though_nobody_has_written() -> None:
+def test_as_of_read_works_before_the_first_write_of_a_service() -> None:
     devices = new_devices()
     with serving(devices) as service:
         put(service, b"c", BIG)
@@ -240,7 +240,7 @@ def test_what_a_session_has_found_in_sync_is_read_as_of_one_node_though_nobody_h
         assert service.run(0, lambda: read_all(view, b"c")) == BIG
 
 
-def test_a_node_that_hangs_while_another_one_is_away_keeps_nobody_waiting_for_ever() -> None:
+def test_hung_node_and_disconnected_node_do_not_block_a_client_forever() -> None:
     service = Service(new_devices(), grace=GRACE)
     put(service, b"c", BIG)
     assert service.wait_for_nodes(20) == []
@@ -258,7 +258,7 @@ def test_a_node_that_hangs_while_another_one_is_away_keeps_nobody_waiting_for_ev
 
 
 @pytest.mark.slow
-def test_a_large_flush_takes_its_time_and_costs_nobody_anything() -> None:
+def test_slow_large_flush_evicts_no_node() -> None:
     devices: list[Device] = [MemoryDevice(1 << 24) for _ in range(3)]
     Store.make(devices, [PfsType.MASTER] * 3, Ids())
     service = Service(devices, grace=GRACE)
@@ -282,7 +282,7 @@ def test_nodes_that_are_in_sync_have_the_last_version_on_their_media() -> None:
     assert len({at_once(generations(device)).newest.mirror_tid for device in devices}) == 1
 
 
-def test_a_medium_that_nobody_has_made_for_the_store_does_not_vote_and_is_not_filled() -> None:
+def test_unformatted_medium_does_not_vote_and_is_not_filled() -> None:
     """A replacement has to be requested with `store replace`."""
     devices = new_devices()
     blank = devices[1] = MemoryDevice(1 << 21)
@@ -301,7 +301,7 @@ def test_a_medium_that_nobody_has_made_for_the_store_does_not_vote_and_is_not_fi
 
 
 @pytest.mark.claims("C05", "C33")
-def test_without_a_quorum_a_client_fails_or_waits_as_it_has_chosen() -> None:
+def test_client_fails_without_a_quorum_and_resumes_with_one() -> None:
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
         for n in (0, 1):
@@ -315,7 +315,7 @@ def test_without_a_quorum_a_client_fails_or_waits_as_it_has_chosen() -> None:
         assert get(service, b"c", 1) == BIG
 
 
-def test_actions_that_threads_take_at_the_same_time_are_all_taken(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrent_control_actions_are_not_lost(monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
         assert service.wait_for_nodes(20) == []
@@ -338,13 +338,13 @@ def test_actions_that_threads_take_at_the_same_time_are_all_taken(monkeypatch: p
         assert service.control.state.clients[0].phase is Phase.IDLE
 
 
-def test_a_store_without_any_node_that_can_be_opened_is_refused() -> None:
+def test_store_without_any_node_that_can_be_opened_is_refused() -> None:
     with pytest.raises(UnavailableError, match="all nodes: not there"):
         Service([None, None], grace=GRACE)
 
 
 @pytest.mark.claims("C05")
-def test_who_was_idle_while_nodes_came_and_went_writes_at_once() -> None:
+def test_idle_client_can_write_after_nodes_reconnect() -> None:
     with serving(new_devices()) as service:
         for c in (0, 1):
             put(service, b"c", BIG, c)
@@ -359,7 +359,7 @@ def test_who_was_idle_while_nodes_came_and_went_writes_at_once() -> None:
 
 @pytest.mark.slow
 @pytest.mark.claims("C05", "C85")
-def test_clients_that_write_all_the_time_take_turns_and_none_of_them_fails() -> None:
+def test_continuous_writers_take_turns_without_failing() -> None:
     with serving(new_devices()) as service:
         written, is_over = [0, 0, 0, 0], threading.Event()
 
@@ -377,10 +377,10 @@ def test_clients_that_write_all_the_time_take_turns_and_none_of_them_fails() -> 
             thread.join(20)
         assert min(written) > 0
         for n, count in enumerate(written):
-            assert get(service, b"%d" % n) == b"%d" % (count - 1), "nobody has ended before"
+            assert get(service, b"%d" % n) == b"%d" % (count - 1), "no writer ended early"
 
 
-def test_a_node_that_takes_too_long_with_the_last_step_of_the_opening_takes_no_part_until_it_is_remounted(
+def test_node_that_times_out_at_the_end_of_its_mount_is_excluded(
     monkeypatch,
 ) -> None:
     monkeypatch.setattr("hammer2_cluster.device.queued.CACHE_BYTES", 0)  # so that every read can be slow
@@ -390,12 +390,12 @@ def test_a_node_that_takes_too_long_with_the_last_step_of_the_opening_takes_no_p
         reads = device_of(service, 2).count.reads
     with serving(devices, n2=Fault(Kind.SLOW, ticks=2 * GRACE, after=reads - 1)) as service:
         assert service.trouble[2] == "does not answer"
-        assert service.clients[0].root.array[2].chain is None, "or it would be written through two memories"
+        assert service.clients[0].root.array[2].chain is None, "otherwise it would be mounted twice"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_there", [True, False])
-def test_what_nodes_have_promised_stays_promised_in_the_next_service(is_there: bool) -> None:
+def test_promises_persist_across_services(is_there: bool) -> None:
     devices = new_devices()
     at_once(write_promise(devices[1], 7))
     with serving(devices, n1=Fault(Kind.READ_ERROR, times=0 if is_there else FOR_EVER)) as service:
@@ -403,21 +403,21 @@ def test_what_nodes_have_promised_stays_promised_in_the_next_service(is_there: b
             device_of(service, 1).faults.clear()
             service.failures.returned(1)
         behind = [1]
-        while behind:  # the next session is promised more than this node has promised
+        while behind:  # retry until a session's epoch exceeds this node's promise
             put(service, b"c", BIG)
             behind = service.wait_for_nodes(1)
         state, epochs, _ = service.control.now
         assert epochs[state.clients[0].epoch] > 7
 
 
-def test_a_node_that_fails_a_client_in_the_middle_of_a_write_has_not_done_all_of_it() -> None:
+def test_chain_failure_spoils_only_that_clients_digest() -> None:
     with serving(new_devices()) as service:
         journals = [cast("Journal", client.on.chains) for client in service.clients]
         service.failures.chain_failed(0, service.failures.root(1))
         assert [journal.digest(1) for journal in journals] == [SPOILED, NOTHING]
 
 
-def test_who_listens_to_a_listing_or_a_file_only_for_a_while_leaves_no_locks_behind() -> None:
+def test_abandoned_listing_or_read_leaves_no_locks() -> None:
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
         put(service, b"d", BIG)
@@ -434,7 +434,7 @@ def test_who_listens_to_a_listing_or_a_file_only_for_a_while_leaves_no_locks_beh
         assert not service.failures.causes
 
 
-def test_a_snapshot_is_a_write_of_the_service() -> None:
+def test_snapshot_is_a_write_of_the_service() -> None:
     with serving(devices := new_devices()) as service:
         files = service.clients[0].filesystem
         for label in (b"kept", b"deleted"):
@@ -446,7 +446,7 @@ def test_a_snapshot_is_a_write_of_the_service() -> None:
     assert reopen(devices).snapshots() == [b"kept"]
 
 
-def test_a_read_that_outlasts_its_timeout_does_not_blame_the_quorum() -> None:
+def test_read_that_outlasts_its_timeout_does_not_blame_the_quorum() -> None:
     with serving(new_devices()) as service:
 
         async def list_for_ever():
@@ -458,7 +458,7 @@ def test_a_read_that_outlasts_its_timeout_does_not_blame_the_quorum() -> None:
             service.read(0, list_for_ever, Patience(again=False, ticks=5))
 
 
-def test_a_service_that_is_closed_writes_nothing_more() -> None:
+def test_service_that_is_closed_writes_nothing_more() -> None:
     devices = new_devices()
     with serving(devices) as service:
         put(service, b"c", BIG)
@@ -468,7 +468,7 @@ def test_a_service_that_is_closed_writes_nothing_more() -> None:
 
 
 @pytest.mark.slow
-def test_a_pass_that_is_evicted_while_its_source_begins_it_pins_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pass_that_times_out_while_starting_pins_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(new_devices(), grace=5) as service:
         put(service, b"c", BIG)
         assert service.wait_for_nodes(20) == []
@@ -489,7 +489,7 @@ def test_a_pass_that_is_evicted_while_its_source_begins_it_pins_nothing(monkeypa
         assert not any(volume.pins for volume in service.chains.volumes if volume is not None)
 
 
-def test_a_node_that_fails_to_make_room_lets_the_next_one_have_its_turn(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_reclaim_lets_the_next_node_proceed(monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
         assert service.wait_for_nodes(20) == []
@@ -497,7 +497,7 @@ def test_a_node_that_fails_to_make_room_lets_the_next_one_have_its_turn(monkeypa
 
         async def snapshots_on(*_: object) -> list[Root]:
             if pause := next(moments, 0):
-                time.sleep(pause)  # noqa: ASYNC251 - a node's thread is at it, and the other one comes to wait meanwhile
+                time.sleep(pause)  # noqa: ASYNC251 - blocks this node's thread while the other one starts to wait
                 raise UnavailableError("its super-root cannot be read")
             return []
 
@@ -507,7 +507,7 @@ def test_a_node_that_fails_to_make_room_lets_the_next_one_have_its_turn(monkeypa
         async def make_room(resync: Resync) -> None:
             for _ in range(2):  # as the synchronization thread does
                 with suppress(UnavailableError):
-                    await resync._make_room()  # noqa: SLF001 - only a full node comes to it
+                    await resync._make_room()  # noqa: SLF001 - otherwise only a full node reaches it
             ended.append(resync.target)
 
         threads = []
@@ -522,7 +522,7 @@ def test_a_node_that_fails_to_make_room_lets_the_next_one_have_its_turn(monkeypa
         assert sorted(ended) == [1, 2]
 
 
-def test_when_a_service_is_closed_nobody_waits_any_more() -> None:
+def test_closing_a_service_cancels_waiters_and_ends_its_threads() -> None:
     before = threading.active_count()
     with serving(new_devices()) as service:
         put(service, b"c", BIG)
@@ -547,7 +547,7 @@ def test_when_a_service_is_closed_nobody_waits_any_more() -> None:
         time.sleep(0.01)
 
 
-def test_a_negative_size_is_refused_and_the_file_stays() -> None:
+def test_negative_size_is_refused_and_the_file_is_unchanged() -> None:
     with serving(new_devices(), grace=200) as service:
         put(service, b"a", b"old")
         with pytest.raises(ValueError, match="0 bytes or more, not -1"):

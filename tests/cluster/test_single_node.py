@@ -12,7 +12,7 @@ from tests.support.store_kit import content_of, put
 
 
 @pytest.mark.claims("C08")
-def test_a_single_node_needs_no_task_and_no_queue(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_single_node_needs_no_task_and_no_queue(monkeypatch: pytest.MonkeyPatch) -> None:
     def never(*_args: object, **_more: object) -> None:
         raise AssertionError("a task or a queue")
 

@@ -21,7 +21,7 @@ LOCKED, INODE, ACCESS = ClusterFlag.LOCKED, ClusterFlag.INODE, ClusterFlag.RDHAR
 NO_DATA, UNMODIFIED, UNLOCKED, SHARED = {"data": None}, {"flags": 0}, {"locks": 0}, {"refs": 2}
 
 State = Mapping[str, Any]
-PLANTS: dict[str, tuple[State, State]] = {
+VIOLATIONS: dict[str, tuple[State, State]] = {
     # Overrides for a locked cluster of two chains with one reference, before and after the violation.
     "is_locked": ({"focus": None}, {"focus": None, "flags": ACCESS}),
     "is_not_locked": (
@@ -74,23 +74,23 @@ def broken(state: State) -> set[str]:
     return {name for name, rule in RULES.items() if not rule(a_cluster(state))}
 
 
-def test_there_is_something_that_breaks_each_rule() -> None:
-    assert PLANTS.keys() == RULES.keys()
+def test_every_rule_has_a_violating_example() -> None:
+    assert VIOLATIONS.keys() == RULES.keys()
 
 
-@pytest.mark.parametrize("rule", PLANTS)
+@pytest.mark.parametrize("rule", VIOLATIONS)
 def test_one_change_breaks_a_rule_and_no_other(rule: str) -> None:
-    before, after = PLANTS[rule]
+    before, after = VIOLATIONS[rule]
     assert broken(after) - broken(before) == {rule}
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_every_rule_is_asked_by_a_contract_or_by_the_judge(rule: str) -> None:
+def test_every_rule_is_used_by_a_contract_or_the_checker(rule: str) -> None:
     asking = [*(ROOT / "impl/hammer2_cluster").rglob("*.py"), *(ROOT / "proofs/hammer2_proofs/operations").glob("*.py")]
     assert any(re.search(rf"\brules\.{rule}\b", path.read_text()) for path in asking)
 
 
-def test_a_member_that_owes_an_answer_counts_as_absent() -> None:
+def test_member_with_a_pending_reply_counts_as_absent() -> None:
     cluster = a_cluster({"second": {"bytes": 2048, "locks": 0}})
     cluster.array[1].owes = 1
     assert cluster_rules.members_agree_on_what_they_found(cluster)
@@ -100,7 +100,7 @@ def test_a_member_that_owes_an_answer_counts_as_absent() -> None:
 
 
 @pytest.mark.parametrize("access", [flag for flag in ClusterFlag if flag & CLUSTER_ZFLAGS])
-def test_hard_and_soft_access_are_access_and_being_synchronized_is_not(access: ClusterFlag) -> None:
+def test_only_read_and_write_flags_grant_access(access: ClusterFlag) -> None:
     cluster = a_cluster({"flags": access})
     assert cluster_rules.can_be_read(cluster) == (access in (ClusterFlag.RDHARD, ClusterFlag.RDSOFT))
     assert cluster_rules.can_be_written(cluster) == (access in (ClusterFlag.WRHARD, ClusterFlag.WRSOFT))

@@ -16,7 +16,7 @@ from hammer2_spec.protocol.state import Client, Node, Phase, Soft, State, Sync, 
 from hammer2_spec.protocol.tree import MIXED, Element, Tree
 from hammer2_spec.transition_system import Model
 
-Sentence = Callable[..., bool]
+Predicate = Callable[..., bool]
 Changes = Mapping[int, Mapping[str, Any]]
 
 # ---------------------------------------------------------------- clusters
@@ -56,13 +56,13 @@ def client(c: int, **changes: Any) -> State:  # fields
 REST = cluster()
 COPYING = {"sync": Sync.PASS, "eligible": False}
 DISABLED = {"eligible": False}
-AWAY = {"eligible": False, "connected": False}
+DISCONNECTED = {"eligible": False, "connected": False}
 HAS_A = {"durable_tid": 1, "durable_content": A}
 RECOVERING = {"phase": RECOVER, "prior_tid": 1}
 WRITING = {"phase": WRITE, "tid": 1, "content": A}
 READABLE = cluster({0: {"durable_tid": 1, "durable_content": A | B}, 1: {"durable_tid": 1, "durable_content": A | B}})
 
-STATES: dict[Sentence, list[State]] = {
+STATES: dict[Predicate, list[State]] = {
     invariants.every_intact_majority_has_all_acknowledged_writes: [
         cluster(known=A),
         node(0, durable_tid=1, incomplete=True),
@@ -120,7 +120,7 @@ STATES: dict[Sentence, list[State]] = {
         # A node of the other kind, or an unreachable one, does not compensate.
         cluster({2: {"volatile_content": A}, SLAVE: DISABLED}),
         cluster({0: DISABLED, SLAVE: {"volatile_content": A}}),
-        cluster({0: {"volatile_content": A}, 1: AWAY}),
+        cluster({0: {"volatile_content": A}, 1: DISCONNECTED}),
     ],
     inductive.no_number_is_negative: [
         *(node(0, **{name: -1}) for name in ("promised", "durable_tid", "volatile_tid", "snapshot_tid")),
@@ -204,20 +204,20 @@ STATES: dict[Sentence, list[State]] = {
     ],
     inductive.disconnected_nodes_are_inactive: [
         node(0, connected=False),
-        node(0, **AWAY, sync=Sync.PASS),
+        node(0, **DISCONNECTED, sync=Sync.PASS),
     ],
     inductive.passes_never_copy_an_older_version: [node(0, sync=Sync.PASS), node(0, **COPYING, durable_tid=1)],
 }
 
-STEPS: dict[Sentence, list[tuple[State, State]]] = {
+STEPS: dict[Predicate, list[tuple[State, State]]] = {
     invariants.write_disabled_media_is_unchanged: [
         (node(0, **DISABLED), node(0, **DISABLED, durable_tid=1)),
         (node(0, **DISABLED), node(0, **DISABLED, durable_content=A)),
     ],
     invariants.writable_sessions_end_only_when_preempted: [
         (REST, client(0, phase=Phase.IDLE)),
-        (cluster({0: AWAY}, {0: WRITING}), client(0, phase=Phase.IDLE)),
-        (cluster({0: {**AWAY, "promised": 1}}, {0: WRITING}), client(0, phase=Phase.IDLE)),
+        (cluster({0: DISCONNECTED}, {0: WRITING}), client(0, phase=Phase.IDLE)),
+        (cluster({0: {**DISCONNECTED, "promised": 1}}, {0: WRITING}), client(0, phase=Phase.IDLE)),
     ],
     invariants.required_writes_are_fixed_when_a_read_begins: [
         (cluster(known=A), cluster(known=A, reading=True)),
@@ -241,7 +241,7 @@ STEPS: dict[Sentence, list[tuple[State, State]]] = {
     inductive.durable_tids_never_decrease: [(node(0, durable_tid=1), REST)],
     inductive.promised_epochs_never_decrease: [(node(0, promised=1), REST)],
     inductive.disconnected_nodes_do_not_change: [
-        (node(0, **AWAY), node(0, **{**AWAY, name: value}))
+        (node(0, **DISCONNECTED), node(0, **{**DISCONNECTED, name: value}))
         for name, value in (
             *(("promised", 1), ("durable_tid", 1), ("volatile_tid", 1)),
             *(("eligible", True), ("blank", True)),
@@ -268,7 +268,7 @@ COPIED = {0: HAS, DIRECTORY: HAS, LEAF: {**HAS, **DATA}}
 """A target that has write 1."""
 PASS = target(COPIED, **WRITTEN, syncing=True, snapshot=1, eligible=False)
 
-TREES: dict[Sentence, list[Tree]] = {
+TREES: dict[Predicate, list[Tree]] = {
     tree.an_unmarked_root_has_one_complete_version: [
         target({0: HAS}, **WRITTEN),
         target({0: HAS, LEAF: {"durable_content": MIXED}}, **WRITTEN),
@@ -284,7 +284,7 @@ TREES: dict[Sentence, list[Tree]] = {
         target({**COPIED, LEAF: HAS}, **WRITTEN),
     ],
 }
-STEPS_OF_TREES: dict[Sentence, list[tuple[Tree, Tree]]] = {
+STEPS_OF_TREES: dict[Predicate, list[tuple[Tree, Tree]]] = {
     tree.a_finished_pass_is_durable: [
         (PASS, target({**COPIED, **changed}, **WRITTEN))
         for changed in (
@@ -297,34 +297,34 @@ STEPS_OF_TREES: dict[Sentence, list[tuple[Tree, Tree]]] = {
     ],
 }
 
-# ---------------------------------------------------------------- each by itself
+# ---------------------------------------------------------------- the examples of each invariant
 
 OVER_ALL: Model[Any, Any] = build("calibration", {}, frozenset())
 BEHIND = OVER_ALL.initial[0]._replace(committed=1)
-APART = M._replace(fixed_majority=False)
+NO_FIXED_MAJORITY = M._replace(fixed_majority=False)
 """fixed_majority is disabled, because it prevents two disjoint views from both being writable."""
 SPLIT = cluster({0: {"cut": 0b10}, 1: {"cut": 0b01}, 2: {"cut": 0b01}}, {1: {"phase": READY}})
 
-EXAMPLES: dict[Sentence, list[tuple[Any, ...]]] = {
-    **{judged: [(M, state) for state in states] for judged, states in STATES.items()},
-    **{judged: [(M, *step) for step in steps] for judged, steps in STEPS.items()},
-    **{judged: [(TREE.setup, state) for state in states] for judged, states in TREES.items()},
-    **{judged: [(TREE.setup, *step) for step in steps] for judged, steps in STEPS_OF_TREES.items()},
-    invariants.writable_sessions_share_a_master: [(APART, SPLIT)],
+EXAMPLES: dict[Predicate, list[tuple[Any, ...]]] = {
+    **{predicate: [(M, state) for state in states] for predicate, states in STATES.items()},
+    **{predicate: [(M, *step) for step in steps] for predicate, steps in STEPS.items()},
+    **{predicate: [(TREE.setup, state) for state in states] for predicate, states in TREES.items()},
+    **{predicate: [(TREE.setup, *step) for step in steps] for predicate, steps in STEPS_OF_TREES.items()},
+    invariants.writable_sessions_share_a_master: [(NO_FIXED_MAJORITY, SPLIT)],
     calibration.a_quorum_of_an_unlocked_cluster_has_what_is_committed: [(OVER_ALL.setup, BEHIND)],
 }
-NOT_YET: dict[Sentence, list[tuple[Any, Any]]] = {
+NOT_YET: dict[Predicate, list[tuple[Any, Any]]] = {
     goals.all_nodes_are_synchronized: [
         (M, node(0, durable_tid=1)),
         (M, node(SLAVE, **DISABLED)),
         (M._replace(endless=True), node(0, volatile_tid=1)),
         (M._replace(endless=True), node(0, **DISABLED)),
-        (M._replace(endless=True), node(SLAVE, **AWAY)),
+        (M._replace(endless=True), node(SLAVE, **DISCONNECTED)),
     ],
     goals.all_connected_nodes_are_synchronized: [
         (M, node(0, durable_tid=1)),
         (M, node(0, **DISABLED)),
-        (M, cluster({0: DISABLED, 2: AWAY})),
+        (M, cluster({0: DISABLED, 2: DISCONNECTED})),
         (M, client(0, phase=WRITE)),
     ],
     goals.no_write_is_pending: [(M, client(0, **WRITING))],
@@ -337,7 +337,7 @@ NOT_YET: dict[Sentence, list[tuple[Any, Any]]] = {
 """For each goal, states that do not meet it."""
 REGAINED = {"phase": READY, "epoch": 1, "tid": ONE}
 STALLED = {0: {"phase": READY, "tid": 1, "content": A}}
-ALMOST: dict[Sentence, list[State]] = {
+ALMOST: dict[Predicate, list[State]] = {
     witnesses.a_new_session_has_a_quorum_after_a_failure: [
         REST,
         cluster({0: {"volatile_tid": ONE}, SLAVE: {"volatile_tid": ONE}}, {0: {**REGAINED, "prior_tid": ONE}}),
@@ -345,7 +345,7 @@ ALMOST: dict[Sentence, list[State]] = {
     witnesses.a_quorum_was_lost_and_regained: [cluster(outage=True), cluster(clients={0: {**REGAINED, "tid": 0}})],
     witnesses.a_reconnected_master_is_ahead_of_all_others: [
         node(0, durable_tid=1),
-        node(0, durable_tid=1, **AWAY),
+        node(0, durable_tid=1, **DISCONNECTED),
         node(SLAVE, durable_tid=1, **DISABLED),
         cluster({0: {"durable_tid": 1, **DISABLED}, 1: {"durable_tid": 1}}),
     ],
@@ -389,7 +389,7 @@ ALMOST: dict[Sentence, list[State]] = {
         cluster({0: {"promised": 1}}, {1: {"phase": ELECT, "epoch": 1}}),
         node(0, promised=2),
     ],
-    failures.no_quorum_is_connected: [node(0, **AWAY), cluster({0: AWAY, SLAVE: AWAY})],
+    failures.no_quorum_is_connected: [node(0, **DISCONNECTED), cluster({0: DISCONNECTED, SLAVE: DISCONNECTED})],
 }
 """For each witness, states that lack one of its conditions."""
 
@@ -399,7 +399,7 @@ def models() -> Iterator[Model[Any, Any]]:
         yield build(run.model, run.bounds, run.switches)
 
 
-def every_sentence() -> set[Sentence]:
+def all_invariants() -> set[Predicate]:
     """Return all explored and proved invariants."""
     steps = (
         *model.STEP_INVARIANTS,
@@ -407,39 +407,39 @@ def every_sentence() -> set[Sentence]:
         *model.STEPS_OF_SOFT_MASTERS,
         *model.STRENGTHENING_STEPS,
     )
-    found: set[Sentence] = {*model.INVARIANTS, *model.TWO_CLIENTS, *model.NONATOMIC_READS, *model.SESSION_READS}
+    found: set[Predicate] = {*model.INVARIANTS, *model.TWO_CLIENTS, *model.NONATOMIC_READS, *model.SESSION_READS}
     found |= {*inductive.INDUCTIVE, *inductive.CONSEQUENCES, *(step.holds for step in steps)}
     for one in models():
         found |= {*one.invariants, *(step.holds for step in one.step_invariants)}
     return found
 
 
-def test_every_invariant_has_an_example_that_breaks_it() -> None:
-    assert {judged.__name__ for judged in every_sentence()} == {judged.__name__ for judged in EXAMPLES}
-    assert {*EXAMPLES} == every_sentence()
+def test_every_invariant_has_a_violating_example() -> None:
+    assert {predicate.__name__ for predicate in all_invariants()} == {predicate.__name__ for predicate in EXAMPLES}
+    assert {*EXAMPLES} == all_invariants()
     assert all(EXAMPLES.values())
 
 
-@pytest.mark.parametrize("judged", EXAMPLES, ids=lambda judged: judged.__name__)
-def test_it_breaks_it(judged: Sentence) -> None:
-    assert [example for example in EXAMPLES[judged] if judged(*example)] == []
+@pytest.mark.parametrize("predicate", EXAMPLES, ids=lambda predicate: predicate.__name__)
+def test_examples_violate_their_invariant(predicate: Predicate) -> None:
+    assert [example for example in EXAMPLES[predicate] if predicate(*example)] == []
 
 
-def test_at_rest_everything_holds() -> None:
-    for judged in STATES:
-        assert judged(M, REST), judged.__name__
-    for judged in STEPS.keys() - {invariants.writes_returned_by_a_read_become_known}:
-        assert judged(M, REST, REST), judged.__name__
+def test_all_invariants_hold_in_an_idle_cluster() -> None:
+    for predicate in STATES:
+        assert predicate(M, REST), predicate.__name__
+    for predicate in STEPS.keys() - {invariants.writes_returned_by_a_read_become_known}:
+        assert predicate(M, REST, REST), predicate.__name__
     assert invariants.writes_returned_by_a_read_become_known(M, READABLE, READABLE._replace(known=A | B))
-    for judged in TREES:
-        assert judged(TREE.setup, target()), judged.__name__
-        assert judged(TREE.setup, target(COPIED, **WRITTEN)), judged.__name__
+    for predicate in TREES:
+        assert predicate(TREE.setup, target()), predicate.__name__
+        assert predicate(TREE.setup, target(COPIED, **WRITTEN)), predicate.__name__
     assert tree.a_finished_pass_is_durable(TREE.setup, PASS, target(COPIED, **WRITTEN))
     for one in models():
-        assert all(judged(one.setup, state) for judged in one.invariants for state in one.initial), one.name
+        assert all(predicate(one.setup, state) for predicate in one.invariants for state in one.initial), one.name
 
 
-def test_every_goal_can_be_missed_and_what_must_be_reached_is_not_there_at_first() -> None:
+def test_goals_can_be_missed_and_witnesses_are_false_initially() -> None:
     assert {*NOT_YET} == {one.goal for one in models() if one.goal}
     for goal, states in NOT_YET.items():
         assert [it for it in states if goal(*it)] == [], goal.__name__
@@ -448,7 +448,7 @@ def test_every_goal_can_be_missed_and_what_must_be_reached_is_not_there_at_first
             assert not any(witness(one.setup, state) for state in one.initial), witness.__name__
 
 
-def test_what_must_be_reached_is_not_there_where_one_thing_is_lacking() -> None:
+def test_witness_is_false_if_one_condition_is_missing() -> None:
     assert {*ALMOST} == {witness for one in models() if one.name == "protocol" for witness in one.witnesses}
     for witness, states in ALMOST.items():
         assert [state for state in states if witness(M, state)] == [], witness.__name__

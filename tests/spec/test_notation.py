@@ -22,13 +22,13 @@ from hammer2_spec.vocabulary import PfsType
         ("-", ABSENT),
     ],
 )
-def test_a_slot_is_read(word: str, slot: Slot) -> None:
+def test_slot_is_parsed(word: str, slot: Slot) -> None:
     assert parse_slot(word) == (slot, False)
     assert parse_slot(f"*{word}") == (slot, True)
 
 
 @pytest.mark.parametrize(
-    ("word", "said"),
+    ("word", "message"),
     [
         ("", "slot is '', expected TYPE:TID"),
         ("master", "slot is 'master', expected TYPE:TID or TYPE:TID/ERROR like master:6"),
@@ -42,14 +42,14 @@ def test_a_slot_is_read(word: str, slot: Slot) -> None:
         ("\u0663:1", "type is"),
     ],
 )
-def test_what_is_no_slot_is_refused_with_field_and_word(word: str, said: str) -> None:
+def test_invalid_slot_error_names_the_field_and_word(word: str, message: str) -> None:
     with pytest.raises(ValueError, match=r".") as refused:
         parse_slot(word)
-    assert said in str(refused.value)
+    assert message in str(refused.value)
 
 
 @given(configurations())
-def test_what_is_written_is_read_back(configuration: Configuration) -> None:
+def test_configuration_round_trips_through_arguments(configuration: Configuration) -> None:
     words = arguments(configuration)
     flags = int(words[words.index("--flags") + 1], 16)
     prior = "foreign" if "--prior" in words else None
@@ -64,12 +64,12 @@ def test_every_type_has_one_name() -> None:
     assert len({type_name(number) for number in PfsType}) == len(PfsType)
 
 
-def test_an_error_is_written_only_where_there_is_one() -> None:
+def test_error_is_formatted_only_if_nonzero() -> None:
     assert format_slot(Slot(True, 3, 5, 0)) == "slave:5"
     assert format_slot(Slot(True, 3, 5, -2)) == "slave:5/-2"
 
 
-def test_a_focus_and_flags_are_said_in_words() -> None:
+def test_focus_and_flags_are_formatted_as_words() -> None:
     assert [format_focus(focus) for focus in (None, FOREIGN, 3)] == ["none", "a chain that is no member", "slot 3"]
     assert format_flags(0x3F04) == "0x3f04 LOCKED WRHARD RDHARD WRSOFT RDSOFT MSYNCED SSYNCED"
     assert format_flags(0) == "0x0"

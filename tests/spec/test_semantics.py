@@ -8,7 +8,7 @@ from hammer2_spec.findings import FINDINGS
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe, parse
 
 
-def test_the_bases_have_no_repair_and_every_repair() -> None:
+def test_bases_have_no_repair_and_every_repair() -> None:
     assert not any(parse("seed"))
     assert parse("repaired") == Semantics(*[True] * 43), "a released set never changes"
     assert all(parse("repaired-2"))
@@ -40,7 +40,7 @@ def test_switches_change_their_base(text: str, expected: Semantics) -> None:
         ("seed,,+majority_tid", "''"),
     ],
 )
-def test_anything_else_is_refused_by_name(text: str, named: str) -> None:
+def test_invalid_semantics_error_names_the_bad_part(text: str, named: str) -> None:
     with pytest.raises(ValueError, match="semantics") as refused:
         parse(text)
     assert named in str(refused.value)

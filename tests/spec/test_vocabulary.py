@@ -39,13 +39,13 @@ def numbers(row: str) -> dict[str, int]:
 
 
 @pytest.mark.parametrize("group", ENUMS)
-def test_an_enum_has_the_names_and_numbers_of_the_recording(group: str) -> None:
+def test_enum_has_the_names_and_numbers_of_the_recording(group: str) -> None:
     recorded = numbers(TABLE[group].partition(";")[0])
     recorded.pop("MAX", None)
     assert {member.name: member.value for member in ENUMS[group]} == recorded
 
 
-def test_the_other_constants_are_those_of_the_recording() -> None:
+def test_other_constants_are_those_of_the_recording() -> None:
     assert numbers(TABLE["PFSTYPE"])["MAX"] == vocabulary.PFSTYPE_MAX
     assert int(TABLE["MAXCLUSTER"]) == vocabulary.MAXCLUSTER
     assert int(TABLE["OFF_MASK_RADIX"], 0) == vocabulary.OFF_MASK_RADIX
@@ -71,13 +71,13 @@ def test_the_other_constants_are_those_of_the_recording() -> None:
     assert (vocabulary.BLOCKREF_BYTES, vocabulary.SET_COUNT) == (64, 8)
 
 
-def test_the_check_nibble_is_the_upper_one() -> None:
+def test_check_nibble_is_the_upper_one() -> None:
     assert enc_check(-1) == 0xF0
     assert enc_check(3) == 0x30
     assert enc_check(16 + 5) == 0x50
 
 
-def test_flags_are_read_back_by_name_and_strangers_as_a_number() -> None:
+def test_flags_are_formatted_by_name_and_unknown_bits_as_a_number() -> None:
     assert names_of(0x104, ClusterFlag) == ["LOCKED", "WRHARD"]
     assert names_of(0x80000004, ClusterFlag) == ["LOCKED", "0x80000000"]
     assert names_of(0, ClusterFlag) == []

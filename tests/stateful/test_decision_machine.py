@@ -1,4 +1,4 @@
-"""`hammer2_oracle.testing.DecisionMachine`: a right adapter passes, a wrong one fails with the rule that it breaks."""
+"""`hammer2_oracle.testing.DecisionMachine` passes a correct adapter, and fails a wrong one with the violated rule."""
 
 from collections import Counter
 from typing import Any
@@ -44,7 +44,7 @@ class ErrorsForgotten(Right):
 
 
 class SlaveFirst(Original):
-    """The first member that may be read stays the focus, also if it is a slave and a master follows (L477-482)."""
+    """Keeps the first readable member as the focus, even if it is a slave and a master follows (L477-482)."""
 
     def decide(self, configuration: Configuration) -> Verdict:
         verdict = super().decide(configuration)
@@ -63,7 +63,7 @@ TestOriginal.settings = FEW
 
 
 @pytest.mark.slow
-def test_a_wrong_adapter_fails_with_the_smallest_cluster_and_the_rule() -> None:
+def test_wrong_adapter_fails_with_the_smallest_cluster_and_the_rule() -> None:
     with pytest.raises(AssertionError) as failed:
         run_state_machine_as_test(ErrorsForgotten, settings=QUICKLY)
     text = str(failed.value)
@@ -86,7 +86,7 @@ def test_every_field_of_an_answer_is_compared(wrong: dict[str, Any]) -> None:
         Wrong().is_resolved()
 
 
-def test_what_only_shows_without_a_focus_before_is_found() -> None:
+def test_bug_that_needs_an_empty_prior_focus_is_found() -> None:
     with pytest.raises(AssertionError, match="No slave is selected while an error-free master is at the same tid"):
         run_state_machine_as_test(SlaveFirst, settings=settings(FEW, max_examples=1_000, phases=[Phase.generate]))
 
@@ -106,7 +106,7 @@ def test_most_random_clusters_have_a_pfs_and_most_members_no_error() -> None:
     assert are_sound[True] > are_sound[False] > 0
 
 
-def test_clusters_live_on_with_what_was_decided() -> None:
+def test_machine_generates_varied_clusters_with_prior_verdicts() -> None:
     ASKED.clear()
     run_state_machine_as_test(Right, settings=FEW)
     assert {-1, None} < {it.prior for it in ASKED}
@@ -116,6 +116,6 @@ def test_clusters_live_on_with_what_was_decided() -> None:
     assert any(resolve(*it, REPAIRED).focus is not None for it in ASKED)
 
 
-def test_a_machine_without_an_adapter_says_so() -> None:
+def test_machine_without_an_adapter_raises_a_helpful_error() -> None:
     with pytest.raises(NotImplementedError, match="override decide"):
         DecisionMachine().decide(Configuration((), None, None, 0))

@@ -36,19 +36,19 @@ class Frozen(NamedTuple):
     """Whether it was acknowledged, and no node has dropped it since."""
 
 
-SAID: Counter[tuple[str, int]] = Counter()
+EXIT_COUNTS: Counter[tuple[str, int]] = Counter()
 """How often each command ended with each exit status."""
 
 
-def said_by(command: str, store: Path, *arguments: str | bytes, stdin: bytes = b"") -> Result:
+def run_counted(command: str, store: Path, *arguments: str | bytes, stdin: bytes = b"") -> Result:
     """Run a command, and count its exit status."""
-    said = run(command, store, *arguments, stdin=stdin)
-    SAID[command, said.exit_code] += 1
-    assert said.exit_code in (0, 1, 2, 3), said.output
-    return said
+    result = run(command, store, *arguments, stdin=stdin)
+    EXIT_COUNTS[command, result.exit_code] += 1
+    assert result.exit_code in (0, 1, 2, 3), result.output
+    return result
 
 
-class Lives(RuleBasedStateMachine):
+class StoreCommands(RuleBasedStateMachine):
     """Acknowledged data stays, and deleted data stays deleted, across commands and services."""
 
     @initialize(masters=st.sampled_from([2, 3, 5]), slaves=st.sampled_from([0, 1]))
@@ -71,12 +71,12 @@ class Lives(RuleBasedStateMachine):
 
     def change(self, name: bytes, content: Content, command: str, *arguments: str | bytes) -> None:
         before = self.files.get(name, {None})
-        said = said_by(command, self.store, *arguments, stdin=content or b"")
-        if said.exit_code == 0:
+        result = run_counted(command, self.store, *arguments, stdin=content or b"")
+        if result.exit_code == 0:
             self.files[name] = {content}
-        elif said.exit_code == 3:
+        elif result.exit_code == 3:
             self.files[name] = {*before, content}
-        elif command == "rm" and "there is no" in said.stderr:
+        elif command == "rm" and "there is no" in result.stderr:
             self.found(self.files, name, None)
 
     @rule(name=NAMES, size=st.sampled_from([None, 5, 700, 70000]))
@@ -102,18 +102,18 @@ class Lives(RuleBasedStateMachine):
         if label is None:
             self.get(name)
         else:
-            self.look_back(label, name)
+            self.get_from_snapshot(label, name)
 
     def get(self, name: bytes) -> None:
-        said = said_by("get", self.store, name)
-        if not self.is_found(name, said):
-            assert self.failing or self.is_behind(), said.stderr
+        result = run_counted("get", self.store, name)
+        if not self.is_found(name, result):
+            assert self.failing or self.is_behind(), result.stderr
 
-    def is_found(self, name: bytes, said: Result) -> bool:
+    def is_found(self, name: bytes, result: Result) -> bool:
         """Check the result of ``get``, and return whether it answered."""
-        if said.exit_code == 0:
-            self.found(self.files, name, said.stdout_bytes)
-        elif "there is no" in said.stderr:
+        if result.exit_code == 0:
+            self.found(self.files, name, result.stdout_bytes)
+        elif "there is no" in result.stderr:
             self.found(self.files, name, None)
         else:
             return False
@@ -121,7 +121,7 @@ class Lives(RuleBasedStateMachine):
 
     def is_behind(self) -> bool:
         """Return whether a node cannot be brought in sync."""
-        return said_by("resync", self.store).exit_code != 0
+        return run_counted("resync", self.store).exit_code != 0
 
     # ---- snapshots
 
@@ -134,30 +134,30 @@ class Lives(RuleBasedStateMachine):
             self.freeze(label)
 
     def freeze(self, label: bytes) -> None:
-        said = said_by("snapshot", self.store, label)
+        result = run_counted("snapshot", self.store, label)
         files = {name: {*contents} for name, contents in self.files.items()}
-        if said.exit_code == 0:
+        if result.exit_code == 0:
             assert label not in self.snapshots or not self.snapshots[label].is_certain
             self.snapshots[label] = Frozen(files, True)
-        elif said.exit_code == 3:
+        elif result.exit_code == 3:
             self.snapshots[label] = Frozen(files, False)
 
     def thaw(self, label: bytes) -> None:
-        said = said_by("snapshot", self.store, label, "--delete")
-        if said.exit_code == 0:
+        result = run_counted("snapshot", self.store, label, "--delete")
+        if result.exit_code == 0:
             self.snapshots.pop(label, None)
-        elif said.exit_code == 3 and label in self.snapshots:
+        elif result.exit_code == 3 and label in self.snapshots:
             self.snapshots[label] = self.snapshots[label]._replace(is_certain=False)
-        elif "there is no" in said.stderr:
+        elif "there is no" in result.stderr:
             assert label not in self.snapshots or not self.snapshots[label].is_certain
 
-    def look_back(self, label: bytes, name: bytes) -> None:
-        said = said_by("get", self.store, name, "--snapshot", label)
+    def get_from_snapshot(self, label: bytes, name: bytes) -> None:
+        result = run_counted("get", self.store, name, "--snapshot", label)
         known = self.snapshots.get(label)
-        if said.exit_code == 0 or "there is no '" in said.stderr:
+        if result.exit_code == 0 or "there is no '" in result.stderr:
             assert known is not None, f"{label!r} was deleted, or never made"
-            self.found(known.files, name, said.stdout_bytes if said.exit_code == 0 else None)
-        elif "there is no snapshot" in said.stderr:
+            self.found(known.files, name, result.stdout_bytes if result.exit_code == 0 else None)
+        elif "there is no snapshot" in result.stderr:
             assert known is None or not known.is_certain
 
     # ---- nodes
@@ -176,8 +176,8 @@ class Lives(RuleBasedStateMachine):
 
     @rule()
     def resynchronize(self) -> None:
-        said = said_by("resync", self.store)
-        if "snapshots removed" in said.stdout:
+        result = run_counted("resync", self.store)
+        if "snapshots removed" in result.stdout:
             self.snapshots_may_be_gone()
 
     def snapshots_may_be_gone(self) -> None:
@@ -190,8 +190,8 @@ class Lives(RuleBasedStateMachine):
         n %= self.nodes
         if not self.replaced:
             shutil.copytree(self.store, self.old, dirs_exist_ok=True)
-        said = said_by("replace", self.store, str(n))
-        if said.exit_code != 2 or "cannot be replaced" not in said.stderr:
+        result = run_counted("replace", self.store, str(n))
+        if result.exit_code != 2 or "cannot be replaced" not in result.stderr:
             self.replaced.add(n)
             self.failing.discard(n)
             self.stale.discard(n)
@@ -212,7 +212,7 @@ class Lives(RuleBasedStateMachine):
             self.stale.add(min(self.replaced))
         else:
             for name in (b"a", b"b", b"c"):
-                self.is_found(name, said_by("get", self.store, name))
+                self.is_found(name, run_counted("get", self.store, name))
             for image in images:
                 shutil.copy(right / image, self.store)
         shutil.rmtree(right)
@@ -269,23 +269,24 @@ class Lives(RuleBasedStateMachine):
                 self.reconnect()
             for n in list(self.stale):
                 self.replace(n)
-            said = [said_by("resync", self.store) for _ in range(3)]
-            assert said[-1].exit_code == 0, said[-1].output
+            result = [run_counted("resync", self.store) for _ in range(3)]
+            assert result[-1].exit_code == 0, result[-1].output
             for name in (b"a", b"b", b"c"):
                 self.get(name)
             for label, known in self.snapshots.items():
                 for name in known.files if known.is_certain else ():
-                    self.look_back(label, name)
-            assert said_by("fsck", self.store).exit_code == 0, said_by("fsck", self.store).output
+                    self.get_from_snapshot(label, name)
+            assert run_counted("fsck", self.store).exit_code == 0, run_counted("fsck", self.store).output
 
 
 @pytest.mark.slow
 @pytest.mark.hypothesis
 @pytest.mark.claims("C80", "C94", "C97")
-def test_whoever_works_with_a_store_what_was_acknowledged_stays_and_what_was_deleted_stays_away() -> None:
+def test_acknowledged_writes_and_deletions_persist_across_commands() -> None:
     runs = 100 if settings.get_current_profile_name() in ("fuzz", "nightly") else 20
-    run_state_machine_as_test(Lives, settings=settings(max_examples=runs, stateful_step_count=30))
-    print(
-        f"{runs} lives: {', '.join(f'{command} {status} {count}' for (command, status), count in sorted(SAID.items()))}"
-    )
-    assert {"put", "get", "rm", "snapshot", "replace", "resync"} <= {command for command, status in SAID if status == 0}
+    run_state_machine_as_test(StoreCommands, settings=settings(max_examples=runs, stateful_step_count=30))
+    counts = (f"{command} {status} {count}" for (command, status), count in sorted(EXIT_COUNTS.items()))
+    print(f"{runs} runs: {', '.join(counts)}")
+    assert {"put", "get", "rm", "snapshot", "replace", "resync"} <= {
+        command for command, status in EXIT_COUNTS if status == 0
+    }

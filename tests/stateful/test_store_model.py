@@ -51,7 +51,7 @@ async def mark_one(chain: StoredChain) -> None:
 
 
 class ChainsAreADictionary(RuleBasedStateMachine):
-    """Inodes below the super-root of one volume, against {key: content}."""
+    """Compares the inodes below one volume's super-root with a dictionary of key to content."""
 
     @initialize(radix=st.sampled_from([10, 11, 12]), size=st.sampled_from([1 << 19, 1 << 21]))
     def begin(self, radix: int, size: int) -> None:
@@ -101,10 +101,10 @@ class ChainsAreADictionary(RuleBasedStateMachine):
 
     @precondition(lambda self: self.live)
     @rule(choice=st.randoms(use_true_random=False))
-    def take_away_half(self, choice: random.Random) -> None:
+    def remove_half(self, choice: random.Random) -> None:
         for _ in range(len(self.live) // 2):
             if self.live:
-                self.take_away(choice, choice.choice([0, Delete.PERMANENT]))
+                self.remove_element(choice, choice.choice([0, Delete.PERMANENT]))
 
     @precondition(lambda self: self.live)
     @rule(choice=st.randoms(use_true_random=False), data=st.binary(min_size=8, max_size=8))
@@ -130,10 +130,10 @@ class ChainsAreADictionary(RuleBasedStateMachine):
 
     @precondition(lambda self: self.live)
     @rule(choice=st.randoms(use_true_random=False), flags=st.sampled_from([0, Delete.PERMANENT]))
-    def take_away(self, choice: random.Random, flags: int) -> None:
+    def remove_element(self, choice: random.Random, flags: int) -> None:
         key = choice.choice(sorted(self.live))
 
-        async def take_away() -> None:
+        async def remove_element() -> None:
             item = await self._parent()
             found, _ = await lookup(item, 0, key, key, Lookup.ALWAYS)
             assert found is not None
@@ -142,7 +142,7 @@ class ChainsAreADictionary(RuleBasedStateMachine):
             self.volume.unlock(found)
             self.volume.unlock(stored(item))
 
-        at_once(take_away())
+        at_once(remove_element())
         if self.volume.failed:
             self.crash()
         else:
@@ -251,11 +251,11 @@ SIZES = st.sampled_from([0, 1, 511, 512, 513, 1024, 5000, 65535, 65536, 65537, 2
 
 NODES = st.tuples(st.sampled_from([10, 11, 12, 14]), st.sampled_from([PfsType.MASTER, PfsType.MASTER, PfsType.SLAVE]))
 SLAVES_ARE_WRITTEN = REPAIRED._replace(believed_writes=False)
-"""As in the original, which writes to every member; repaired, only a resynchronization writes to slaves."""
+"""Writes to every member, as the original does. When repaired, only a resync writes to slaves."""
 
 
 class FilesAreADictionary(RuleBasedStateMachine):
-    """Files on 1 to 8 nodes, masters and slaves, whose trees differ in shape, against {name: content}."""
+    """Compares the files on 1 to 8 masters and slaves, whose trees differ in shape, with a dictionary."""
 
     @initialize(
         nodes=st.lists(NODES, min_size=1, max_size=8).filter(lambda nodes: any(n[1] == PfsType.MASTER for n in nodes)),
@@ -283,7 +283,7 @@ class FilesAreADictionary(RuleBasedStateMachine):
         ]
 
     def put_many(self, choice: random.Random, count: int) -> None:
-        """Enough to make indirect blocks, if there are some."""
+        """Put many files, to force indirect blocks."""
         for n in range(count):
             self.put(b"file %d" % n, choice.choice([0, 100, 600]), n)
 
@@ -326,7 +326,7 @@ class FilesAreADictionary(RuleBasedStateMachine):
             self.files[new] = self.files.pop(name)
 
     @rule(name=NAMES)
-    def what_is_not_there_is_not_found(self, name: bytes) -> None:
+    def remove_missing_file(self, name: bytes) -> None:
         if name not in self.files:
             with pytest.raises(NotFoundError):
                 self.store.run(self.filesystem.remove(name))
@@ -375,19 +375,19 @@ class FilesAreADictionary(RuleBasedStateMachine):
 
 
 @pytest.mark.slow
-def test_chains_are_a_dictionary() -> None:
+def test_chains_behave_like_a_dictionary() -> None:
     run_state_machine_as_test(ChainsAreADictionary, settings=STEPS)
 
 
 @pytest.mark.slow
-def test_files_are_a_dictionary() -> None:
+def test_files_behave_like_a_dictionary() -> None:
     run_state_machine_as_test(
         FilesAreADictionary, settings=settings(STEPS, max_examples=STEPS.max_examples // 3, stateful_step_count=25)
     )
 
 
 @pytest.mark.slow
-def test_names_whose_hashes_collide_are_told_apart(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_names_with_colliding_hashes_are_distinguished(monkeypatch: pytest.MonkeyPatch) -> None:
     real = stored_chains.dirhash
 
     def three_hashes(name: bytes) -> int:
@@ -402,7 +402,7 @@ def test_names_whose_hashes_collide_are_told_apart(monkeypatch: pytest.MonkeyPat
     )
 
 
-def test_a_rename_to_a_name_that_is_taken_is_refused_and_changes_nothing() -> None:
+def test_rename_to_an_existing_name_is_refused() -> None:
     store = make(memory(3, 1 << 19))
     filesystem, files = store.mount(), {b"a": b"one", b"b": b"two" * 500}
     for name, data in files.items():
@@ -414,7 +414,7 @@ def test_a_rename_to_a_name_that_is_taken_is_refused_and_changes_nothing() -> No
     assert content_of(store, filesystem) == files
 
 
-def test_one_name_more_than_a_hash_has_keys_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_name_is_refused_when_its_hash_range_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(directory_module, "dirhash", lambda _name: 1 << 63 | 0x8000)
     monkeypatch.setattr(directory_module, "DIRHASH_LOMASK", 3)
     store = make(memory(1, 1 << 19))
@@ -429,7 +429,7 @@ def test_one_name_more_than_a_hash_has_keys_is_refused(monkeypatch: pytest.Monke
 
 
 @pytest.mark.parametrize(("flags", "reads"), [(Lookup.NODATA, 0), (0, 0), (Lookup.ALWAYS, 1)])
-def test_a_lookup_reads_a_data_block_only_if_always_asked_to(flags: int, reads: int) -> None:
+def test_lookup_reads_a_data_block_only_with_the_always_flag(flags: int, reads: int) -> None:
     device = FaultyDevice(memory(1, 1 << 19)[0])
     put(store := make([device]), filesystem := store.mount(), b"a", b"x" * 3000)
     store.run(filesystem.flush())
@@ -449,7 +449,7 @@ def test_a_lookup_reads_a_data_block_only_if_always_asked_to(flags: int, reads: 
     assert at_once(read()) == (reads, bool(reads))
 
 
-def test_a_large_file_does_not_wait_in_memory() -> None:
+def test_large_file_is_written_with_bounded_buffering() -> None:
     devices = memory(1, 1 << 25)
     store = make(devices)
     filesystem, chance = store.mount(), random.Random(12)
@@ -476,7 +476,7 @@ def test_a_large_file_does_not_wait_in_memory() -> None:
     assert read(store, store.mount(), b"large") == expected
 
 
-def test_a_block_that_others_change_while_its_parent_is_locked_is_written_once_more(
+def test_block_modified_while_its_parent_is_being_locked_is_flushed_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     devices = memory(1)
@@ -484,7 +484,7 @@ def test_a_block_that_others_change_while_its_parent_is_locked_is_written_once_m
     filesystem = store.mount()
     put(store, filesystem, b"f", b"content")
     super_root = deref(deref(store.volumes[0]).super_root)
-    lock_parent, changed = flush_module._lock_parent, list[int]()  # noqa: SLF001 - only there others may come in between
+    lock_parent, changed = flush_module._lock_parent, list[int]()  # noqa: SLF001 - the only point where another writer can intervene
 
     async def locked_late(chain: StoredChain) -> StoredChain | None:
         parent = await lock_parent(chain)

@@ -31,7 +31,7 @@ from hammer2_spec.vocabulary import (
     Modify,
     Resolve,
 )
-from tests.cluster.core.test_chain_layer import GoodDay
+from tests.cluster.core.test_chain_layer import NoFaults
 from tests.support.store_kit import make, memory, problems
 
 pytestmark = pytest.mark.hypothesis
@@ -54,9 +54,9 @@ class Pair:
     stored: Chain
     locks: int = 0
     refs: int = 0
-    """Besides those of the locks."""
+    """References other than those taken by the locks."""
     gone: bool = False
-    """Deleted for good: it cannot be attached again."""
+    """Whether it is deleted permanently, and cannot be attached again."""
 
 
 def seen(chain: Chain, root: Chain, held_by_flags: int) -> dict[str, object]:
@@ -87,7 +87,7 @@ class StoredBesideModel(RuleBasedStateMachine):
         self.stored: StoredChains = store.chains
         ids = count(1)
         self.stored.uuids = lambda _hmp, _offset: bytes((next(ids),)) * 16
-        self.model = Model([NodeSpec(tid=0, keys=())], None, GoodDay())
+        self.model = Model([NodeSpec(tid=0, keys=())], None, NoFaults())
         self.layers: tuple[ChainLayer, ChainLayer] = (self.model, self.stored)
         self.held: list[Pair] = []
         self.root = Pair(self.model.nodes[0].root, self._directory(deref(deref(store.volumes[0]).super_root)))
@@ -96,7 +96,7 @@ class StoredBesideModel(RuleBasedStateMachine):
         self.root.model.bref.keybits = 0
 
     def _directory(self, super_root: Chain) -> Chain:
-        """An empty inode below the super-root, with a reference."""
+        """Create an empty inode below the super-root, and return it referenced."""
         at_once(self.stored.lock(super_root, Resolve.ALWAYS))
         item, made = ClusterItem(super_root), ClusterItem()
         assert at_once(self.stored.lookup(item, 0, ROOT_KEY, ROOT_KEY, 0))[0] is None
@@ -123,7 +123,7 @@ class StoredBesideModel(RuleBasedStateMachine):
         return self._same(lambda layer, of: at_once(call(layer, of)))
 
     def _sides(self, pair: Pair, items: Items) -> Iterator[tuple[ChainLayer, ClusterItem, Chain]]:
-        """Layer, parent slot and chain, of the model and of the store."""
+        """Yield the layer, parent slot and chain of the model, then of the store."""
         return zip(self.layers, items, (pair.model, pair.stored), strict=True)
 
     def _locked_root(self) -> Items:
@@ -131,14 +131,14 @@ class StoredBesideModel(RuleBasedStateMachine):
         return ClusterItem(self.root.model), ClusterItem(self.root.stored)
 
     def _release(self, items: Items) -> None:
-        """The parent slots, which stand at the root or at an indirect block below it."""
+        """Unlock the parent slots, which hold the root or an indirect block below it."""
         for layer, item, root in zip(self.layers, items, (self.root.model, self.root.stored), strict=True):
             chain = deref(item.chain)
             assert chain is root or (chain.bref.type == BrefType.INDIRECT and inode_above(chain) is root)
             layer.unlock(chain)
 
     def _pair(self, model: Chain | None, stored: Chain | None) -> Pair | None:
-        """The pair of two chains that were found at the same time."""
+        """Return the pair of two chains that the same call found."""
         assert (model is None) == (stored is None)
         if model is None or stored is None:
             return None
@@ -149,7 +149,7 @@ class StoredBesideModel(RuleBasedStateMachine):
         assert (known.model, known.stored) == (model, stored)
         return known
 
-    def _let_go_of_what_is_shared(self) -> None:
+    def _release_shared_locks(self) -> None:
         """Release shared locks, which an exclusive lock of the same caller would wait for."""
         for pair in [pair for pair in self.held if pair.model in self.model.shared]:
             for _ in range(pair.locks):
@@ -157,7 +157,7 @@ class StoredBesideModel(RuleBasedStateMachine):
 
     def _look_up(self, items: Items, low: int, high: int, flags: int) -> tuple[Pair | None, int]:
         if not flags & (Lookup.SHARED | Lookup.NOLOCK):
-            self._let_go_of_what_is_shared()
+            self._release_shared_locks()
         found = [
             at_once(layer.lookup(item, 77, low, high, flags)) for layer, item in zip(self.layers, items, strict=True)
         ]
@@ -170,11 +170,11 @@ class StoredBesideModel(RuleBasedStateMachine):
         if pair is not None:
             pair.locks += not flags & Lookup.NOLOCK
             pair.refs += bool(flags & Lookup.NOLOCK)
-            self.alike(pair)
+            self.assert_equal(pair)
         return pair, stored_next
 
     def _is_free(self, key: int, keybits: int) -> bool:
-        """Whether nothing overlaps these keys."""
+        """Return whether no element overlaps these keys."""
         items = self._locked_root()
         pair, _ = self._look_up(items, key, key + (1 << keybits) - 1, Lookup.NODATA)
         self._release(items)
@@ -191,7 +191,7 @@ class StoredBesideModel(RuleBasedStateMachine):
         if not pair.locks and not pair.refs:
             self.held.remove(pair)
 
-    def alike(self, pair: Pair) -> None:
+    def assert_equal(self, pair: Pair) -> None:
         flags = pair.stored.flags
         by_flags = bool(flags & ChainFlag.MODIFIED) + bool(flags & ChainFlag.UPDATE)
         of_model, of_store = seen(pair.model, self.root.model, 0), seen(pair.stored, self.root.stored, by_flags)
@@ -292,7 +292,7 @@ class StoredBesideModel(RuleBasedStateMachine):
             assert errors == [0, 0]
             pair = deref(self._pair(made[0].chain, made[1].chain))
             pair.locks += 1
-            self.alike(pair)
+            self.assert_equal(pair)
             self._release(items)
             self._unlock(pair)
 
@@ -302,12 +302,12 @@ class StoredBesideModel(RuleBasedStateMachine):
             self.add(choice.getrandbits(choice.choice([6, 64])), (BrefType.INODE, 0, 1024), 0)
 
     def _element(self, choice: random.Random, kind: int | None = None) -> int | None:
-        """The key of an element."""
+        """Return the key of a random element."""
         keys = [chain.bref.key for chain in self.model.nodes[0].elements() if kind in (None, chain.bref.type)]
         return choice.choice(keys) if keys else None
 
     def _locked(self, choice: random.Random, kind: int | None = None) -> tuple[Pair | None, Items]:
-        """An element, locked once more, and the parent slots, which are locked too."""
+        """Lock a random element, and return it with the locked parent slots."""
         key = self._element(choice, kind)
         if key is None:
             return None, ()
@@ -315,22 +315,22 @@ class StoredBesideModel(RuleBasedStateMachine):
         return self._look_up(items, key, key, Lookup.ALWAYS)[0], items
 
     @rule(choice=CHOICE, flags=st.sampled_from([0, 0, Delete.PERMANENT]), keep=st.booleans())
-    def take_away(self, choice: random.Random, flags: int, keep: bool) -> None:
+    def remove_element(self, choice: random.Random, flags: int, keep: bool) -> None:
         pair, items = self._locked(choice)
         if pair is None:
             return
         for layer, item, chain in self._sides(pair, items):
             at_once(layer.delete(item.chain, chain, flags))
         pair.gone |= bool(flags & Delete.PERMANENT)
-        self.alike(pair)
+        self.assert_equal(pair)
         self._release(items)
         if not keep:
             self._unlock(pair)
 
     @rule(choice=CHOICE, to=st.one_of(st.none(), KEYS), by_create=st.booleans())
     def put_back(self, choice: random.Random, to: int | None, by_create: bool) -> None:
-        """A detached element is attached again, where it was or elsewhere."""
-        self.take_away(choice, 0, True)
+        """Attach a detached element again, at its old key or a new one."""
+        self.remove_element(choice, 0, True)
         pair = self._one(choice, lambda pair: pair.model.parent is None and not pair.gone and pair.locks > 0)
         if pair is None:
             return
@@ -350,7 +350,7 @@ class StoredBesideModel(RuleBasedStateMachine):
                 bref = None if to is None else Blockref(key=key, keybits=keybits)
                 at_once(layer.rename(item, chain, bref, 0))
         self._release(items)
-        self.alike(pair)
+        self.assert_equal(pair)
 
     @rule(choice=CHOICE, flags=st.sampled_from([0, Modify.OPTDATA, Modify.NOREALLOC]), mark=MARKS, keep=st.booleans())
     def change(self, choice: random.Random, flags: int, mark: bytes, keep: bool) -> None:
@@ -363,7 +363,7 @@ class StoredBesideModel(RuleBasedStateMachine):
             if flags & Modify.OPTDATA:  # the caller is going to write all of it
                 content[:] = bytes(len(content))
             content[MARK_AT : MARK_AT + 8] = mark
-        self.alike(pair)
+        self.assert_equal(pair)
         self._release(items)
         if not keep:
             self._unlock(pair)
@@ -375,7 +375,7 @@ class StoredBesideModel(RuleBasedStateMachine):
             return
         for layer, item, chain in self._sides(pair, items):
             at_once(layer.resize(None, deref(item.chain), chain, radix, 0))
-        self.alike(pair)
+        self.assert_equal(pair)
         self._await(lambda layer, of: layer.modify(of(pair), 0))  # a resize may have lost the buffer
         for chain in (pair.model, pair.stored):
             deref(chain.data)[-8:] = mark
@@ -383,14 +383,14 @@ class StoredBesideModel(RuleBasedStateMachine):
         self._unlock(pair)
 
     @rule(choice=CHOICE)
-    def name_it(self, choice: random.Random) -> None:
+    def generate_uuid(self, choice: random.Random) -> None:
         pair, items = self._locked(choice)
         if pair is None:
             return
         if self.model.uuids < 250:
             self._await(lambda layer, of: layer.modify(of(pair), 0))
             self._same(lambda layer, of: layer.uuidgen(of(pair), 0x0A0))
-        self.alike(pair)
+        self.assert_equal(pair)
         self._release(items)
         self._unlock(pair)
 
@@ -405,7 +405,7 @@ class StoredBesideModel(RuleBasedStateMachine):
             self._release(items)
             return
 
-        def how_it_went(layer: ChainLayer, of: Callable[[Pair], Chain]) -> list[int]:
+        def callback_errors(layer: ChainLayer, of: Callable[[Pair], Chain]) -> list[int]:
             called: list[int] = []
             layer.adjreadcounter(of(pair))
             cluster = layer.kmalloc()
@@ -415,7 +415,7 @@ class StoredBesideModel(RuleBasedStateMachine):
             layer.kfree(cluster)
             return called
 
-        assert self._same(how_it_went) == [0, 0]
+        assert self._same(callback_errors) == [0, 0]
         self._release(items)
 
     # ---- flushing
@@ -434,7 +434,7 @@ class StoredBesideModel(RuleBasedStateMachine):
 
     @rule()
     def flush_all(self) -> None:
-        """What was deleted until now cannot be attached any more."""
+        """Flush everything. Elements deleted so far can no longer be attached."""
         for pair in [pair for pair in self.held if pair.model.parent is None]:
             for _ in range(pair.locks):
                 self._unlock(pair)
@@ -455,10 +455,10 @@ class StoredBesideModel(RuleBasedStateMachine):
     # ---- invariants
 
     @invariant()
-    def all_elements_are_alike(self) -> None:
+    def all_elements_are_equal(self) -> None:
         if hasattr(self, "root"):
             for pair in (self.root, *self.held):
-                self.alike(pair)
+                self.assert_equal(pair)
 
     def teardown(self) -> None:
         if hasattr(self, "root"):
@@ -468,5 +468,5 @@ class StoredBesideModel(RuleBasedStateMachine):
 
 
 @pytest.mark.slow
-def test_the_stored_layer_cannot_be_told_from_the_model() -> None:
+def test_stored_layer_matches_the_model() -> None:
     run_machine(StoredBesideModel, settings=settings(max_examples=500 if THOROUGH else 40, stateful_step_count=60))

@@ -39,7 +39,7 @@ FAST = Patience(again=False, ticks=200)
 
 
 class Cluster:
-    """Nodes, clients with sessions, and what was acknowledged."""
+    """Simulated nodes, and clients with sessions."""
 
     def __init__(
         self,
@@ -107,8 +107,8 @@ class Cluster:
         """Return a node's resync, as a separate client."""
         pmp = self.filesystems[0].pmp
         on = self.tasks[n] if on is None else on
-        patience, every = RECOVERIES * GRACE, self._checkpoint_every
-        return Resync(on, n, pmp, self.chains, self.control, self.failures, patience, every)
+        timeout, every = RECOVERIES * GRACE, self._checkpoint_every
+        return Resync(on, n, pmp, self.chains, self.control, self.failures, timeout, every)
 
     def watch(self, n: int) -> SynchronizationThread:
         """Start the synchronization thread of a node."""

@@ -147,7 +147,7 @@ class World:
         for volume in self.volumes:
             yield from volume.vchain.subtree()
 
-    def what_is_held(self, nodes: Sequence[int] | None = None) -> list[str]:
+    def leaked(self, nodes: Sequence[int] | None = None) -> list[str]:
         """Return the locks and references that clients have leaked on these nodes (default: all)."""
         there = self.volumes if nodes is None else [self.volumes[n] for n in nodes]
         return [*unaccounted(there, [], [self.root, *self.roots])]

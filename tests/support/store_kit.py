@@ -88,7 +88,7 @@ def put(store: Store, filesystem: Filesystem, name: bytes, data: bytes) -> None:
 def flush_half_way(store: Store, filesystem: Filesystem) -> list[StoredChain]:
     """Prepare a flush on all nodes without confirming it. Return the PFS roots."""
     store.chains.flush_tid = filesystem.tid + 1
-    roots = [own(root) for _, root in filesystem._root.members()]  # noqa: SLF001 - what no operation does
+    roots = [own(root) for _, root in filesystem._root.members()]  # noqa: SLF001 - no operation stops halfway
     for root in roots:
         at_once(store.chains.flush(root))
         at_once(store.chains.prepare(root))

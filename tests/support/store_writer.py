@@ -22,29 +22,29 @@ def file_of(run: int, n: int) -> tuple[bytes, bytes]:
     return b"f%d" % chance.randrange(NAMES), chance.randbytes(chance.choice([0, 100, 600, 5000, 70_000]))
 
 
-def write_files(directory: Path, run: int, tell: "Connection[int, None]") -> None:
+def write_files(directory: Path, run: int, pipe: "Connection[int, None]") -> None:
     """Put files forever, reporting the count before and after each: 0, 1, 1, 2, 2, ..."""
     store = reopen([FileDevice(directory / f"{n}.img") for n in range(3)])
     filesystem = store.mount()
     for n in itertools.count():
-        tell.send(n)
+        pipe.send(n)
         name, data = file_of(run, n)
-        tell.send(n + 1)
+        pipe.send(n + 1)
         store.run(filesystem.put(name, [data], len(data)))
         store.run(filesystem.flush())
 
 
-def resynchronize(directory: Path, tell: "Connection[int, None]") -> None:
+def resynchronize(directory: Path, pipe: "Connection[int, None]") -> None:
     """Resync all nodes, reporting the blocks copied to the last one, and finally -1."""
     service = Service([FileDevice(directory / f"{n}.img") for n in range(3)])
     service.run(0, service.clients[0].session.open, Patience(again=False, ticks=20 * service.grace))
-    service.wait_for_nodes(60, lambda: tell.send(service.watchers[2].progress.copied))
-    tell.send(service.watchers[2].progress.copied)
-    tell.send(-1)
+    service.wait_for_nodes(60, lambda: pipe.send(service.watchers[2].progress.copied))
+    pipe.send(service.watchers[2].progress.copied)
+    pipe.send(-1)
     signal.pause()
 
 
-def run_until_killed(arguments, calls_left, tell) -> None:
+def run_until_killed(arguments, calls_left, pipe) -> None:
     """Run a store command, and die of SIGKILL after ``calls_left`` writes, syncs and renames."""
     calls = itertools.count()
 
@@ -59,4 +59,4 @@ def run_until_killed(arguments, calls_left, tell) -> None:
     for name in ("pwrite", "fsync", "link", "replace", "unlink"):
         setattr(os, name, counted(getattr(os, name)))
     assert run_command(*arguments, stdin=b"new" * 300).exit_code == 0
-    tell.send(next(calls))
+    pipe.send(next(calls))

@@ -27,13 +27,13 @@ from tests.support.store_kit import Ids, problems, reopen, tree_of
 MASTERS, SLAVES, CLIENTS = 3, 1, 2
 NODES = MASTERS + SLAVES
 GRACE = 30
-PATIENCE_SECONDS = 10.0
+TIMEOUT_SECONDS = 10.0
 STUCK_SECONDS = 30.0
 """An operation that exceeds its timeout by this much is stuck."""
 REST_SECONDS = 0.03
 """The pause between operations, which limits CPU load."""
 MORE_MEMORY = 48 << 20
-PASSING = (Kind.WRITE_ERROR, Kind.READ_ERROR, Kind.FULL, Kind.HANG, Kind.SLOW)
+TRANSIENT = (Kind.WRITE_ERROR, Kind.READ_ERROR, Kind.FULL, Kind.HANG, Kind.SLOW)
 
 
 def memory_in_use() -> int:
@@ -41,7 +41,7 @@ def memory_in_use() -> int:
     return int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
-class HostileDay:
+class StressTest:
     """One stress run. The seed determines the events, and the OS scheduler their timing."""
 
     def __init__(self, directory: Path, seconds: float, seed: int) -> None:
@@ -70,7 +70,7 @@ class HostileDay:
             started = time.monotonic()
             try:
                 getattr(self, chance.choice(["put", "put", "get", "remove"]))(c, name, data)
-            except (AssertionError, Exception) as error:  # noqa: BLE001 - told below, whatever it is
+            except (AssertionError, Exception) as error:  # noqa: BLE001 - asserted at the end of the run
                 self.wrong.append(f"client {c}: {''.join(traceback.format_exception(error))}")
                 return
             self.longest = max(self.longest, time.monotonic() - started)
@@ -91,7 +91,7 @@ class HostileDay:
         before = self.may_be.get(name, {None})
         self.may_be[name] = {*before, content}
         try:
-            self.service.write(c, how, fail_after(int(PATIENCE_SECONDS / TICK_SECONDS)))
+            self.service.write(c, how, fail_after(int(TIMEOUT_SECONDS / TICK_SECONDS)))
         except Unwritten:
             self.done["unwritten"] += 1
         except UnavailableError:
@@ -107,7 +107,7 @@ class HostileDay:
         filesystem = self.service.clients[c].filesystem
         try:
             content = self.service.read(
-                c, lambda: read_all(filesystem, name), fail_after(int(PATIENCE_SECONDS / TICK_SECONDS))
+                c, lambda: read_all(filesystem, name), fail_after(int(TIMEOUT_SECONDS / TICK_SECONDS))
             )
         except NotFoundError:
             self.found(name, None)
@@ -122,15 +122,15 @@ class HostileDay:
         assert content in allowed, f"{name!r} is {content and content[:20]!r}, not one of {len(allowed)}"
         self.may_be[name] = {content}
 
-    # ---- and who breaks things
+    # ---- fault injection
 
-    def break_things(self) -> None:
+    def inject_faults(self) -> None:
         chance = random.Random(f"{self.seed}, faults")
         while not self.is_over.wait(chance.uniform(0.1, 0.6)):
             n = chance.randrange(NODES)
             device = self.service.devices[n]
             assert device is not None
-            kind = chance.choice([None, None, *PASSING])
+            kind = chance.choice([None, None, *TRANSIENT])
             self.done[f"fault: {'disconnect' if kind is None else kind.value}"] += 1
             if kind is not None:
                 device.faults.append(Fault(kind, times=chance.randrange(1, 4), after=chance.randrange(20)))
@@ -139,21 +139,21 @@ class HostileDay:
             else:
                 device.connected = False  # a silent disconnect
             if chance.random() < 0.6:
-                self.mend(chance.randrange(NODES))
+                self.heal(chance.randrange(NODES))
 
-    def mend(self, n: int) -> None:
+    def heal(self, n: int) -> None:
         device = self.service.devices[n]
         assert device is not None
         device.faults.clear()
         device.connected = True
         self.service.failures.returned(n)
 
-    # ---- the day
+    # ---- the run
 
     def run(self) -> None:
         """Run the test. Raises AssertionError."""
         threads = [threading.Thread(target=self.work, args=(c,), daemon=True) for c in range(CLIENTS)]
-        threads.append(threading.Thread(target=self.break_things, daemon=True))
+        threads.append(threading.Thread(target=self.inject_faults, daemon=True))
         for thread in threads:
             thread.start()
         self.is_over.wait(self.seconds / 3)
@@ -161,23 +161,23 @@ class HostileDay:
         self.is_over.wait(2 * self.seconds / 3)
         self.is_over.set()
         for n in range(NODES):
-            self.mend(n)
+            self.heal(n)
         for thread in threads:
-            thread.join(PATIENCE_SECONDS + STUCK_SECONDS)
+            thread.join(TIMEOUT_SECONDS + STUCK_SECONDS)
             assert not thread.is_alive(), f"stuck: {thread.name}"
         assert not self.wrong, self.wrong
-        assert self.longest < PATIENCE_SECONDS + STUCK_SECONDS
+        assert self.longest < TIMEOUT_SECONDS + STUCK_SECONDS
         more = memory_in_use() - level
         done = ", ".join(f"{what} {count}" for what, count in self.done.most_common())
         print(f"{self.seconds:.0f} s: {done}; the longest operation {self.longest:.1f} s")
-        print(f"memory: {level >> 20} MiB after a third of the day, {more / 2**20:+.1f} MiB at its end")
-        self.judge()
-        assert more < MORE_MEMORY, f"{more >> 20} MiB more than after a third of the day"
+        print(f"memory: {level >> 20} MiB after a third of the run, {more / 2**20:+.1f} MiB at its end")
+        self.check_convergence()
+        assert more < MORE_MEMORY, f"{more >> 20} MiB more than after a third of the run"
 
-    def judge(self) -> None:
+    def check_convergence(self) -> None:
         """Assert that, after the failures end, all nodes are in sync and have every acknowledged write."""
         for n in range(NODES):
-            self.mend(n)
+            self.heal(n)
         behind = list(range(NODES))
         for _ in range(3):
             self.service.write(0, nothing, fail_after(2000))
@@ -191,7 +191,7 @@ class HostileDay:
         volumes = reopen(self.images).volumes
         assert len({tree_of(volume) for volume in volumes if volume is not None}) == 1
         kinds = {problem.kind for problem in problems(self.images)}
-        assert kinds <= {ProblemKind.LEAK}, "a block that could not be read when it died stays taken, nothing worse"
+        assert kinds <= {ProblemKind.LEAK}, "only leaks are allowed, from blocks that were unreadable when freed"
 
 
 async def nothing() -> None:

@@ -41,10 +41,10 @@ class World:
     layer: ChainLayer
     root: Chain
     answers_later: bool = False
-    """A read's callback is no part of the call."""
+    """Whether a read's callback runs after the call returns."""
 
     def parent(self, how: int = Resolve.ALWAYS) -> ClusterItem:
-        """A slot with the directory, locked."""
+        """Lock the directory, and return a slot that holds it."""
         at_once(self.layer.lock(self.root, how))
         return ClusterItem(self.root)
 
@@ -57,7 +57,7 @@ class World:
             self.layer.unlock(deref(chain))
 
     def keys(self) -> list[int]:
-        """What a scan visits."""
+        """Return the keys that a scan visits."""
         item, keys = self.parent(), []
         chain, key_next = at_once(self.layer.lookup(item, 0, 0, KEY_MAX, Lookup.ALWAYS))
         while chain is not None:
@@ -67,7 +67,7 @@ class World:
         return keys
 
 
-class GoodDay:
+class NoFaults:
     """A chooser that injects no faults."""
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
@@ -76,12 +76,12 @@ class GoodDay:
 
 
 def modelled(indirect: bool) -> World:
-    model = Model([NodeSpec(keys=KEYS, indirect=indirect)], 1, GoodDay())
+    model = Model([NodeSpec(keys=KEYS, indirect=indirect)], 1, NoFaults())
     model.nodes[0].root.refs = 1
     return World(model, model.nodes[0].root)
 
 
-class RecordedAsItHappens:
+class RecordingLayer:
     """A recorded layer whose records come from asking the model just before each call."""
 
     def __init__(self, model: Model) -> None:
@@ -89,7 +89,7 @@ class RecordedAsItHappens:
         client = SimpleNamespace(model=model, observer=None, on=SimpleNamespace(semantics=SEED))
         self._recording = Recording(cast(Client, client))
         self._recording.begins("a call", {})
-        self._world = RecordedWorld(deref(self._recording._world))  # noqa: SLF001 - what a trace begins with
+        self._world = RecordedWorld(deref(self._recording._world))  # noqa: SLF001 - the initial world of a trace
         self._recorded = Recorded(self._world)
         self.root = self._world.chains[model.nodes[0].root.id]
 
@@ -138,12 +138,12 @@ class RecordedAsItHappens:
 
     def _written(self) -> AnyCall:
         """Return the last call as a record, after writing and reading it."""
-        calls = self._recording._calls  # noqa: SLF001 - what was written down last
+        calls = self._recording._calls  # noqa: SLF001 - the latest recorded call
         return cast(AnyCall, msgspec.json.decode(msgspec.json.encode(calls.pop()), type=AnyCall))
 
 
 def recorded(indirect: bool) -> World:
-    layer = RecordedAsItHappens(cast(Model, modelled(indirect).layer))
+    layer = RecordingLayer(cast(Model, modelled(indirect).layer))
     return World(cast(ChainLayer, layer), layer.root, answers_later=True)
 
 
@@ -165,7 +165,7 @@ def stored(others: int) -> World:
 
 
 def add(world: World, key: int, bytes_: int = INODE_BYTES, flags: int = 0) -> Chain:
-    """A new element, locked."""
+    """Create an element, and return it locked."""
     item, made = world.parent(), ClusterItem()
     assert world.find(item, key) is None
     assert at_once(world.layer.create(item, made, world.root.pmp, key, 0, BrefType.INODE, bytes_, flags)) == 0
@@ -188,7 +188,7 @@ def world(request: pytest.FixtureRequest) -> World:
     return WORLDS[request.param]()
 
 
-def test_a_lock_takes_a_reference_and_loads_and_unlock_undoes_it(world: World) -> None:
+def test_lock_references_and_loads_a_chain_and_unlock_undoes_both(world: World) -> None:
     refs = world.root.refs
     at_once(world.layer.lock(world.root, Resolve.ALWAYS))
     at_once(world.layer.lock(world.root, Resolve.ALWAYS | Resolve.SHARED))
@@ -199,7 +199,7 @@ def test_a_lock_takes_a_reference_and_loads_and_unlock_undoes_it(world: World) -
     assert world.root.data is None
 
 
-def test_a_lock_with_noref_takes_the_callers_reference(world: World) -> None:
+def test_lock_with_noref_takes_the_callers_reference(world: World) -> None:
     refs = world.root.refs
     world.layer.ref(world.root)
     at_once(world.layer.lock(world.root, Resolve.ALWAYS | Resolve.NOREF))
@@ -219,7 +219,7 @@ def test_ref_and_drop_balance(world: World) -> None:
 @pytest.mark.parametrize(
     ("begin", "end", "expected"), [(0, 2, None), (0, 3, 3), (4, 5, 5), (4, 100, 5), (6, 6, 6), (41, 60, None)]
 )
-def test_a_lookup_finds_the_lowest_overlap(world: World, begin: int, end: int, expected: int | None) -> None:
+def test_lookup_finds_the_lowest_overlap(world: World, begin: int, end: int, expected: int | None) -> None:
     item = world.parent()
     chain, key_next = at_once(world.layer.lookup(item, 77, begin, end, Lookup.ALWAYS))
     if chain is None:
@@ -234,7 +234,7 @@ def test_a_lookup_finds_the_lowest_overlap(world: World, begin: int, end: int, e
     assert world.root.locks == 0
 
 
-def test_a_lookup_without_lock_only_references(world: World) -> None:
+def test_lookup_without_lock_only_references(world: World) -> None:
     item = world.parent()
     chain = deref(world.find(item, 5, Lookup.NOLOCK))
     assert (chain.refs, chain.locks) == (1, 0)
@@ -242,7 +242,7 @@ def test_a_lookup_without_lock_only_references(world: World) -> None:
     world.release(item.chain)
 
 
-def test_a_scan_visits_every_key_once_in_order_and_ends(world: World) -> None:
+def test_scan_visits_every_key_once_in_order_and_ends(world: World) -> None:
     keys = world.keys()
     assert keys[: len(KEYS)] == list(KEYS)
     assert keys == sorted(set(keys))
@@ -258,7 +258,7 @@ def test_next_ends_at_the_end_of_the_range(world: World) -> None:
 
 
 @pytest.mark.parametrize("key", [0, 4, 39, 41, 1000])
-def test_what_is_created_is_new_and_can_be_found(world: World, key: int) -> None:
+def test_created_element_is_new_and_can_be_found(world: World, key: int) -> None:
     before = world.keys()
     chain = add(world, key)
     assert (chain.refs >= 1, chain.locks, chain.error, chain.bytes) == (True, 1, 0, INODE_BYTES)
@@ -270,7 +270,7 @@ def test_what_is_created_is_new_and_can_be_found(world: World, key: int) -> None
     assert world.keys() == sorted([*before, key])
 
 
-def test_what_is_deleted_is_gone_and_detached(world: World) -> None:
+def test_deleted_element_is_removed_and_detached(world: World) -> None:
     before, item = world.keys(), world.parent()
     chain = deref(world.find(item, 5))
     at_once(world.layer.delete(item.chain, chain, 0))
@@ -280,7 +280,7 @@ def test_what_is_deleted_is_gone_and_detached(world: World) -> None:
     assert world.keys() == [key for key in before if key != 5]
 
 
-def test_what_is_renamed_is_the_same_chain_at_another_key(world: World) -> None:
+def test_rename_moves_the_same_chain_to_another_key(world: World) -> None:
     before, item = world.keys(), world.parent()
     chain = deref(world.find(item, 5))
     at_once(world.layer.modify(chain, 0))
@@ -301,7 +301,7 @@ def test_what_is_renamed_is_the_same_chain_at_another_key(world: World) -> None:
 
 
 @pytest.mark.parametrize("flags", [0, Modify.OPTDATA, Modify.NOREALLOC])
-def test_a_modified_chain_is_writable_and_keeps_its_content(world: World, flags: int) -> None:
+def test_modified_chain_is_writable_and_keeps_its_content(world: World, flags: int) -> None:
     item = world.parent()
     chain = deref(world.find(item, 6))
     content = bytes(deref(chain.data))
@@ -317,7 +317,7 @@ def test_a_modified_chain_is_writable_and_keeps_its_content(world: World, flags:
     world.release(chain, item.chain)
 
 
-def test_what_was_flushed_is_not_modified(world: World) -> None:
+def test_flush_clears_the_modified_flag(world: World) -> None:
     item = world.parent()
     chain = deref(world.find(item, 6))
     at_once(world.layer.modify(chain, 0))
@@ -330,7 +330,7 @@ def test_what_was_flushed_is_not_modified(world: World) -> None:
     world.release(chain, item.chain)
 
 
-def test_a_resized_chain_has_the_new_size_and_what_fits_of_its_content(world: World) -> None:
+def test_resize_changes_the_size_and_keeps_the_content(world: World) -> None:
     item = world.parent()
     chain = deref(world.find(item, 6))
     content = bytes(deref(chain.data))
@@ -349,7 +349,7 @@ def test_setflush_marks_the_chain(world: World) -> None:
     world.release(chain, item.chain)
 
 
-def test_an_inode_is_created_under_the_super_root_in_a_locked_cluster(world: World) -> None:
+def test_inode_is_created_under_the_super_root_in_a_locked_cluster(world: World) -> None:
     inode, cluster, error = at_once(world.layer.inode_create(0, "snapshot", Insert.PFSROOT))
     assert error == 0
     assert inode is not None
@@ -363,7 +363,7 @@ def test_an_inode_is_created_under_the_super_root_in_a_locked_cluster(world: Wor
 
 
 @pytest.mark.parametrize("offset", [0x90, 0xA0])
-def test_a_unique_id_fills_16_bytes_and_differs_from_the_next(world: World, offset: int) -> None:
+def test_uuidgen_fills_16_bytes_with_a_fresh_value(world: World, offset: int) -> None:
     item = world.parent()
     chain = deref(world.find(item, 6))
     at_once(world.layer.modify(chain, 0))
@@ -378,7 +378,7 @@ def test_a_unique_id_fills_16_bytes_and_differs_from_the_next(world: World, offs
     world.release(chain, item.chain)
 
 
-def test_a_read_calls_back_exactly_once(world: World) -> None:
+def test_read_calls_back_exactly_once(world: World) -> None:
     item, called = world.parent(), list[Iocb]()
     chain = deref(world.find(item, 6, Lookup.NOLOCK))
     iocb = Iocb(called.append, world.layer.kmalloc(), chain, None, 0)
@@ -391,7 +391,7 @@ def test_a_read_calls_back_exactly_once(world: World) -> None:
     world.release(item.chain)
 
 
-def test_an_attached_chain_keeps_its_key_without_a_blockref(world: World) -> None:
+def test_attached_chain_keeps_its_key_without_a_blockref(world: World) -> None:
     item = world.parent()
     chain = deref(world.find(item, 40))
     at_once(world.layer.delete(item.chain, chain, 0))
@@ -400,7 +400,7 @@ def test_an_attached_chain_keeps_its_key_without_a_blockref(world: World) -> Non
     assert world.keys()[:4] == list(KEYS)
 
 
-def test_a_blockref_says_nothing_but_key_and_keybits_to_a_rename(world: World) -> None:
+def test_rename_uses_only_key_and_keybits_of_the_blockref(world: World) -> None:
     item = world.parent()
     chain = deref(world.find(item, 40))
     at_once(world.layer.delete(item.chain, chain, 0))

@@ -17,7 +17,7 @@ ROW = '{"k":"a","m":2,"f":516,"p":0,"s":[[8,2,0]],"o":"ok","F":0,"e":0,"g":0}'
 
 @pytest.fixture
 def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A directory with a .venv, as a clone has it; the shell is there, and .venv/bin is not on its PATH."""
+    """Enter a directory that has a .venv, as a clone does, with .venv/bin not on PATH."""
     (tmp_path / ".venv").symlink_to(INSTALLED.parents[1])
     (tmp_path / "src").mkdir()
     monkeypatch.chdir(tmp_path)
@@ -46,21 +46,21 @@ def reproduction(command: str) -> str:
     ],
 )
 @pytest.mark.usefixtures("clone")
-def test_a_line_to_paste_names_the_program_as_it_was_started(directory: str, started: str) -> None:
+def test_printed_command_names_the_program_as_it_was_invoked(directory: str, started: str) -> None:
     os.chdir(directory)
     line = reproduction(f"{started} {CHECK}")
     assert line.endswith(f"| {started} {CHECK}")
     assert reproduction(line) == line
 
 
-def test_where_path_leads_to_the_program_its_name_is_enough(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_printed_command_uses_the_bare_name_if_it_is_on_path(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{clone}/.venv/bin:{os.environ['PATH']}")
     line = reproduction(f"hammer2-cluster {CHECK}")
     assert line.endswith(f"| hammer2-cluster {CHECK}")
     assert reproduction(line) == line
 
 
-def test_what_was_started_otherwise_names_the_one_beside_python(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_script_prints_the_program_next_to_its_interpreter(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", ["/some/where/bulk.py"])
     monkeypatch.setattr(sys, "executable", f"{clone}/.venv/bin/python")
     assert program() == ".venv/bin/hammer2-cluster"
@@ -70,7 +70,7 @@ def test_what_was_started_otherwise_names_the_one_beside_python(clone: Path, mon
     assert program() == f"{clone}/.venv/bin/hammer2-cluster"
 
 
-def test_a_directory_that_is_gone_is_no_crash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deleted_working_directory_does_not_crash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     gone = tmp_path / "gone"
     gone.mkdir()
     monkeypatch.chdir(gone)
@@ -80,7 +80,7 @@ def test_a_directory_that_is_gone_is_no_crash(tmp_path: Path, monkeypatch: pytes
 
 
 @pytest.mark.usefixtures("clone")
-def test_the_help_that_bad_usage_points_to_can_be_asked_for() -> None:
+def test_usage_error_prints_a_runnable_help_command() -> None:
     finished = subprocess.run(
         [".venv/bin/hammer2-cluster", "resolve"], capture_output=True, text=True, check=False
     )  # fmt: skip

@@ -12,7 +12,7 @@ MASTER = Slot(True, 6, 1, 0)
 
 
 @pytest.mark.parametrize(
-    ("configuration", "complaint"),
+    ("configuration", "message"),
     [
         (Configuration(None, 1, None, 4), "slots is None, expected a sequence of Slots"),  # type: ignore[arg-type]  # wrong
         (Configuration({MASTER}, 1, None, 4), "slots is {Slot(present=True, "),  # type: ignore[arg-type]  # wrong
@@ -23,11 +23,11 @@ MASTER = Slot(True, 6, 1, 0)
         (None, "configuration is None, expected a Configuration"),
     ],
 )
-def test_what_is_no_configuration_is_refused_by_the_name_of_the_field(configuration: Any, complaint: str) -> None:
+def test_invalid_configuration_error_names_the_field(configuration: Any, message: str) -> None:
     with pytest.raises(ValueError) as refused:  # noqa: PT011 - the whole message is compared below
         decide(configuration)
-    assert complaint in str(refused.value)
+    assert message in str(refused.value)
 
 
-def test_a_list_of_slots_will_do_and_minus_one_is_a_focus_that_is_no_member() -> None:
+def test_slots_may_be_a_list_and_foreign_focus_is_minus_one() -> None:
     assert decide(Configuration([MASTER], 1, FOREIGN, 4), SEED).focus == FOREIGN == -1

@@ -29,7 +29,7 @@ MASTER = Slot(True, PfsType.MASTER, 5, 0)
 
 
 @pytest.mark.slow
-def test_the_seed_and_its_specification_agree_with_every_recorded_call() -> None:
+def test_original_and_its_specification_match_every_recorded_call() -> None:
     outcomes: Counter[str] = Counter()
     with lzma.open(RECORDING, "rt", encoding="utf-8") as rows:
         for row in map(json.loads, rows):
@@ -44,7 +44,7 @@ def test_the_seed_and_its_specification_agree_with_every_recorded_call() -> None
 
 
 @pytest.mark.slow
-def test_the_implementation_is_its_specification_whatever_is_repaired() -> None:
+def test_implementation_matches_specification_for_any_repairs() -> None:
     met: Counter[str] = Counter()
 
     @settings(max_examples=600)
@@ -97,7 +97,7 @@ def test_every_property_holds_when_repaired() -> None:
     assert {prop.name: met[prop.name] for prop in PROPERTIES if met[prop.name] < 5} == {}
 
 
-def test_every_property_formalizes_a_claim_in_a_sentence_of_its_own() -> None:
+def test_every_property_has_a_claim_and_a_unique_statement() -> None:
     for prop in PROPERTIES:
         assert prop.claims, prop.name
         assert set(prop.claims) <= set(CLAIMS), prop.name
@@ -111,7 +111,7 @@ def test_every_claim_about_resolve_is_formalized() -> None:
     assert {f"C{number}" for number in (30, *range(33, 44))} <= formalized
 
 
-def test_every_finding_names_claims_of_the_seed() -> None:
+def test_every_finding_cites_known_claims() -> None:
     for finding in FINDINGS.values():
         assert finding.claims
         assert set(finding.claims) <= set(CLAIMS)
@@ -137,16 +137,14 @@ def test_every_finding_names_claims_of_the_seed() -> None:
         (Configuration((MASTER,), 3, None, 2**32), f"flags is {2**32}, expected 0..{2**32 - 1}"),
     ],
 )
-def test_what_the_original_cannot_hold_is_refused_with_field_value_and_range(
-    configuration: Configuration, message: str
-) -> None:
+def test_out_of_range_input_error_names_field_value_and_range(configuration: Configuration, message: str) -> None:
     with pytest.raises(ValueError, match="expected") as refused:
         checked.resolve(configuration)
     assert message in str(refused.value)
 
 
 @given(configurations(), semantics())
-def test_the_public_entry_returns_the_verdict_or_raises_the_assertion(
+def test_public_entry_returns_the_verdict_or_raises_the_assertion(
     configuration: Configuration, chosen: Semantics
 ) -> None:
     verdict = implementation.resolve(*configuration, chosen)
@@ -160,7 +158,7 @@ def test_the_public_entry_returns_the_verdict_or_raises_the_assertion(
 
 
 @pytest.mark.parametrize("field", Verdict._fields)
-def test_a_wrong_verdict_does_not_leave_by_the_public_entry(monkeypatch: pytest.MonkeyPatch, field: str) -> None:
+def test_public_entry_rejects_a_wrong_verdict(monkeypatch: pytest.MonkeyPatch, field: str) -> None:
     configuration = Configuration((MASTER,), 1, None, 0)
     right = checked.decide(configuration, SEED)
     wrong: dict[str, Any] = {
@@ -174,7 +172,7 @@ def test_a_wrong_verdict_does_not_leave_by_the_public_entry(monkeypatch: pytest.
         checked.decide(configuration, SEED)
 
 
-def test_an_assertion_of_the_repaired_decision_does_not_leave_by_the_public_entry(
+def test_public_entry_rejects_an_assertion_in_the_repaired_decision(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     panics = Verdict(Outcome.KKASSERT_L510, None, 0, 0)
@@ -185,7 +183,7 @@ def test_an_assertion_of_the_repaired_decision_does_not_leave_by_the_public_entr
     assert checked.decide(Configuration((MASTER,), 1, None, 0), SEED) == panics
 
 
-def test_a_foreign_focus_is_kept_by_the_seed_and_evicted_when_repaired() -> None:
+def test_foreign_focus_is_kept_by_the_original_and_dropped_when_repaired() -> None:
     configuration = Configuration((MASTER,), 1, FOREIGN, 0)
     assert checked.resolve(configuration, SEED).focus == FOREIGN
     assert checked.resolve(configuration, REPAIRED).focus == 0

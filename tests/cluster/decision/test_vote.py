@@ -23,17 +23,17 @@ def entries(*tids):
         ([[Entry(Chain(TOP, tid=1))]] * 2, UPSTREAM, [OK]),
     ],
 )
-def test_a_scan_yields_every_answer_and_ends(feeds, repairs, codes):
+def test_scan_yields_every_answer_and_ends(feeds, repairs, codes):
     assert [it.code for it in vote.scan([MASTER] * 2, 2, feeds, repairs)] == codes
 
 
 @pytest.mark.parametrize("repairs", [UPSTREAM, REPAIRED])
-def test_the_contracts_accept_the_implementation(repairs):
+def test_contracts_accept_the_implementation(repairs):
     for call in cases("check", 1, 200, 1):
         assert vote.check(call, repairs) == cluster_check.check(call, repairs)
 
 
-def test_the_contracts_reject_bad_arguments_and_wrong_results(monkeypatch):
+def test_contracts_reject_bad_arguments_and_wrong_results(monkeypatch):
     state = vote.feed(vote.start([MASTER], 1), 0, *entries(1))
     collected = vote.collect(state)
     success = vote.check(Call((Slot(MASTER, chain=Chain(1)),), 1))

@@ -48,13 +48,13 @@ class Workload(NamedTuple):
     before: bytes
     journal: Sequence[Write | Sync]
     flushed: Sequence[tuple[int, Files]]
-    """After so many entries of the journal, a flush had returned that made these files durable."""
+    """For each flush, the journal length when it returned and the files that it made durable."""
     frozen: tuple[int, Files]
-    """After so many entries, a snapshot of these files had been taken."""
+    """The journal length after the snapshot was taken, and the snapshot's files."""
 
 
 def work(seed: int, flushes: int) -> Workload:
-    """Files are put, changed, removed and renamed, a snapshot is taken; every step is flushed."""
+    """Put, change, remove and rename files, flushing after each step, and take one snapshot."""
     device = memory(1, SIZE)[0]
     store = make([device], radixes=[10])
     store.close()
@@ -77,7 +77,7 @@ def work(seed: int, flushes: int) -> Workload:
 
 
 def one_change(store: Store, filesystem: Filesystem, files: Files, chance: random.Random) -> None:
-    """Changes the store and ``files`` alike, or neither, if the store is full."""
+    """Apply a random change to both the store and ``files``, or to neither if the store is full."""
     what, name, old = chance.choice("ppwdr"), b"f%d" % chance.randrange(24), chance.choice(sorted(files) or [b""])
     data = chance.randbytes(chance.choice([0, 40, 512, 513, 3000, 12_000]))
     with suppress(NoSpaceError):
@@ -104,7 +104,7 @@ def losses_of(exposed: Sequence[Write], seed: int) -> Iterator[Loss]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2] if THOROUGH else [1])
-def test_after_any_crash_the_content_is_that_of_the_last_flush_or_the_one_in_progress(seed: int) -> None:
+def test_crash_recovers_the_last_flush_or_the_one_in_progress(seed: int) -> None:
     workload = work(seed, flushes=48 if THOROUGH else 12)
     writes = sum(isinstance(entry, Write) for entry in workload.journal)
     assert writes >= (150 if THOROUGH else 75)
@@ -135,7 +135,7 @@ def test_after_any_crash_the_content_is_that_of_the_last_flush_or_the_one_in_pro
 
 
 class SharedJournal:
-    """Devices whose writes and syncs are remembered in one order."""
+    """Devices whose writes and syncs are recorded in one global order."""
 
     def __init__(self, devices: Sequence[MemoryDevice]) -> None:
         self.before = [bytes(device.content) for device in devices]
@@ -164,8 +164,8 @@ class SharedJournal:
         return images
 
 
-def test_what_a_header_leads_to_is_durable_before_the_header_is_there() -> None:
-    """On each of several nodes, too: another one may have confirmed its tid, and then it counts at once."""
+def test_blocks_are_synced_before_their_header_is_written() -> None:
+    """This matters on every node: a header takes effect at once if another node has confirmed its tid."""
     devices = memory(2, SIZE)
     make(devices).close()
     journal = SharedJournal(devices)
@@ -183,7 +183,7 @@ def test_what_a_header_leads_to_is_durable_before_the_header_is_there() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("nodes", [2, 3])
-def test_a_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(nodes: int) -> None:
+def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(nodes: int) -> None:
     devices = memory(nodes, SIZE)
     make(devices, radixes=[10, 11, 12][:nodes]).close()
     journal = SharedJournal(devices)
@@ -218,7 +218,7 @@ def labels_on_each(images: Sequence[MemoryDevice]) -> list[set[bytes]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("change", ["made", "removed"])
-def test_a_crash_and_a_resync_leave_a_snapshot_on_all_nodes_or_none_and_it_can_be_done_again(change: str) -> None:
+def test_snapshot_change_is_atomic_across_a_crash_and_resync(change: str) -> None:
     devices = memory(3, SIZE)
     store = make(devices, radixes=[10, 11, 12])
     filesystem, files = store.mount(), {b"f%d" % n: bytes([n]) * 3000 for n in range(6)}
@@ -268,7 +268,7 @@ def checked(images: Sequence[MemoryDevice], allowed: Sequence[Files], where: str
     return found
 
 
-def test_a_flush_that_one_node_confirmed_is_done_on_all_even_if_that_node_goes_away() -> None:
+def test_flush_confirmed_by_one_node_survives_its_loss() -> None:
     devices = memory(3, SIZE)
     store = make(devices, radixes=[10, 11, 12])
     filesystem = store.mount()
@@ -282,7 +282,7 @@ def test_a_flush_that_one_node_confirmed_is_done_on_all_even_if_that_node_goes_a
 
 
 @pytest.mark.slow
-def test_a_node_that_flushes_when_others_have_confirmed_is_whole_after_any_crash() -> None:
+def test_node_that_flushes_late_is_consistent_after_any_crash() -> None:
     devices = memory(3, SIZE)
     make(devices, radixes=[10, 11, 12]).close()
     journal = SharedJournal(devices)
@@ -291,7 +291,7 @@ def test_a_node_that_flushes_when_others_have_confirmed_is_whole_after_any_crash
     for name, data in files.items():
         put(store, filesystem, name, data)
     store.chains.flush_tid = filesystem.tid + 1
-    for _, root in filesystem._root.members():  # noqa: SLF001 - what sessions do, each node when it gets there
+    for _, root in filesystem._root.members():  # noqa: SLF001 - flush each node separately, as sessions do
         at_once(store.chains.flush(root))
         at_once(store.chains.sync(root))
     chance, seen = random.Random(5), set[bool]()
@@ -307,7 +307,7 @@ def test_a_node_that_flushes_when_others_have_confirmed_is_whole_after_any_crash
     assert seen == {True, False}
 
 
-def test_a_node_that_missed_the_undoing_of_a_flush_is_not_believed() -> None:
+def test_node_that_missed_a_flush_rollback_is_excluded() -> None:
     devices = memory(3, SIZE)
     store = make(devices, radixes=[10, 11, 12])
     filesystem = store.mount()
@@ -326,8 +326,8 @@ def test_a_node_that_missed_the_undoing_of_a_flush_is_not_believed() -> None:
     assert content_of(store, filesystem) == {b"a": b"instead"}
 
 
-def test_what_a_prepared_generation_gave_up_is_kept_until_it_is_confirmed() -> None:
-    """The blocks of the generation before are not allocated in between: a crash may lead back to them."""
+def test_blocks_freed_by_a_prepared_generation_are_kept_until_it_is_confirmed() -> None:
+    """A crash may fall back to the previous generation, so its blocks must not be reallocated."""
     device = memory(1, SIZE)[0]
     store = make([device], radixes=[10])
     filesystem, files = store.mount(), Files()
@@ -348,7 +348,7 @@ def test_what_a_prepared_generation_gave_up_is_kept_until_it_is_confirmed() -> N
 
 
 @pytest.mark.claims("C87", "C97")
-def test_a_crash_while_a_flush_is_undone_leaves_a_volume_that_can_be_opened() -> None:
+def test_crash_while_a_flush_is_undone_leaves_a_volume_that_can_be_opened() -> None:
     """A flush that completes after its node's eviction is undone, including both headers."""
     device = memory(1, SIZE)[0]
     store = make([device])

@@ -40,13 +40,13 @@ THOROUGH = settings.default is not None and settings.default.max_examples > 1000
 
 
 def used_blocks(device: MemoryDevice) -> list[int]:
-    """Offsets of all KiB that are referred to or reserved."""
+    """Return the offsets of all 1 KiB units that are referenced or reserved."""
     counts = at_once(open_volume(MemoryDevice(SIZE, device.content))).freemap.counts
     return [unit * 1024 for unit, count in enumerate(counts[: SIZE // 1024]) if count]
 
 
-def all_that_is_read(device: MemoryDevice, labels: dict[bytes, Files]) -> dict[tuple[bytes, bytes], bytes | str]:
-    """Every file of every PFS: its content, or the error that is given for it."""
+def read_every_file(device: MemoryDevice, labels: dict[bytes, Files]) -> dict[tuple[bytes, bytes], bytes | str]:
+    """Read every file of every PFS, and return its content or its error message."""
     found: dict[tuple[bytes, bytes], bytes | str] = {}
     for label, files in labels.items():
         try:
@@ -64,30 +64,30 @@ def all_that_is_read(device: MemoryDevice, labels: dict[bytes, Files]) -> dict[t
 
 
 @pytest.mark.slow
-def test_a_corrupt_block_gives_the_right_data_or_an_error_that_names_it() -> None:
-    """Each block in turn, whatever it holds, and every file is read."""
+def test_corrupt_block_gives_the_right_data_or_an_error_that_names_it() -> None:
+    """Corrupt each used block in turn, and read every file."""
     devices, files, then = small_cluster(1)
     labels = {b"ROOT": files, b"then": then}
     right = {(label, name): data for label, files in labels.items() for name, data in files.items()}
-    chance, noticed = random.Random(8), set[int]()
+    chance, detected = random.Random(8), set[int]()
     blocks = used_blocks(devices[0])
     for at in blocks:
         bit = chance.randrange(8192)
         image = MemoryDevice(SIZE, devices[0].content)
         image.content[at + bit // 8] ^= 1 << bit % 8
-        for which, found in all_that_is_read(image, labels).items():
+        for which, found in read_every_file(image, labels).items():
             if found != right[which]:
                 assert isinstance(found, str), f"bit {bit} of block {at:#x}: wrong data for {which}"
                 assert "CHECK" in found or "check code" in found or "volume header" in found, found
                 assert "block" in found or "header" in found, found
-                noticed.add(at)
+                detected.add(at)
     in_files = [at for at in blocks if at >= RESERVED_BYTES]
     view = reopen(devices).view()
     (record,) = at_once(view.replicas.children(view.live, *RECORDS)).found.values()
-    assert {*in_files} - noticed == {record[0].offset}, "only the snapshot's catalog record belongs to no file"
+    assert {*in_files} - detected == {record[0].offset}, "only the snapshot's catalog record belongs to no file"
 
 
-def test_fsck_notices_every_corrupt_block() -> None:
+def test_fsck_detects_every_corrupt_block() -> None:
     devices, _, _ = small_cluster(1)
     assert problems(devices) == []
     image = MemoryDevice(SIZE, devices[0].content)
@@ -103,7 +103,7 @@ def test_fsck_notices_every_corrupt_block() -> None:
 
 
 def at_is_unused(image: MemoryDevice, at: int) -> bool:
-    """Whether a KiB holds what was there before: nothing refers to it, or it is the older copy of a freemap block."""
+    """Return whether a 1 KiB unit is unreferenced, or is the older copy of a freemap block."""
     store = reopen([image])
     assert store.volumes[0] is not None
     freemap = store.volumes[0].freemap
@@ -112,7 +112,7 @@ def at_is_unused(image: MemoryDevice, at: int) -> bool:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("node", [0, 1, 2])
-def test_one_corrupt_node_of_three_hides_nothing(node: int) -> None:
+def test_all_data_is_readable_with_one_corrupt_node_of_three(node: int) -> None:
     devices, files, _ = small_cluster(3)
     chance = random.Random(9)
     for at in used_blocks(devices[node])[:: 1 if THOROUGH else 7]:
@@ -128,7 +128,7 @@ def test_one_corrupt_node_of_three_hides_nothing(node: int) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1024, 65536, SIZE // 2, SIZE - 65536])
-def test_a_truncated_image_is_refused(size: int) -> None:
+def test_truncated_image_is_refused(size: int) -> None:
     devices, _, _ = small_cluster(1)
     if size % 65536 or not size:
         with pytest.raises(ValueError, match="multiple of 65536"):
@@ -140,7 +140,7 @@ def test_a_truncated_image_is_refused(size: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_an_image_of_garbage_is_refused(seed: int) -> None:
+def test_image_of_garbage_is_refused(seed: int) -> None:
     chance = random.Random(seed)
     with pytest.raises(BadVolumeError, match="not a volume"):
         reopen([MemoryDevice(SIZE, chance.randbytes(SIZE))])
@@ -151,10 +151,10 @@ def test_an_image_of_garbage_is_refused(seed: int) -> None:
         reopen([MemoryDevice(SIZE, content)])
 
 
-# ---- what is full, and what fails
+# ---- full and failing devices
 
 
-def test_a_full_store_says_so_and_loses_nothing() -> None:
+def test_full_store_reports_no_space_and_loses_nothing() -> None:
     devices = memory(2, SIZE)
     store = make(devices, radixes=[10, 12])
     filesystem, chance, files = store.mount(), random.Random(10), Files()
@@ -183,7 +183,7 @@ def test_a_full_store_says_so_and_loses_nothing() -> None:
     assert problems(devices) == []
 
 
-def test_a_store_that_was_full_can_be_emptied_and_filled_again() -> None:
+def test_store_that_was_full_can_be_emptied_and_filled_again() -> None:
     devices = memory(1, SIZE)
     store = make(devices)
     filesystem = store.mount()
@@ -206,7 +206,7 @@ def test_a_store_that_was_full_can_be_emptied_and_filled_again() -> None:
     assert problems(devices) == []
 
 
-def test_a_snapshot_holds_its_blocks_until_it_goes() -> None:
+def test_snapshot_holds_its_blocks_until_it_is_removed() -> None:
     devices = memory(1, SIZE)
     store = make(devices)
     filesystem = store.mount()
@@ -225,7 +225,7 @@ def test_a_snapshot_holds_its_blocks_until_it_goes() -> None:
     assert problems(devices) == []
 
 
-def test_a_snapshot_stays_removed_although_a_lagging_node_holds_it() -> None:
+def test_snapshot_stays_removed_although_a_lagging_node_holds_it() -> None:
     devices, _, then = small_cluster(3)
     put(store := reopen([*devices[:2], None]), filesystem := store.mount(), b"new", b"without node 2")
     store.run(filesystem.flush())
@@ -242,7 +242,7 @@ def test_a_snapshot_stays_removed_although_a_lagging_node_holds_it() -> None:
 
 
 @pytest.mark.parametrize("kind", [Kind.WRITE_ERROR, Kind.FULL])
-def test_a_write_that_fails_at_any_moment_leaves_the_last_flush(kind: Kind) -> None:
+def test_write_that_fails_at_any_moment_leaves_the_last_flush(kind: Kind) -> None:
     for after in range(0, 40, 1 if THOROUGH else 3):
         device = memory(1, SIZE)[0]
         make([device], radixes=[10]).close()
@@ -266,7 +266,7 @@ def test_a_write_that_fails_at_any_moment_leaves_the_last_flush(kind: Kind) -> N
         assert problems([device]) == []
 
 
-def test_a_read_that_fails_is_an_error_that_names_the_block_and_passes() -> None:
+def test_transient_read_error_names_the_block() -> None:
     device = memory(1, SIZE)[0]
     store = make([device], radixes=[10])
     put(store, filesystem := store.mount(), b"a", b"x" * 3000)
@@ -288,8 +288,8 @@ def test_a_read_that_fails_is_an_error_that_names_the_block_and_passes() -> None
     assert all("block" in error for error in errors)
 
 
-def test_a_chain_that_cannot_be_read_or_copied_write_disables_its_node() -> None:
-    """L1395-1401: what is MODIFIED without content cannot be flushed, so nothing is."""
+def test_chain_that_cannot_be_read_or_copied_write_disables_its_node() -> None:
+    """A chain that is MODIFIED but has no content cannot be flushed, so the node flushes nothing (L1395-1401)."""
     below = memory(1, SIZE)[0]
     put(store := make([below], radixes=[10]), filesystem := store.mount(), b"a", b"x" * 3000)
     store.run(filesystem.flush())
@@ -310,7 +310,7 @@ def test_a_chain_that_cannot_be_read_or_copied_write_disables_its_node() -> None
     assert content_of(store, store.mount()) == {b"a": b"x" * 3000}
 
 
-def test_a_node_that_goes_away_in_the_middle_takes_nothing_with_it() -> None:
+def test_node_disconnect_during_a_write_loses_no_data() -> None:
     devices = [FaultyDevice(device) for device in memory(3, SIZE)]
     store = make(devices, radixes=[10, 11, 12])
     filesystem = store.mount()
@@ -331,7 +331,7 @@ def test_a_node_that_goes_away_in_the_middle_takes_nothing_with_it() -> None:
 
 
 @pytest.mark.parametrize("kind", [Kind.READ_ERROR, Kind.CORRUPTION])
-def test_a_node_that_missed_a_part_of_a_write_is_not_in_sync(kind: Kind) -> None:
+def test_node_that_missed_a_part_of_a_write_is_not_in_sync(kind: Kind) -> None:
     """A node that missed a change because of a read error must not get the new tid."""
     below, files, _ = small_cluster(3)
     left_out = 0
@@ -371,11 +371,11 @@ CHANGES: dict[str, Callable[[Store, Filesystem], None]] = {
 
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize(("failing", "after"), [(1, 0), (2, 0), (3, 0), (2, 1), (2, 3), (2, 5)])
-def test_what_fewer_than_a_majority_can_write_is_refused_and_undone(change: str, failing: int, after: int) -> None:
+def test_change_that_fails_on_a_majority_is_refused_and_rolled_back(change: str, failing: int, after: int) -> None:
     below, _, _ = small_cluster(3)
 
     def seen(devices: list[FaultyDevice]) -> object:
-        """By the last node, which never fails but with all others."""
+        """Return the files and snapshots of the last node, which fails only if all nodes do."""
         store = reopen(devices)
         volume = deref(store.volumes[2])
         files = [row for row in tree_of(volume) if row[0] >> 63]  # a catalog record depends on the epoch

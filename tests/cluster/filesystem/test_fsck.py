@@ -17,7 +17,7 @@ from tests.support.store_kit import SIZE, make, memory, problems, put, small_clu
 
 
 def with_other_counts(device: MemoryDevice, change: Callable[[Freemap], None]) -> MemoryDevice:
-    """The same volume, whose freemap says something else."""
+    """Return a copy of the volume with a modified freemap."""
     image = MemoryDevice(SIZE, device.content)
     header = at_once(generations(image)).newest
     freemap = Freemap(SIZE)
@@ -33,11 +33,11 @@ def kinds(device: MemoryDevice) -> set[FsckKind]:
     return {problem.kind for problem in problems([device])}
 
 
-def test_fsck_sees_leaks_double_use_and_wrong_counts() -> None:
+def test_fsck_detects_leaks_double_use_and_wrong_counts() -> None:
     (device,), _, _ = small_cluster(1)
 
     def used(freemap: Freemap) -> int:
-        """A KiB that is referred to once."""
+        """Return a 1 KiB extent that is referenced once."""
         return freemap.counts.index(1) * 1024 | 10
 
     def leak(freemap: Freemap) -> None:
@@ -52,7 +52,7 @@ def test_fsck_sees_leaks_double_use_and_wrong_counts() -> None:
         freemap.hold(used(freemap))
 
     def unreserve(freemap: Freemap) -> None:
-        freemap._set(0 | 10, 0)  # noqa: SLF001 - what no operation does
+        freemap._set(0 | 10, 0)  # noqa: SLF001 - no operation can do this
 
     assert kinds(with_other_counts(device, lambda _: None)) == set()
     assert kinds(with_other_counts(device, leak)) == {FsckKind.LEAK}
@@ -61,17 +61,17 @@ def test_fsck_sees_leaks_double_use_and_wrong_counts() -> None:
     assert kinds(with_other_counts(device, forget)) == {FsckKind.DOUBLE_USE}
 
 
-def test_fsck_knows_zones_in_which_nothing_was_ever_written() -> None:
+def test_fsck_accepts_zones_that_were_never_written() -> None:
     devices = memory(1, 3 << 24)
     put(store := make(devices), filesystem := store.mount(), b"a", b"x" * 3000)
     store.run(filesystem.flush())
     assert problems(devices) == []
     counts = at_once(open_volume(devices[0])).freemap.counts
     assert len(counts) == 3 << 14
-    assert counts[1 << 14 :].count(255) == 2 * 64  # what is reserved at the start of two more zones
+    assert counts[1 << 14 :].count(255) == 2 * 64  # the reserved units at the start of two more zones
 
 
-def test_fsck_sees_a_promise_that_cannot_be_believed() -> None:
+def test_fsck_detects_a_corrupt_promise() -> None:
     (device,), _, _ = small_cluster(1)
     at_once(write_promise(device, 7))
     assert problems([device]) == []
@@ -79,8 +79,8 @@ def test_fsck_sees_a_promise_that_cannot_be_believed() -> None:
     assert [(one.kind, one.offset) for one in problems([device])] == [(FsckKind.UNREADABLE, PROMISE_OFFSET)]
 
 
-def test_fsck_sees_tables_in_disorder_and_blocks_that_overlap() -> None:
-    """The super-root's entries are changed, and all check codes up to the header made right again."""
+def test_fsck_detects_unsorted_tables_and_overlapping_blocks() -> None:
+    """Forge the super-root's entries, and recompute all check codes up to the header."""
     (device,), _, _ = small_cluster(1)
 
     def forged(change: Callable[[BlockTable], None]) -> MemoryDevice:
@@ -99,8 +99,8 @@ def test_fsck_sees_tables_in_disorder_and_blocks_that_overlap() -> None:
     def swap(table: BlockTable) -> None:
         first, second = table.remove(0), table.remove(0)
         table.insert(first._replace(key=second.key))
-        at = table._at(1)  # noqa: SLF001 - what no operation does
-        table._writable()[at : at + 64] = pack(first)  # noqa: SLF001 - what no operation does
+        at = table._at(1)  # noqa: SLF001 - no operation can do this
+        table._writable()[at : at + 64] = pack(first)  # noqa: SLF001 - no operation can do this
 
     def overlap(table: BlockTable) -> None:
         entry = table.remove(0)
@@ -115,7 +115,7 @@ def test_fsck_sees_tables_in_disorder_and_blocks_that_overlap() -> None:
     assert FsckKind.BAD_ENTRY in kinds(forged(nowhere))
 
 
-def test_fsck_names_the_block_of_the_freemap_that_is_bad() -> None:
+def test_fsck_names_a_corrupt_freemap_block() -> None:
     (device,), _, _ = small_cluster(1)
     header = at_once(generations(device)).newest
     (node,) = BlockTable(header.freemap, 0, 4)

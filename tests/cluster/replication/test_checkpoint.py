@@ -35,11 +35,11 @@ from tests.support.store_writer import resynchronize
 
 SIZE = 1 << 20
 FILES = {b"f%d" % n: bytes([n]) * (100_000 if n % 8 == 5 else 300) for n in range(14)}
-"""Those of 100,000 bytes have two blocks beside the inode."""
+"""Each file of 100,000 bytes has an inode and two data blocks."""
 BLOCKS = sum(3 if len(data) > 512 else 1 for data in FILES.values())
 EVERY = 4
-"""So many blocks are copied between two checkpoints."""
-AGAIN = EVERY + 1
+"""The number of blocks copied between two checkpoints."""
+MOST_REPEATED = EVERY + 1
 """The most blocks copied twice after a crash: those since the last checkpoint, and their inode."""
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
 
@@ -48,12 +48,12 @@ class Media(NamedTuple):
     """The images of three nodes: two with all FILES, and one with an older version."""
 
     old: list[bytes]
-    """When all had that version."""
+    """The images when all nodes had the older version."""
     new: list[bytes]
 
 
 def on(images: Sequence[bytes | bytearray]) -> list[MemoryDevice]:
-    """Devices that hold this."""
+    """Return devices with these images."""
     return [MemoryDevice(len(image), image) for image in images]
 
 
@@ -63,7 +63,7 @@ def media() -> Media:
 
 
 def media_with(files: Mapping[bytes, bytes]) -> Media:
-    """Those of nodes of which the last one has missed these files."""
+    """Return the images of three nodes, the last of which has missed these files."""
     devices = memory(3, SIZE)
     store = make(devices, radixes=[12, 12, 10])
     filesystem = store.mount()
@@ -79,8 +79,8 @@ def media_with(files: Mapping[bytes, bytes]) -> Media:
     return Media(old, [*(bytes(device.content) for device in devices[:2]), old[2]])
 
 
-class Noted(list[Write | Sync]):
-    """The journal of a device, with how many blocks had been copied at each entry."""
+class ProgressJournal(list[Write | Sync]):
+    """A device journal that also records the number of blocks copied at each entry."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -93,7 +93,7 @@ class Noted(list[Write | Sync]):
 
 
 def resynchronized(
-    memories: Sequence[Device], journal: Noted | None = None, file: tuple[bytes, bytes] | None = None
+    memories: Sequence[Device], journal: ProgressJournal | None = None, file: tuple[bytes, bytes] | None = None
 ) -> Cluster:
     """Return a cluster on these media after its resync. file: a name and data to put meanwhile."""
     cluster = Cluster(watched=True, memories=memories, checkpoint_every=EVERY)
@@ -105,12 +105,12 @@ def resynchronized(
 
 
 def tids_on(volume: Volume, entry: Entry) -> set[int]:
-    """Those on the medium, of block tables too."""
+    """Return the stored tids of an entry's subtree, including those of block tables."""
     below = entries_in(entry.type, at_once(tree_diff.content_of(volume, entry)))
     return {entry.mirror_tid}.union(*(tids_on(volume, one) for one in below))
 
 
-def is_whole(cluster: Cluster) -> bool:
+def is_fully_synced(cluster: Cluster) -> bool:
     """Return whether the last node is in sync, with all files and tids and no checkpoint."""
     assert equal_nodes(cluster, (0, 1, 2))
     root = cluster.failures.root(2)
@@ -124,11 +124,11 @@ class Run(NamedTuple):
     """A recorded resync of the last node, which can be cut at any point."""
 
     before: bytes
-    """What the last node had."""
+    """The last node's image before the resync."""
     others: list[bytes]
-    """What the others have."""
-    journal: Noted
-    """What the last node did."""
+    """The other nodes' images."""
+    journal: ProgressJournal
+    """The last node's writes and syncs."""
 
     def crashed(self, happened: int, seed: int) -> list[bytes]:
         """Return the images after a crash of the last node at this point, with random losses."""
@@ -140,21 +140,21 @@ class Run(NamedTuple):
 
 
 def run_of(images: Sequence[bytes], file: tuple[bytes, bytes] | None = None) -> Run:
-    """That on media like these. file: as in resynchronized."""
-    memories, journal = on(images), Noted()
+    """Record a resync on these images. See ``resynchronized`` for ``file``."""
+    memories, journal = on(images), ProgressJournal()
     devices: list[Device] = [*memories[:2], JournalingDevice(memories[2], images[2], journal)]
-    assert is_whole(resynchronized(devices, journal, file))
+    assert is_fully_synced(resynchronized(devices, journal, file))
     return Run(images[2], [bytes(memory.content) for memory in memories[:2]], journal)
 
 
 def version_on(image: bytes) -> Tree:
-    """The tree that the root of the PFS leads to."""
+    """Return the tree under the PFS root of an image."""
     return tree_of(at_once(open_volume(MemoryDevice(SIZE, image))))
 
 
 @pytest.mark.slow
 @pytest.mark.claims("C92", "C97")
-def test_after_any_crash_of_the_target_little_is_copied_again_and_its_version_was_the_old_one_or_the_new(
+def test_target_crash_keeps_a_complete_version_and_repeats_little_work(
     media: Media,
 ) -> None:
     versions = [version_on(media.new[2]), version_on(media.new[0])]
@@ -165,14 +165,14 @@ def test_after_any_crash_of_the_target_little_is_copied_again_and_its_version_wa
         assert problems(memories) == [], happened
         seen.add(found := versions.index(version_on(images[2])))
         cluster = resynchronized(memories)
-        assert is_whole(cluster), happened
+        assert is_fully_synced(cluster), happened
         assert problems(memories) == [], happened
         if found == 0:
-            assert copied + cluster.watchers[2].progress.copied <= BLOCKS + AGAIN, happened
+            assert copied + cluster.watchers[2].progress.copied <= BLOCKS + MOST_REPEATED, happened
     assert seen == {0, 1}
 
 
-def test_a_session_that_begins_during_a_pass_with_checkpoints_does_not_end_the_resynchronization() -> None:
+def test_new_session_during_a_checkpointed_pass_does_not_abort_the_resync() -> None:
     cluster, pick = Cluster(clients=2, tasks=3, checkpoint_every=1), by_seed(0)
     cluster.sim.run(0, cluster.put(0, b"before", b"x"))
     cluster.sim.settle()
@@ -194,7 +194,7 @@ def test_a_session_that_begins_during_a_pass_with_checkpoints_does_not_end_the_r
 @pytest.mark.slow
 @pytest.mark.claims("C92", "C97")
 @pytest.mark.parametrize("seed", range(30 if THOROUGH else 3))
-def test_however_often_the_target_crashes_and_whatever_is_written_meanwhile_little_is_copied_again(seed: int) -> None:
+def test_repeated_target_crashes_with_concurrent_writes_repeat_little_work(seed: int) -> None:
     chance, crashes = random.Random(seed), 5
     files = {b"%d" % n: b"little" for n in range(200)}
     images, copied = media_with(files).new, 0
@@ -205,14 +205,14 @@ def test_however_often_the_target_crashes_and_whatever_is_written_meanwhile_litt
         copied += run.journal.copied[happened]
     memories = on(images)
     cluster = resynchronized(memories)
-    assert is_whole(cluster)
+    assert is_fully_synced(cluster)
     assert problems(memories) == []
     copied += cluster.watchers[2].progress.copied
-    assert copied <= len(files) + crashes * (AGAIN + 1)  # each time a file is written anew
+    assert copied <= len(files) + crashes * (MOST_REPEATED + 1)  # one file is rewritten per crash
 
 
-def half_way(cluster: Cluster, blocks: int = BLOCKS // 2) -> list[bytes]:
-    """What all media have when the last node has been given so many blocks."""
+def images_after(cluster: Cluster, blocks: int = BLOCKS // 2) -> list[bytes]:
+    """Run until this many blocks are copied to the last node, and return all images."""
     while cluster.watchers[2].progress.copied < blocks:
         cluster.sim.happen()
     images = []
@@ -222,61 +222,63 @@ def half_way(cluster: Cluster, blocks: int = BLOCKS // 2) -> list[bytes]:
     return images
 
 
-def cut_short(media: Media) -> list[bytes]:
-    """The media when the resynchronization of the last node was half done."""
+def interrupted_images(media: Media) -> list[bytes]:
+    """Return the images halfway through the last node's resync."""
     cluster = Cluster(watched=True, memories=on(media.new), checkpoint_every=EVERY)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
-    return half_way(cluster)
+    return images_after(cluster)
 
 
 @pytest.mark.claims("C92")
-def test_a_new_medium_whose_node_crashes_while_it_is_filled_is_not_filled_from_the_beginning(media: Media) -> None:
+def test_filling_a_new_medium_resumes_after_a_crash(media: Media) -> None:
     cluster = Cluster(watched=True, memories=on(media.new), checkpoint_every=EVERY)
     cluster.replace_medium(2)
     cluster.sim.settle()
-    cluster.sim.run(0, cluster.sessions[0].write(nothing))  # records it
-    images = half_way(cluster)
+    cluster.sim.run(0, cluster.sessions[0].write(nothing))  # records the replacement
+    images = images_after(cluster)
     store = reopen(on(images))
-    assert store.mount().left_out == ["", "", "has no 'ROOT'"], "what is there of it is no version"
+    assert store.mount().left_out == ["", "", "has no 'ROOT'"], "a partial copy is not a version"
     assert store.snapshots() == []
     cluster = resynchronized(on(images))
-    cluster.sim.run(0, cluster.sessions[0].write(nothing))  # as above, for nothing says that it is the same medium
+    cluster.sim.run(
+        0, cluster.sessions[0].write(nothing)
+    )  # as above: the new cluster cannot tell that it is the same medium
     cluster.sim.settle()
-    assert is_whole(cluster)
-    assert cluster.watchers[2].progress.copied <= BLOCKS - BLOCKS // 2 + AGAIN
+    assert is_fully_synced(cluster)
+    assert cluster.watchers[2].progress.copied <= BLOCKS - BLOCKS // 2 + MOST_REPEATED
 
 
 @pytest.mark.claims("C97")
 @pytest.mark.parametrize("blocks", range(1, 7))
-def test_a_file_of_the_latest_version_that_is_half_copied_does_not_pass_for_whole(media: Media, blocks: int) -> None:
+def test_half_copied_file_is_not_treated_as_complete(media: Media, blocks: int) -> None:
     cluster = Cluster(watched=True, memories=on(media.old), checkpoint_every=1)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"file", b"!" * 300_000))  # an inode and five blocks
     cluster.failures.returned(2)
-    assert is_whole(resynchronized(on(half_way(cluster, blocks))))
+    assert is_fully_synced(resynchronized(on(images_after(cluster, blocks))))
 
 
 @pytest.mark.claims("C92")
-def test_a_target_that_goes_away_and_comes_back_with_another_source_has_little_to_do_again(media: Media) -> None:
+def test_reconnected_target_resumes_from_another_source(media: Media) -> None:
     cluster = Cluster(watched=True, memories=on(media.new), checkpoint_every=EVERY)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
-    half_way(cluster)
+    images_after(cluster)
     cluster.failures.disconnected(2)
     cluster.failures.disconnected(0)
     cluster.sim.settle()
     cluster.failures.returned(2)
     cluster.sim.settle()
     assert cluster.control.state.nodes[2].eligible
-    assert cluster.watchers[2].progress.copied <= BLOCKS - BLOCKS // 2 + AGAIN
+    assert cluster.watchers[2].progress.copied <= BLOCKS - BLOCKS // 2 + MOST_REPEATED
     cluster.failures.returned(0)
     cluster.sim.settle()
-    assert is_whole(cluster)
+    assert is_fully_synced(cluster)
 
 
-def test_a_checkpoint_beside_a_version_that_has_been_written_since_is_of_no_use_and_no_harm(media: Media) -> None:
-    devices = on([*media.old[:2], cut_short(media)[2]])
+def test_stale_checkpoint_is_ignored(media: Media) -> None:
+    devices = on([*media.old[:2], interrupted_images(media)[2]])
     cluster = Cluster(watched=True, memories=devices, checkpoint_every=EVERY)
-    cluster.sim.run(0, cluster.put(0, b"more", b"!" * 300))  # by all three: the new version is lost
+    cluster.sim.run(0, cluster.put(0, b"more", b"!" * 300))  # written on all three nodes; the newer version is lost
     cluster.sim.settle()
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"f1", b"!" * 300))
@@ -284,28 +286,30 @@ def test_a_checkpoint_beside_a_version_that_has_been_written_since_is_of_no_use_
     cluster.failures.returned(2)
     cluster.sim.settle()
     assert (cluster.watchers[2].progress.copied, cluster.watchers[2].progress.skipped) == (1, 2)
-    assert is_whole(cluster)
+    assert is_fully_synced(cluster)
     assert problems(devices) == []
 
 
-def test_nodes_that_have_come_to_different_checkpoints_do_not_differ(media: Media) -> None:
+def test_comparison_ignores_checkpoints(media: Media) -> None:
     cluster = Cluster(watched=True, memories=on(media.new), checkpoint_every=EVERY)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
-    images = [half_way(cluster, blocks)[2] for blocks in (2 * EVERY, 4 * EVERY)]
+    images = [images_after(cluster, blocks)[2] for blocks in (2 * EVERY, 4 * EVERY)]
     assert all(NAME in image for image in images)
     files = {n: at_once(files_on(device, NOTHING_CONFIRMED)) for n, device in enumerate(on(images))}
     assert list(differences(files)) == []
 
 
 @pytest.mark.claims("C97")
-def test_blocks_of_a_checkpoint_that_went_bad_are_copied_again(media: Media) -> None:
-    images = cut_short(media)
+def test_corrupt_checkpoint_blocks_are_copied_again(media: Media) -> None:
+    images = interrupted_images(media)
     written = [
         at
         for at in range(RESERVED_BYTES, SIZE, UNIT_BYTES)
         if images[2][at : at + UNIT_BYTES] != media.new[2][at : at + UNIT_BYTES]
     ]
-    written.remove(deref(at_once(open_volume(on(images)[2])).super_root).entry().offset)  # who loses it has no version
+    written.remove(
+        deref(at_once(open_volume(on(images)[2])).super_root).entry().offset
+    )  # without its super-root a node has no version
     roots = [at for at in written if NAME in images[2][at : at + UNIT_BYTES]]
     assert roots
     seen = set()
@@ -315,9 +319,9 @@ def test_blocks_of_a_checkpoint_that_went_bad_are_copied_again(media: Media) -> 
         devices = on([*images[:2], image])
         seen |= {problem.kind for problem in problems(devices)}
         cluster = resynchronized(devices)
-        cluster.failures.cannot_be_read(2, ROOT)  # as when fsck has found it
+        cluster.failures.cannot_be_read(2, ROOT)  # as fsck would report it
         cluster.sim.settle()
-        assert is_whole(cluster), at
+        assert is_fully_synced(cluster), at
         assert {problem.kind for problem in problems(devices)} <= {Kind.LEAK, Kind.COUNT}, at
     assert Kind.CHECK in seen
 
@@ -328,7 +332,7 @@ MANY = 2 * CHECKPOINT_EVERY
 
 @pytest.mark.slow
 @pytest.mark.claims("C92")
-def test_a_resync_that_is_killed_half_way_goes_on_from_there(tmp_path: Path) -> None:
+def test_killed_resync_resumes_from_its_checkpoint(tmp_path: Path) -> None:
     devices = [FileDevice.make(tmp_path / f"{n}.img", 1 << 23) for n in range(3)]
     make(devices)
     store = reopen([*devices[:2], None])
@@ -352,10 +356,10 @@ def resynchronizing(directory: Path, until: int) -> int:
     process = PROCESSES.Process(target=resynchronize, args=(directory, theirs))
     process.start()
     theirs.close()
-    copied = told = 0
-    while 0 <= told < until:
-        copied, told = told, ours.recv()
+    copied = reported = 0
+    while 0 <= reported < until:
+        copied, reported = reported, ours.recv()
     process.kill()
     process.join()
     assert process.exitcode == -signal.SIGKILL
-    return max(copied, told)
+    return max(copied, reported)

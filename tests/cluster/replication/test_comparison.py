@@ -33,7 +33,7 @@ def write_alone(devices: list[Device], name: bytes, data: bytes | None) -> None:
 
 
 def made() -> list[Device]:
-    """Two stores of one master each that have the same ids: each takes itself for the whole."""
+    """Create two independent single-master stores with the same ids and files."""
     devices: list[Device] = [*memory(2)]
     for device in devices:
         store = make([device])
@@ -44,7 +44,7 @@ def made() -> list[Device]:
     return devices
 
 
-def test_what_all_nodes_have_done_is_the_same_whatever_their_tables_look_like() -> None:
+def test_synchronized_nodes_compare_equal_despite_different_block_tables() -> None:
     devices, _, _ = small_cluster(3)
     copies = [at_once(files_on(device, NOTHING_CONFIRMED)) for device in devices]
     assert {of.label for of in copies[0]} == {LABEL, b"then"}
@@ -55,17 +55,17 @@ def test_what_all_nodes_have_done_is_the_same_whatever_their_tables_look_like() 
 @pytest.mark.parametrize(
     ("name", "data"), [(b"big", BIG[:70_000] + b"x" + BIG[70_001:]), (b"small", b"Little"), (b"small", None)]
 )
-def test_a_file_that_is_not_the_same_is_named_with_who_has_what(name: bytes, data: bytes | None) -> None:
+def test_differing_file_is_reported_with_its_node_groups(name: bytes, data: bytes | None) -> None:
     devices = made()
     write_alone(devices[:1], name, data)
-    assert compared(devices) == [], "the one is ahead of the other"
+    assert compared(devices) == [], "nodes at different tids are not compared"
     write_alone(devices[1:], b"small" if name != b"small" else b"big", BIG)
     found = {difference.name: difference.groups for difference in compared(devices)}
     assert found[name] == [[0], [1]]
-    assert {*found} == {name, b"small"}, "what was written anew as it was is the same"
+    assert {*found} == {name, b"small"}, "a file rewritten with the same content does not differ"
 
 
-def test_fsck_says_which_synchronized_nodes_differ(tmp_path: Path) -> None:
+def test_fsck_reports_which_synchronized_nodes_differ(tmp_path: Path) -> None:
     images = tmp_path / "store"
     images.mkdir()
     devices: list[Device] = [FileDevice.make(images / f"{n}.img", 1 << 20) for n in range(3)]

@@ -26,7 +26,7 @@ def written(control: Control, c: int) -> None:
     control.take("Acknowledge", c)
 
 
-def test_numbers_never_run_out_and_tids_on_media_only_grow() -> None:
+def test_renumbering_never_runs_out_and_stored_tids_only_grow() -> None:
     control = Control([7, 7, 7], 3, 2, writes=4, judged=True)
     seen = [7]
     for turn in range(30):
@@ -40,7 +40,7 @@ def test_numbers_never_run_out_and_tids_on_media_only_grow() -> None:
     assert control.taken["BeginAgain"] > 100
 
 
-def test_nodes_that_differ_when_they_are_opened_keep_their_order() -> None:
+def test_initial_tids_keep_their_order() -> None:
     control = Control([(3 << 32) + 7, (3 << 32) + 9, 12, None], 3, 1)
     tids = [node.durable_tid for node in control.state.nodes]
     assert [control.now.tids[tid] for tid in tids[:3]] == [(3 << 32) + 7, (3 << 32) + 9, 12]
@@ -49,7 +49,7 @@ def test_nodes_that_differ_when_they_are_opened_keep_their_order() -> None:
     assert not any(node.eligible for node in control.state.nodes)
 
 
-def test_eight_masters_that_have_been_through_different_sessions_have_another_one_together() -> None:
+def test_eight_masters_with_different_epochs_can_start_a_session() -> None:
     tids = [(2 * n + 1 << 32) + n for n in range(8)]
     control = Control(tids, 8, 1, promised=[2 * n + 2 for n in range(8)], judged=True)
     control.take("Elect", 0)
@@ -61,9 +61,7 @@ def test_eight_masters_that_have_been_through_different_sessions_have_another_on
 
 @pytest.mark.parametrize("begun", ["before all", "in an election", "in a write", "after many sessions"])
 @pytest.mark.parametrize(("tid", "promised"), [(12, 0), (13, 3), ((3 << 32) + 8, 5), ((4 << 32) + 1, 2), (0, 0)])
-def test_what_is_learnt_of_a_node_later_stands_in_its_place_and_changes_nothing_else(
-    begun: str, tid: int, promised: int
-) -> None:
+def test_learning_a_node_late_orders_its_tid_and_changes_nothing_else(begun: str, tid: int, promised: int) -> None:
     control = Control([12, None, (3 << 32) + 7], 3, 2, promised=[3, 0, 3], judged=True)
     assert (control.knows(0), control.knows(1)) == (True, False)
     for _ in range({"before all": 0, "after many sessions": 20}.get(begun, 1)):
@@ -79,17 +77,17 @@ def test_what_is_learnt_of_a_node_later_stands_in_its_place_and_changes_nothing_
     assert control.take_first(("Elect", 1), ("Preempt", 1))
     assert control.now.epochs[control.state.clients[1].epoch] > max(promised, tid >> 32)
     control.take("Promise", 1, 1)
-    assert control.now.tids[control.state.clients[1].prior_tid] == tid, "it shows what it has"
+    assert control.now.tids[control.state.clients[1].prior_tid] == tid, "the node reports its own version"
 
 
 def media_of(control: Control, n: int) -> tuple[int, int]:
-    """The tid and the promise on the media of a node, as the control state says."""
+    """Return a node's stored tid and promise according to the control state."""
     node = control.state.nodes[n]
     return control.now.tids[node.durable_tid], control.now.epochs[node.promised]
 
 
 def opened_by_the_others(control: Control, *, until: str) -> None:
-    """Return a state with two of three nodes in sync, after a session of client 0 that may stop early."""
+    """Run a session of client 0 on nodes 0 and 2, stopping at the stage ``until``."""
     c = 0
     control.attempt("GiveUp", c)
     control.attempt("CrashClient", c)
@@ -115,7 +113,7 @@ def opened_by_the_others(control: Control, *, until: str) -> None:
         control.take("Acknowledge", c)
 
 
-def test_an_action_whose_guard_does_not_hold_is_refused_and_changes_nothing() -> None:
+def test_disabled_action_is_refused_and_changes_nothing() -> None:
     control = Control([1, 1, 1], 3, 1)
     before = control.state
     with pytest.raises(Refused, match="Win"):
@@ -125,7 +123,7 @@ def test_an_action_whose_guard_does_not_hold_is_refused_and_changes_nothing() ->
     assert not control.taken
 
 
-def test_nobody_can_write_the_control_state() -> None:
+def test_control_state_is_read_only() -> None:
     control = Control([1, 1, 1], 3, 1)
     with pytest.raises(AttributeError):
         control.state = control.state  # type: ignore[misc]  # what must fail

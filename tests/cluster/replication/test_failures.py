@@ -38,7 +38,7 @@ BIG = b"0123456789" * 9000
 
 
 @pytest.mark.claims("C95")
-def test_what_a_pass_reads_is_not_overwritten_while_it_reads() -> None:
+def test_blocks_are_not_overwritten_while_a_pass_reads_them() -> None:
     cluster = Cluster(tasks=3)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
@@ -48,12 +48,12 @@ def test_what_a_pass_reads_is_not_overwritten_while_it_reads() -> None:
     while not cluster.control.taken["SyncBegin"]:
         cluster.sim.happen()
     cluster.sim.stalled.add(2)
-    for size in (len(BIG), 10000, 5000):  # what comes free of the first is what the others would be given
+    for size in (len(BIG), 10000, 5000):  # the later writes would reuse the blocks that the first frees
         cluster.sim.run(0, cluster.put(0, b"c" if size == len(BIG) else b"%d" % size, b"x" * size))
     cluster.sim.stalled.clear()
     cluster.sim.settle()
     assert cluster.sim.result("task 2").passes > 1
-    assert cluster.failures.unreadable == {}, "nobody has met what was written since"
+    assert cluster.failures.unreadable == {}, "the pass read no reused block"
     assert cluster.control.state.nodes[2].eligible
     assert not problems(cluster.devices)
 
@@ -86,7 +86,7 @@ class Gate:
         self.below.close()
 
 
-def given_up_in_the_middle(
+def evict_during_write(
     places: Container[int], meanwhile: Callable[[Cluster], None] = lambda _: None
 ) -> tuple[Cluster, int]:
     """Evict node 1 during an uninterruptible write, and return its earlier tid too."""
@@ -119,7 +119,7 @@ def given_up_in_the_middle(
     return cluster, cluster.control.now.tids[cluster.control.state.nodes[1].durable_tid]
 
 
-def test_a_node_is_not_mounted_before_it_has_come_to_the_end_of_what_it_was_at() -> None:
+def test_remount_waits_for_the_nodes_pending_work() -> None:
     def mount(cluster: Cluster) -> None:
         operation = cluster.failures.mount_again(1)
         waits = operation.send(None)
@@ -128,25 +128,25 @@ def test_a_node_is_not_mounted_before_it_has_come_to_the_end_of_what_it_was_at()
         operation.close()
         assert not cluster.failures.is_mounted(1)
 
-    cluster, _ = given_up_in_the_middle(range(1 << 20), mount)
+    cluster, _ = evict_during_write(range(1 << 20), mount)
     cluster.mount_again(1)
     assert cluster.failures.is_mounted(1)
 
 
 @pytest.mark.claims("C82", "C86")
-def test_a_flush_that_is_under_way_when_its_node_is_disabled_writes_no_header() -> None:
-    """What is written after a failure must not count (C86)."""
-    cluster, tid = given_up_in_the_middle(range(HEADER_COUNT * HEADER_BYTES, 1 << 20))
+def test_flush_in_progress_writes_no_header_after_its_node_is_disabled() -> None:
+    """Writes that complete after a failure must not take effect (C86)."""
+    cluster, tid = evict_during_write(range(HEADER_COUNT * HEADER_BYTES, 1 << 20))
     assert at_once(generations(cluster.devices[1])).newest.mirror_tid == tid
 
 
 @pytest.mark.claims("C86")
 @pytest.mark.parametrize("copies", [range(HEADER_COUNT), SECOND_COPIES])
-def test_a_flush_that_was_done_when_its_node_had_been_evicted_is_undone_when_it_is_mounted(
+def test_flush_completed_after_eviction_is_undone_on_remount(
     copies: Sequence[int],
 ) -> None:
     """The flush was not counted, so the remount must undo it."""
-    cluster, tid = given_up_in_the_middle([header_offset(copy) for copy in copies])
+    cluster, tid = evict_during_write([header_offset(copy) for copy in copies])
     newest = at_once(generations(cluster.devices[1])).newest
     assert newest.mirror_tid > tid, "too late to be stopped"
     cluster.mount_again(1)
@@ -162,8 +162,8 @@ def test_a_flush_that_was_done_when_its_node_had_been_evicted_is_undone_when_it_
 
 
 @pytest.mark.claims("C86")
-def test_what_another_session_left_half_done_is_not_stamped() -> None:
-    """A client is cut off in the middle of a write; what is dirty then must not become part of any version."""
+def test_partial_write_of_a_preempted_session_is_not_stamped() -> None:
+    """A client is preempted during a write. Its dirty data must not become part of any version."""
     for moment in range(0, 200, 9):
         cluster, pick = Cluster(clients=2, watched=True), by_seed(moment)
         cluster.sim.run(0, cluster.put(0, b"c", b"first"), pick)
@@ -185,7 +185,7 @@ def test_what_another_session_left_half_done_is_not_stamped() -> None:
 
 
 @pytest.mark.parametrize("has_begun", [False, True])
-def test_who_goes_on_writing_after_its_session_is_over_is_fenced_off_and_costs_nobody_anything(has_begun: bool) -> None:
+def test_write_after_its_session_ended_is_fenced_without_evicting_nodes(has_begun: bool) -> None:
     cluster = Cluster(clients=2, watched=has_begun)
     may_go_on: list[bool] = []
 
@@ -214,7 +214,7 @@ def test_who_goes_on_writing_after_its_session_is_over_is_fenced_off_and_costs_n
 
 
 @pytest.mark.claims("C06", "C87")
-def test_what_a_client_that_vanished_left_in_memory_is_thrown_away_before_the_node_is_resynchronized() -> None:
+def test_dirty_data_of_a_vanished_client_is_discarded_before_resync() -> None:
     cluster = Cluster(clients=2, watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -235,8 +235,8 @@ def test_what_a_client_that_vanished_left_in_memory_is_thrown_away_before_the_no
     assert len({tree_of(volume) for volume in cluster.chains.volumes if volume is not None}) == 1
 
 
-def spoil(cluster: Cluster, n: int, kind: BrefType) -> None:
-    """Flip a bit of every block of a kind that belongs to a file or leads to one, on the media of a node."""
+def corrupt(cluster: Cluster, n: int, kind: BrefType) -> None:
+    """Flip a stored bit in each of a node's blocks of this kind that belongs or leads to a file."""
     volume = cluster.chains.volumes[n]
     assert volume is not None
     device = cluster.devices[n].below
@@ -259,7 +259,7 @@ def spoil(cluster: Cluster, n: int, kind: BrefType) -> None:
         device.content[block.offset] ^= 1
 
 
-def forget(cluster: Cluster, n: int) -> None:
+def remount(cluster: Cluster, n: int) -> None:
     """Remount a node, and bring it back in sync."""
     cluster.failures.disconnected(n)
     cluster.failures.returned(n)
@@ -267,7 +267,7 @@ def forget(cluster: Cluster, n: int) -> None:
     cluster.sim.settle()
 
 
-def with_spoiled_files(*names: bytes) -> Cluster:
+def with_corrupt_files(*names: bytes) -> Cluster:
     """Return a cluster whose node 1 is in sync, and has undetected damage in its large files."""
     cluster = Cluster(tasks=3)
     for name in names:
@@ -279,13 +279,13 @@ def with_spoiled_files(*names: bytes) -> Cluster:
     cluster.sim.settle()
     cluster.sim.run("task 1", cluster.resync(1).run())
     cluster.sim.settle()
-    spoil(cluster, 1, BrefType.DATA)
+    corrupt(cluster, 1, BrefType.DATA)
     return cluster
 
 
 @pytest.mark.claims("C81", "C91")
-def test_what_cannot_be_read_costs_a_node_that_element_and_its_file_is_queued() -> None:
-    cluster = with_spoiled_files(b"c", b"d")
+def test_unreadable_element_is_queued_without_disabling_its_node() -> None:
+    cluster = with_corrupt_files(b"c", b"d")
     assert cluster.sim.run(0, cluster.get(0, b"c")) == BIG
     cluster.sim.settle()
     assert cluster.control.state.nodes[1].eligible, "the node stays"
@@ -299,8 +299,8 @@ def test_what_cannot_be_read_costs_a_node_that_element_and_its_file_is_queued() 
 
 
 @pytest.mark.claims("C91")
-def test_the_point_above_an_element_is_found_whatever_else_is_flagged_on_the_way() -> None:
-    above = Chain(0, Blockref(BrefType.INODE, key=1))  # the super-root, which is no place to resynchronize
+def test_resync_point_is_found_regardless_of_other_flags() -> None:
+    above = Chain(0, Blockref(BrefType.INODE, key=1))  # the super-root, which is never resynchronized
     root = Chain(1, Blockref(BrefType.INODE, key=2, flags=BrefFlag.PFSROOT | BrefFlag.ZERO), parent=above)
     directory = Chain(2, Blockref(BrefType.INODE, key=3, flags=BrefFlag.ZERO), parent=root)
     table = Chain(3, Blockref(BrefType.INDIRECT, key=4, flags=BrefFlag.ZERO), parent=directory)
@@ -312,8 +312,8 @@ def test_the_point_above_an_element_is_found_whatever_else_is_flagged_on_the_way
 
 
 @pytest.mark.claims("C91", "C92")
-def test_only_what_could_not_be_read_and_what_is_below_it_is_looked_at_again() -> None:
-    cluster = with_spoiled_files(b"c", b"d", b"e")  # only one of which is read
+def test_resync_rechecks_only_the_unreadable_subtree() -> None:
+    cluster = with_corrupt_files(b"c", b"d", b"e")  # only one of them is read
     assert cluster.sim.run(0, cluster.get(0, b"c")) == BIG
     cluster.sim.settle()
     cluster.failures.disconnected(1)
@@ -327,12 +327,12 @@ def test_only_what_could_not_be_read_and_what_is_below_it_is_looked_at_again() -
     cluster.failures.cannot_be_read(1, ROOT)
     cluster.sim.settle()
     assert task.progress == Progress(passes=1, copied=2, removed=0, skipped=4), "two blocks of c, but not its inode"
-    assert cluster.failures.queue == {1: ROOT}, "what was told meanwhile is still to be done"
+    assert cluster.failures.queue == {1: ROOT}, "the failure reported during the pass stays queued"
     assert cluster.failures.causes == {1: Cause.READ}
 
 
 @pytest.mark.claims("C81")
-def test_a_node_of_which_something_could_not_be_read_during_a_write_has_not_done_that_write() -> None:
+def test_read_error_during_a_write_disables_the_node() -> None:
     cluster = Cluster()
 
     async def change() -> None:
@@ -345,19 +345,19 @@ def test_a_node_of_which_something_could_not_be_read_during_a_write_has_not_done
 
 
 @pytest.mark.claims("C84")
-def test_a_disconnect_disables_a_node_as_a_failed_write_does() -> None:
+def test_disconnect_disables_a_node_as_a_failed_write_does() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
     cluster.failures.disconnected(1)
-    assert cluster.failures.root(1).volume.failed, "it is flushed no more"
+    assert cluster.failures.root(1).volume.failed, "the node no longer flushes"
     assert (cluster.failures.queue, cluster.failures.causes) == ({1: ROOT}, {1: Cause.DISCONNECT})
     cluster.mount_again(1)
-    assert not cluster.control.state.nodes[1].eligible, "though it has missed nothing"
+    assert not cluster.control.state.nodes[1].eligible, "it is disabled although it missed no write"
 
 
 @pytest.mark.claims("C90")
-def test_a_node_that_is_only_behind_is_brought_into_step_unasked() -> None:
+def test_lagging_node_is_resynchronized_automatically() -> None:
     cluster = Cluster(slaves=1, watched=True)
     for name in (b"c", b"d"):
         cluster.sim.run(0, cluster.put(0, name, BIG))
@@ -365,7 +365,7 @@ def test_a_node_that_is_only_behind_is_brought_into_step_unasked() -> None:
 
 
 @pytest.mark.claims("C93")
-def test_a_node_that_is_away_is_left_alone_until_it_is_back() -> None:
+def test_disconnected_node_is_not_remounted_until_it_returns() -> None:
     cluster = Cluster(watched=True)
     cluster.failures.disconnected(1)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
@@ -376,14 +376,14 @@ def test_a_node_that_is_away_is_left_alone_until_it_is_back() -> None:
 
 
 @pytest.mark.claims("C97")
-def test_a_write_is_on_the_media_when_it_is_acknowledged() -> None:
+def test_write_is_on_the_media_when_it_is_acknowledged() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     after = Cluster(memories=[device.below for device in cluster.devices])
     assert after.sim.run(0, after.get(0, b"c")) == BIG
 
 
-def test_the_cause_that_is_told_is_the_last_one_but_for_reads_that_fail_too() -> None:
+def test_latest_failure_cause_is_reported_unless_it_is_a_read_error() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -401,13 +401,13 @@ def test_the_cause_that_is_told_is_the_last_one_but_for_reads_that_fail_too() ->
 
 
 @pytest.mark.claims("C83")
-def test_a_write_leaves_a_disabled_node_out_though_it_is_mounted_and_has_the_last_version() -> None:
+def test_write_skips_a_disabled_node_that_is_mounted_and_current() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
     cluster.failures.disconnected(1)
     cluster.mount_again(1)
-    cluster.sim.settle()  # the client has heard of both
+    cluster.sim.settle()  # the client has received both notifications
     node = cluster.control.state.nodes[1]
     assert (node.eligible, node.volatile_tid) == (False, cluster.sessions[0].client.tid)
     writes = cluster.devices[1].count.writes
@@ -421,15 +421,15 @@ def test_a_write_leaves_a_disabled_node_out_though_it_is_mounted_and_has_the_las
 
 @pytest.mark.claims("C81", "C90")
 @pytest.mark.parametrize(("masters", "slaves", "bad"), [(2, 0, [0]), (2, 0, [0, 1]), (2, 1, [0, 1]), (3, 0, [0, 1])])
-def test_what_too_few_masters_can_read_is_mended_from_a_node_that_can(
+def test_block_unreadable_on_most_masters_is_repaired_from_a_good_copy(
     masters: int, slaves: int, bad: list[int]
 ) -> None:
     cluster = Cluster(masters, slaves=slaves, watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
     for n in bad:
-        spoil(cluster, n, BrefType.DATA)
-        forget(cluster, n)
+        corrupt(cluster, n, BrefType.DATA)
+        remount(cluster, n)
     for name in (b"b", b"c"):
         with pytest.raises(UnavailableError):
             cluster.sim.run(0, cluster.ons[0].perform(partial(cluster.get, 0, name), UnavailableError, FAST))
@@ -445,12 +445,12 @@ def test_what_too_few_masters_can_read_is_mended_from_a_node_that_can(
 
 
 @pytest.mark.claims("C87", "C90")
-def test_a_node_that_is_needed_is_not_taken_out_of_service_to_be_mended() -> None:
+def test_node_needed_for_the_quorum_is_not_taken_offline_for_repair() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
-    forget(cluster, 1)
-    spoil(cluster, 1, BrefType.DATA)
+    remount(cluster, 1)
+    corrupt(cluster, 1, BrefType.DATA)
     cluster.failures.disconnected(0)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
     cluster.failures.chain_failed(0, cluster.failures.root(1))
@@ -459,7 +459,7 @@ def test_a_node_that_is_needed_is_not_taken_out_of_service_to_be_mended() -> Non
     assert cluster.failures.is_mounted(1)
     assert cluster.sim.nodes[1].times_lost == lost
     assert cluster.failures.queue == {0: ROOT, 1: ROOT}
-    assert cluster.failures.chances == 1, "when it was to forget"
+    assert cluster.failures.chances == 1, "the one earlier remount"
     cluster.failures.returned(0)
     assert cluster.failures.chances == 2
     cluster.sim.settle()
@@ -469,7 +469,7 @@ def test_a_node_that_is_needed_is_not_taken_out_of_service_to_be_mended() -> Non
 
 
 @pytest.mark.claims("C87", "C90")
-def test_one_of_two_masters_is_repaired_between_two_writes_and_not_in_the_middle_of_one() -> None:
+def test_one_of_two_masters_is_repaired_only_between_writes() -> None:
     cluster = Cluster(2, watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -489,7 +489,7 @@ def test_one_of_two_masters_is_repaired_between_two_writes_and_not_in_the_middle
     assert equal_nodes(cluster, (0, 1))
 
 
-def test_a_node_that_was_never_there_has_no_root() -> None:
+def test_unknown_node_has_no_root() -> None:
     with pytest.raises(UnavailableError, match="node 7 is not there"):
         Cluster().failures.root(7)
 
@@ -499,15 +499,15 @@ def test_a_node_that_was_never_there_has_no_root() -> None:
     [{b"c": bytes(range(256)) * 2100}, {b"%d" % n: b"little" for n in range(20)}],
     ids=["a file of many blocks", "the root of many files"],
 )
-def test_what_has_a_table_that_cannot_be_read_is_filled_anew(files: dict[bytes, bytes]) -> None:
+def test_subtree_with_an_unreadable_block_table_is_copied_again(files: dict[bytes, bytes]) -> None:
     devices = memory(3, 1 << 21)
     make(devices)
     cluster = Cluster(watched=True, memories=devices)
     for name, data in files.items():
         cluster.sim.run(0, cluster.put(0, name, data))
     cluster.sim.settle()
-    spoil(cluster, 1, BrefType.INDIRECT)
-    forget(cluster, 1)
+    corrupt(cluster, 1, BrefType.INDIRECT)
+    remount(cluster, 1)
     for name, data in files.items():
         assert cluster.sim.run(0, cluster.get(0, name)) == data
     cluster.sim.settle()
@@ -516,7 +516,7 @@ def test_what_has_a_table_that_cannot_be_read_is_filled_anew(files: dict[bytes, 
     assert len({tree_of(volume) for volume in cluster.chains.volumes if volume is not None}) == 1
 
 
-def test_a_node_without_a_device_is_not_mounted() -> None:
+def test_node_without_a_device_is_not_mounted() -> None:
     cluster = Cluster()
     cluster.failures.disconnected(1)
     cast("list[Device | None]", cluster.devices)[1] = None
@@ -524,7 +524,7 @@ def test_a_node_without_a_device_is_not_mounted() -> None:
         cluster.mount_again(1)
 
 
-def test_who_is_taken_out_of_service_to_be_repaired_has_failed_to_read_and_nothing_else() -> None:
+def test_node_taken_offline_for_repair_keeps_the_cause_read() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -536,7 +536,7 @@ def test_who_is_taken_out_of_service_to_be_repaired_has_failed_to_read_and_nothi
     assert cluster.failures.causes == {}
 
 
-def test_a_node_of_which_something_cannot_be_read_while_it_is_mounted_stays_out_until_it_can() -> None:
+def test_read_error_during_a_mount_leaves_the_node_unmounted() -> None:
     outcomes = []
     for after in range(12):
         cluster = Cluster()
@@ -554,9 +554,7 @@ def test_a_node_of_which_something_cannot_be_read_while_it_is_mounted_stays_out_
 
 
 @pytest.mark.parametrize(("action", "changes"), [("Reconnect", 1), ("SyncFinish", 2)])
-def test_a_node_that_another_thread_gives_up_at_the_moment_at_which_it_is_back_stays_out_until_it_is_mounted(
-    action: str, changes: int
-) -> None:
+def test_node_evicted_concurrently_with_its_return_stays_out_until_remounted(action: str, changes: int) -> None:
     cluster = Cluster(watched=True)
     since = []
 
@@ -580,7 +578,7 @@ def test_a_node_that_another_thread_gives_up_at_the_moment_at_which_it_is_back_s
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_a_listing_in_the_middle_of_which_all_nodes_go_away_says_so() -> None:
+def test_listing_reports_no_quorum_when_all_nodes_disconnect() -> None:
     cluster = Cluster()
 
     async def names() -> None:
@@ -593,7 +591,7 @@ def test_a_listing_in_the_middle_of_which_all_nodes_go_away_says_so() -> None:
         cluster.sim.run(0, cluster.ons[0].perform(names, UnavailableError, FAST))
 
 
-def test_a_node_whose_root_cannot_be_read_is_not_resynchronized() -> None:
+def test_node_whose_root_cannot_be_read_is_not_resynchronized() -> None:
     cluster = Cluster(tasks=3)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
@@ -608,7 +606,7 @@ def test_a_node_whose_root_cannot_be_read_is_not_resynchronized() -> None:
     assert cluster.control.state.nodes[2].eligible
 
 
-def test_a_node_that_comes_back_before_anything_was_written_has_the_snapshots_that_it_had() -> None:
+def test_node_remounted_before_any_write_keeps_its_snapshots() -> None:
     devices = memory(3)
     store = make(devices)
     store.run(store.mount().snapshot(b"then"))
@@ -621,10 +619,10 @@ def test_a_node_that_comes_back_before_anything_was_written_has_the_snapshots_th
 
 @pytest.mark.claims("C97")
 @pytest.mark.parametrize("struck", [(1,), (1, 2)])
-def test_headers_that_cannot_be_read_for_a_moment_cost_a_node_nothing_that_it_has(struck: Sequence[int]) -> None:
+def test_transient_header_read_errors_lose_no_data(struck: Sequence[int]) -> None:
     for after, versions in product(range(2, 7), ([b"one", b"two"], [b"one", b"two", b"three"])):
         cluster = Cluster(watched=True)
-        for data in versions:  # the newest headers stand in the first places, or in the last ones
+        for data in versions:  # the newest headers are in either the first or the last slots
             cluster.sim.run(0, cluster.put(0, b"c", data))
             cluster.sim.settle()
         for n in struck:
@@ -646,7 +644,7 @@ def test_headers_that_cannot_be_read_for_a_moment_cost_a_node_nothing_that_it_ha
 
 
 @pytest.mark.claims("C97")
-def test_a_medium_that_has_lost_the_last_version_counts_as_a_new_one_and_is_filled_again() -> None:
+def test_rolled_back_medium_is_treated_as_blank_and_refilled() -> None:
     cluster = Cluster(watched=True)
     device = cluster.devices[1].below
     assert isinstance(device, MemoryDevice)
@@ -669,7 +667,7 @@ def test_a_medium_that_has_lost_the_last_version_counts_as_a_new_one_and_is_fill
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])
-def test_a_node_that_goes_away_while_it_is_mounted_takes_no_part_with_what_it_had(is_replaced: bool) -> None:
+def test_disconnect_or_replacement_during_a_mount_discards_the_old_state(is_replaced: bool) -> None:
     cluster = Cluster(watched=True)
     cluster.failures.disconnected(1)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
@@ -688,7 +686,7 @@ def test_a_node_that_goes_away_while_it_is_mounted_takes_no_part_with_what_it_ha
     assert cluster.control.taken["LoseMedia"] == is_replaced
 
 
-def test_a_node_that_has_no_such_filesystem_is_not_mounted() -> None:
+def test_node_without_the_pfs_is_not_mounted() -> None:
     cluster = Cluster()
     cluster.failures.disconnected(2)
     at_once(format_volume(cluster.devices[2], b"another volume..", b"of another store"))
@@ -701,13 +699,13 @@ def test_a_node_that_has_no_such_filesystem_is_not_mounted() -> None:
 
 @pytest.mark.claims("C81", "C90")
 @pytest.mark.parametrize("kind", [BrefType.DATA, BrefType.INODE])
-def test_what_cannot_be_read_is_mended_from_the_others_though_its_tid_is_right(kind: BrefType) -> None:
+def test_unreadable_block_is_repaired_although_its_tid_is_current(kind: BrefType) -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
-    spoil(cluster, 1, kind)
+    corrupt(cluster, 1, kind)
     assert problems(cluster.devices)
-    cluster.failures.disconnected(1)  # what it has in memory is forgotten
+    cluster.failures.disconnected(1)  # discards the node's cache
     cluster.failures.returned(1)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
     cluster.sim.settle()
@@ -715,7 +713,7 @@ def test_what_cannot_be_read_is_mended_from_the_others_though_its_tid_is_right(k
     for name, data in files.items():
         assert cluster.sim.run(0, cluster.get(0, name)) == data
     cluster.sim.settle()
-    assert cluster.control.taken["Disconnect"] > 1, "once more, to be mended"
+    assert cluster.control.taken["Disconnect"] > 1, "a second disconnect, for the repair"
     assert cluster.failures.queue == cluster.failures.unreadable == {}
     for name, data in files.items():
         assert cluster.sim.run(0, cluster.get(0, name)) == data
@@ -723,4 +721,4 @@ def test_what_cannot_be_read_is_mended_from_the_others_though_its_tid_is_right(k
     assert all(node.eligible for node in cluster.control.state.nodes)
     assert len({tree_of(volume) for volume in cluster.chains.volumes if volume is not None}) == 1
     left = {problem.kind for problem in problems(cluster.devices)}
-    assert left == (set() if kind is BrefType.DATA else {ProblemKind.LEAK}), "what a lost table led to stays taken"
+    assert left == (set() if kind is BrefType.DATA else {ProblemKind.LEAK}), "blocks below a lost table are leaked"

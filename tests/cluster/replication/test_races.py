@@ -14,7 +14,7 @@ TASK = "task 2"
 
 @pytest.fixture
 def cluster() -> Cluster:
-    """Node 2 has missed a write, and is mounted again."""
+    """Return a cluster whose node 2 has missed a write and is remounted."""
     cluster = Cluster(tasks=3)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"c", b"new"))
@@ -33,7 +33,7 @@ def just_before(patch: pytest.MonkeyPatch, owner: type, method: str, happens: Ca
     patch.setattr(owner, method, late)
 
 
-def test_a_pass_that_is_given_up_while_its_snapshot_is_taken_leaves_none(
+def test_pass_cancelled_while_pinning_its_snapshot_leaves_no_pin(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     just_before(monkeypatch, Volume, "pin", lambda: cluster.sim.cancel(TASK))
@@ -42,16 +42,16 @@ def test_a_pass_that_is_given_up_while_its_snapshot_is_taken_leaves_none(
     assert not any(cluster.failures.root(n).volume.pins for n in range(3))
 
 
-def test_a_pass_whose_session_ends_when_it_has_just_seen_a_source_is_interrupted(
+def test_pass_is_interrupted_if_its_session_ends_after_choosing_a_source(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     at_each_look = [lambda: None, cluster.sessions[0].end]
-    just_before(monkeypatch, Resync, "_sources", lambda: at_each_look.pop(0)())  # noqa: PLW0108 - the next each time
+    just_before(monkeypatch, Resync, "_sources", lambda: at_each_look.pop(0)())  # noqa: PLW0108 - pops another one on each call
     with pytest.raises(Interrupted, match="there is no node to copy from"):
         cluster.sim.run(TASK, cluster.resync(2).run())
 
 
-def test_a_node_whose_write_fails_when_the_session_has_just_ended_is_no_voter_either(cluster: Cluster) -> None:
+def test_write_failure_after_the_session_ended_still_disables_the_node(cluster: Cluster) -> None:
     cluster.sessions[0].end()
     cluster.failures.write_failed(0, 1)
     assert not cluster.failures.is_mounted(1)

@@ -20,10 +20,10 @@ from tests.support.sim_kit import by_seed
 from tests.support.store_kit import make, memory, problems, put, read, reopen, tree_of
 
 SMALL = 1 << 19
-"""Of the last node, in bytes; the others have twice as much."""
+"""The size of the last node in bytes. The others are twice as large."""
 OLD = {b"first": b"1" * 90_000, b"second": b"2" * 90_000}
 NEW = b"3" * 280_000
-"""It fits on the small node when one of the snapshots is gone."""
+"""Fits on the small node once one snapshot is removed."""
 
 
 def labels_on(store: Store, n: int) -> list[bytes]:
@@ -38,7 +38,7 @@ def with_snapshots(
     large: int = 2,
     small: int = 1,
 ) -> list[MemoryDevice]:
-    """Nodes with snapshots of files that are gone. lost_on: for nodes, the labels that they have lost."""
+    """Return nodes with snapshots of deleted files. ``lost_on`` maps a node to the snapshots that it lacks."""
     devices = [*memory(large, 2 * SMALL), *memory(small, SMALL)]
     store = make(devices)
     filesystem = store.mount()
@@ -63,7 +63,7 @@ def filled(
     little: int = 0,
     checkpoint_every: int = CHECKPOINT_EVERY,
 ) -> Cluster:
-    """The small node has missed a file that it has no room for, and some little ones; it is back, with this fault."""
+    """Let the small node miss a file that does not fit and some small ones, then reconnect it with this fault."""
     cluster = Cluster(watched=True, memories=devices, checkpoint_every=checkpoint_every)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"new", new))
@@ -76,16 +76,16 @@ def filled(
     return cluster
 
 
-def is_in_step(cluster: Cluster) -> bool:
+def is_in_sync(cluster: Cluster) -> bool:
     trees = {tree_of(volume) for volume in cluster.chains.volumes if volume is not None}
     return cluster.control.state.nodes[2].eligible and not cluster.failures.queue and len(trees) == 1
 
 
 @pytest.mark.claims("C93", "C94")
-def test_a_full_node_gives_up_its_oldest_snapshot_and_is_brought_into_step() -> None:
+def test_full_node_removes_its_oldest_snapshot_and_resynchronizes() -> None:
     devices = with_snapshots()
     cluster = filled(devices)
-    assert is_in_step(cluster)
+    assert is_in_sync(cluster)
     assert cluster.watchers[2].removed_snapshots == [b"first"]
     assert (cluster.control.taken["NoSpaceForCopy"], cluster.control.taken["FreeSpace"]) == (1, 1)
     cluster.media_agree_with_the_control_state()
@@ -93,24 +93,24 @@ def test_a_full_node_gives_up_its_oldest_snapshot_and_is_brought_into_step() -> 
     store = reopen(devices)
     assert [labels_on(store, n) for n in range(3)] == [[b"first", b"second"]] * 2 + [[b"second"]]
     for label, content in OLD.items():
-        assert read(store, store.mount(label), label) == content, "on the nodes that have it, all of it is there"
+        assert read(store, store.mount(label), label) == content, "the remaining copies are complete"
 
 
 @pytest.mark.claims("C94")
-def test_a_full_node_gives_up_its_checkpoint_before_any_snapshot() -> None:
+def test_full_node_removes_its_checkpoint_before_any_snapshot() -> None:
     rooms = []
     for checkpoint_every in (1, CHECKPOINT_EVERY):
         devices = with_snapshots()
         cluster = filled(devices, new=b"3" * 196_608, little=30, checkpoint_every=checkpoint_every)
-        assert is_in_step(cluster)
+        assert is_in_sync(cluster)
         assert cluster.watchers[2].removed_snapshots == []
         assert not problems(devices)
         rooms.append(cluster.control.taken["FreeSpace"])
-    assert rooms == [1, 0], "it is the checkpoint that there was no room for"
+    assert rooms == [1, 0], "only the checkpoint did not fit"
 
 
 @pytest.mark.claims("C94")
-def test_a_node_that_was_full_makes_checkpoints_again_when_it_has_been_in_sync() -> None:
+def test_full_node_resumes_checkpoints_after_it_is_back_in_sync() -> None:
     cluster = filled(with_snapshots(), checkpoint_every=1)
     cluster.sim.run(0, cluster.sessions[0].write(lambda: cluster.filesystems[0].remove(b"new")))
     cluster.sim.settle()
@@ -121,28 +121,28 @@ def test_a_node_that_was_full_makes_checkpoints_again_when_it_has_been_in_sync()
     before = cluster.devices[2].count.syncs
     cluster.failures.returned(2)
     cluster.sim.settle()
-    assert is_in_step(cluster)
+    assert is_in_sync(cluster)
     assert cluster.devices[2].count.syncs - before > 9
 
 
 @pytest.mark.claims("C94")
-def test_as_many_snapshots_are_given_up_one_after_the_other_as_are_needed() -> None:
+def test_full_node_removes_as_many_snapshots_as_needed() -> None:
     labels = [b"%d" % n for n in range(ATTEMPTS + 2)]
     cluster = filled(with_snapshots(contents={label: label * 30_000 for label in labels}), new=b"x" * 300_000)
-    assert is_in_step(cluster)
+    assert is_in_sync(cluster)
     assert cluster.watchers[2].removed_snapshots == labels, "the oldest first"
 
 
 @pytest.mark.claims("C94")
-def test_a_snapshot_that_too_few_others_have_is_not_given_up() -> None:
+def test_snapshot_with_too_few_other_copies_is_kept() -> None:
     cluster = filled(with_snapshots(lost_on={1: [b"first"]}))
-    assert is_in_step(cluster)
+    assert is_in_sync(cluster)
     assert cluster.watchers[2].removed_snapshots == [b"second"]
 
 
 @pytest.mark.claims("C94")
 @pytest.mark.parametrize("seed", [0, 6, 38, 47])
-def test_two_full_nodes_do_not_give_up_a_snapshot_that_each_could_spare_alone(seed: int) -> None:
+def test_two_full_nodes_do_not_both_remove_a_snapshot_with_one_spare_copy(seed: int) -> None:
     devices = with_snapshots(lost_on={0: [b"first"]}, large=3, small=2)
     cluster, pick = Cluster(5, watched=True, memories=devices), by_seed(seed)
     for n in (3, 4):
@@ -158,7 +158,7 @@ def test_two_full_nodes_do_not_give_up_a_snapshot_that_each_could_spare_alone(se
 
 
 @pytest.mark.claims("C94")
-def test_who_has_a_new_medium_when_it_is_asked_for_its_snapshots_has_none() -> None:
+def test_node_replaced_during_the_snapshot_query_counts_as_having_none() -> None:
     cluster = Cluster(watched=True, memories=with_snapshots())
     sim, failures, me = cluster.sim, cluster.failures, "synchronization of 2"
 
@@ -170,50 +170,50 @@ def test_who_has_a_new_medium_when_it_is_asked_for_its_snapshots_has_none() -> N
     sim.run(0, cluster.put(0, b"new", NEW))
     sim.settle()
     failures.returned(2)
-    said = Event("answer", 0, me)
-    while failures.making_room != [2] or said not in sim.events():
+    reply = Event("answer", 0, me)
+    while failures.making_room != [2] or reply not in sim.events():
         sim.happen()
     failures.disconnected(1)
     failures.returned(1)
     mount_1()
-    sim.take(said)  # which snapshots node 0 has; node 1 is asked next
+    sim.take(reply)  # node 0's list of snapshots; node 1 is asked next
     cluster.replace_medium(1)
     mount_1()
     sim.settle()
-    assert cluster.watchers[2].removed_snapshots == [], "only node 0 has them besides"
+    assert cluster.watchers[2].removed_snapshots == [], "node 0 has the only other copies"
 
 
 @pytest.mark.claims("C93", "C94")
-def test_a_node_that_has_nothing_to_give_up_waits_until_there_is_room() -> None:
+def test_full_node_without_removable_snapshots_waits_for_space() -> None:
     devices = with_snapshots(lost_on={1: [b"first"], 0: [b"second"]})
     cluster = filled(devices)
-    assert not is_in_step(cluster)
+    assert not is_in_sync(cluster)
     assert cluster.failures.causes[2] is Cause.FULL
     assert cluster.watchers[2].has_given_up
     assert labels_on(reopen(devices), 2) == [b"first", b"second"]
     cluster.sim.run(0, cluster.sessions[0].write(lambda: cluster.filesystems[0].remove(b"new")))
     cluster.sim.settle()
-    assert is_in_step(cluster)
+    assert is_in_sync(cluster)
     assert cluster.watchers[2].removed_snapshots == []
 
 
 @pytest.mark.claims("C94")
-def test_a_node_that_cannot_even_remove_a_snapshot_keeps_it() -> None:
+def test_snapshot_is_kept_if_its_removal_fails() -> None:
     devices = with_snapshots()
     cluster = filled(devices, Fault(Kind.FULL))
-    assert not is_in_step(cluster)
+    assert not is_in_sync(cluster)
     assert cluster.failures.causes[2] is Cause.FULL
     assert "full" in cluster.watchers[2].trouble
     assert labels_on(reopen(devices), 2) == [b"first", b"second"]
     cluster.devices[2].faults.clear()
     cluster.failures.returned(2)
     cluster.sim.settle()
-    assert is_in_step(cluster)
+    assert is_in_sync(cluster)
     assert cluster.watchers[2].removed_snapshots == [b"first"]
 
 
 @pytest.mark.claims("C82", "C94")
-def test_a_node_that_runs_out_of_space_in_the_middle_of_a_write_gives_up_a_snapshot_too() -> None:
+def test_node_that_fills_up_during_a_write_removes_a_snapshot() -> None:
     cluster = Cluster(watched=True, memories=with_snapshots())
     cluster.sim.run(0, cluster.put(0, b"c", b"little"))
     cluster.sim.settle()
@@ -224,12 +224,12 @@ def test_a_node_that_runs_out_of_space_in_the_middle_of_a_write_gives_up_a_snaps
     assert cluster.failures.causes == {2: Cause.FULL}
     assert cluster.control.taken["NoSpace"] == 1
     cluster.sim.settle()
-    assert is_in_step(cluster)
+    assert is_in_sync(cluster)
     assert cluster.watchers[2].removed_snapshots == [b"first"]
 
 
 @pytest.mark.claims("C94")
-def test_snapshots_of_one_version_do_not_stand_for_each_other() -> None:
+def test_snapshots_with_the_same_tid_are_not_interchangeable() -> None:
     devices = memory(3, SMALL)
     store = make(devices)
     filesystem = store.mount()
@@ -237,13 +237,13 @@ def test_snapshots_of_one_version_do_not_stand_for_each_other() -> None:
     for label in (b"first", b"second"):
         store.run(filesystem.snapshot(label))
     first, second = at_once(snapshots_on(store.chains, deref(store.volumes[0])))
-    second = second._replace(mirror_tid=first.mirror_tid)  # as before the catalog
+    second = second._replace(mirror_tid=first.mirror_tid)  # as in stores written before the catalog existed
     assert oldest_to_spare([first, second], [[first], [second]]) is None
     assert oldest_to_spare([first, second], [[first, second], [second]]) == second
 
 
 @pytest.mark.claims("C94")
-def test_a_snapshot_that_is_mounted_is_not_given_up() -> None:
+def test_mounted_snapshot_is_not_removed() -> None:
     store = reopen(with_snapshots())
     assert labels_on(store, 2) == [b"first", b"second"], "the oldest first"
     store.mount(b"first")
@@ -251,7 +251,7 @@ def test_a_snapshot_that_is_mounted_is_not_given_up() -> None:
 
 
 @pytest.mark.claims("C57")
-def test_an_empty_pfs_where_a_snapshot_was_is_not_in_sync_with_the_others() -> None:
+def test_empty_pfs_with_a_snapshots_name_is_not_in_sync() -> None:
     store = reopen(with_snapshots(lost_on={0: [b"first"]}))
     volume, other = store.volumes[0], store.volumes[1]
     assert volume is not None

@@ -34,7 +34,7 @@ BIG = b"0123456789" * 9000
 
 
 def memories(cluster: Cluster) -> list[MemoryDevice]:
-    """What is on the media, and nothing else."""
+    """Return copies of the media, without any state in memory."""
     found = []
     for device in cluster.devices:
         assert isinstance(device.below, MemoryDevice)
@@ -43,12 +43,12 @@ def memories(cluster: Cluster) -> list[MemoryDevice]:
 
 
 @pytest.mark.claims("C97")
-def test_a_new_medium_is_recorded_without_it_then_filled_and_then_votes() -> None:
+def test_new_medium_is_recorded_then_filled_and_then_votes() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.replace_medium(1)
     cluster.sim.settle()
-    assert cluster.control.state.nodes[1].blank, "nobody has recorded it"
+    assert cluster.control.state.nodes[1].blank, "the replacement is not recorded yet"
     assert (cluster.control.taken["LoseMedia"], cluster.control.taken["SyncFinish"]) == (1, 0)
     assert cluster.failures.causes == {1: Cause.REPLACED}
     cluster.sim.run(0, cluster.put(0, b"d", b"next"))
@@ -66,7 +66,7 @@ def test_a_new_medium_is_recorded_without_it_then_filled_and_then_votes() -> Non
 
 
 @pytest.mark.claims("C97")
-def test_a_new_medium_makes_no_majority_before_it_is_filled() -> None:
+def test_new_medium_makes_no_majority_before_it_is_filled() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -83,7 +83,7 @@ def test_a_new_medium_makes_no_majority_before_it_is_filled() -> None:
     assert cluster.sim.run(0, cluster.get(0, b"c")) == BIG
 
 
-def test_a_session_waits_for_nodes_that_can_promise_not_for_new_media() -> None:
+def test_session_waits_for_a_quorum_that_excludes_blank_media() -> None:
     cluster = Cluster(watched=True)
     cluster.replace_medium(1)
     cluster.sim.settle()
@@ -98,8 +98,8 @@ def test_a_session_waits_for_nodes_that_can_promise_not_for_new_media() -> None:
     assert cluster.sim.run(0, cluster.get(0, b"c")) == BIG
 
 
-def called(cluster: Cluster, n: int, key: int) -> bytes:
-    """The name of the inode at a key below the root, as node n has it."""
+def inode_name(cluster: Cluster, n: int, key: int) -> bytes:
+    """Return the name of the inode at a key below node n's root."""
 
     async def name() -> bytes:
         async with tree_diff.inode_at(cluster.failures.root(n), ()) as item:
@@ -112,7 +112,7 @@ def called(cluster: Cluster, n: int, key: int) -> bytes:
     return at_once(name())
 
 
-def test_what_a_new_medium_is_called_is_written_where_no_name_belongs_and_is_its_own() -> None:
+def test_replacement_record_is_hidden_and_holds_the_new_volume_id() -> None:
     cluster = Cluster(watched=True)
     for _ in range(2):
         cluster.replace_medium(2)
@@ -121,9 +121,9 @@ def test_what_a_new_medium_is_called_is_written_where_no_name_belongs_and_is_its
             cluster.sim.run(0, cluster.put(0, b"c", BIG))
             cluster.sim.settle()
         medium = deref(cluster.chains.volumes[2]).header.volume_id
-        assert [called(cluster, n, 2) for n in range(3)] == [medium.hex().encode()] * 3
+        assert [inode_name(cluster, n, 2) for n in range(3)] == [medium.hex().encode()] * 3
         listed = at_once(tree_diff.elements_at(cluster.failures.root(0), ())) or {}
-        assert {*range(3)} & listed.keys() == {2}, "whose medium is the first one has no record"
+        assert {*range(3)} & listed.keys() == {2}, "original media have no record"
         assert at_once(recorded(cluster.failures.root(0))) == {2: medium}
     identities = set()
     for volume in cluster.chains.volumes:
@@ -140,8 +140,8 @@ def test_what_a_new_medium_is_called_is_written_where_no_name_belongs_and_is_its
     assert sorted(cluster.sim.run(0, names())) == sorted({*FILES, b"c"})
 
 
-def with_a_successor(*, recorded: bool = True) -> tuple[Cluster, MemoryDevice]:
-    """Node 1 has a new medium, and the old one still exists."""
+def with_replaced_medium(*, recorded: bool = True) -> tuple[Cluster, MemoryDevice]:
+    """Replace node 1's medium, and return the cluster and the old medium."""
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -162,8 +162,8 @@ def put_back(cluster: Cluster, old: MemoryDevice) -> None:
 
 
 @pytest.mark.claims("C97")
-def test_a_medium_that_has_been_replaced_is_refused_when_it_is_put_back_and_stays_as_it_is() -> None:
-    cluster, old = with_a_successor()
+def test_replaced_medium_is_refused_and_unchanged_when_put_back() -> None:
+    cluster, old = with_replaced_medium()
     before = bytes(old.content)
     put_back(cluster, old)
     assert not cluster.failures.is_mounted(1)
@@ -179,7 +179,7 @@ def test_a_medium_that_has_been_replaced_is_refused_when_it_is_put_back_and_stay
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_a_medium_that_is_replaced_before_it_was_filled_is_recorded_by_its_own_name() -> None:
+def test_medium_replaced_twice_is_recorded_with_the_latest_id() -> None:
     cluster = Cluster(watched=True)
     for _ in range(2):
         cluster.replace_medium(1)
@@ -192,7 +192,7 @@ def test_a_medium_that_is_replaced_before_it_was_filled_is_recorded_by_its_own_n
     assert cluster.control.state.nodes[1].eligible
 
 
-def test_a_write_records_the_media_that_were_new_when_it_began_and_no_others() -> None:
+def test_write_records_only_the_media_that_were_blank_when_it_began() -> None:
     cluster = Cluster(watched=True)
     for n in (1, 2):
         cluster.replace_medium(n)
@@ -205,28 +205,28 @@ def test_a_write_records_the_media_that_were_new_when_it_began_and_no_others() -
 
 
 @pytest.mark.claims("C97")
-def test_a_medium_that_is_put_back_before_its_successor_is_recorded_is_recorded_as_another_new_one() -> None:
-    cluster, old = with_a_successor(recorded=False)
+def test_old_medium_put_back_before_the_record_counts_as_another_replacement() -> None:
+    cluster, old = with_replaced_medium(recorded=False)
     tid = at_once(generations(old)).newest.mirror_tid
     put_back(cluster, old)
-    assert at_once(generations(old)).newest.mirror_tid == tid, "it loses nothing by it"
-    assert cluster.control.state.nodes[1].blank, "never as the member that it was"
+    assert at_once(generations(old)).newest.mirror_tid == tid, "its content is unchanged"
+    assert cluster.control.state.nodes[1].blank, "it does not regain its old membership"
     cluster.sim.run(0, cluster.put(0, b"d", b"next"))
     cluster.sim.settle()
     assert cluster.control.taken["BeginReplacement"] == 1
-    assert called(cluster, 0, 1) == at_once(generations(old)).newest.volume_id.hex().encode()
+    assert inode_name(cluster, 0, 1) == at_once(generations(old)).newest.volume_id.hex().encode()
     assert equal_nodes(cluster, (0, 1, 2))
 
 
 @pytest.mark.claims("C97")
-def test_an_old_medium_that_is_there_before_anybody_who_knows_of_its_successor_is_left_out_when_he_comes() -> None:
-    cluster, old = with_a_successor()
+def test_old_medium_is_evicted_once_a_node_with_the_record_appears() -> None:
+    cluster, old = with_replaced_medium()
     media: list[Device] = [*memories(cluster)]
     media[1] = old
     absent = [[Fault(Kind.READ_ERROR)], [], [Fault(Kind.READ_ERROR)]]
     service = Service(media, grace=20, faults=absent)
     try:
-        assert service.failures.is_mounted(1), "it cannot know"
+        assert service.failures.is_mounted(1), "no mounted node has the replacement record"
         deref(service.devices[0]).faults.clear()
         service.failures.returned(0)
         with pytest.raises(UnavailableError):
@@ -249,8 +249,8 @@ def test_an_old_medium_that_is_there_before_anybody_who_knows_of_its_successor_i
 
 
 @pytest.mark.claims("C97")
-def test_an_old_medium_that_was_refused_when_all_began_is_refused_when_it_is_tried_again() -> None:
-    cluster, old = with_a_successor()
+def test_old_medium_refused_at_startup_is_refused_on_retry() -> None:
+    cluster, old = with_replaced_medium()
     media: list[Device] = [*memories(cluster)]
     media[1] = old
     service = Service(media, grace=20)
@@ -266,7 +266,7 @@ def test_an_old_medium_that_was_refused_when_all_began_is_refused_when_it_is_tri
         service.close()
 
 
-def test_the_newest_root_says_which_medium_a_node_has() -> None:
+def test_newest_root_determines_a_nodes_current_medium() -> None:
     cluster = Cluster()
     volume = deref(cluster.chains.volumes[1])
     successors = Successors()
@@ -281,8 +281,8 @@ def test_the_newest_root_says_which_medium_a_node_has() -> None:
     assert not successors.has_replaced(volume)
 
 
-def test_a_record_that_cannot_be_read_says_nothing() -> None:
-    cluster, _ = with_a_successor()
+def test_unreadable_replacement_record_is_ignored() -> None:
+    cluster, _ = with_replaced_medium()
     root = cluster.failures.root(0)
     medium = deref(cluster.chains.volumes[1]).header.volume_id
     assert at_once(recorded(root)) == {1: medium}
@@ -298,7 +298,7 @@ def test_a_record_that_cannot_be_read_says_nothing() -> None:
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_whenever_everything_crashes_a_replacement_is_taken_up_again(seed: int) -> None:
+def test_replacement_resumes_after_a_crash_at_any_point(seed: int) -> None:
     for moment in range(0, 180, 45):
         cluster, pick = Cluster(watched=True), by_seed(seed)
         cluster.sim.run(0, cluster.put(0, b"c", BIG), pick)
@@ -311,7 +311,7 @@ def test_whenever_everything_crashes_a_replacement_is_taken_up_again(seed: int) 
         service = Service(after, grace=20)
         try:
             behind = [1]
-            for _ in range(40):  # the first of these may come before the node is mounted
+            for _ in range(40):  # the first write may precede the node's mount
                 if behind:
                     service.write(0, nothing)
                     behind = service.wait_for_nodes(0.5)
@@ -335,7 +335,7 @@ def store(tmp_path: Path) -> Path:
     return directory
 
 
-def is_sound(store: Path) -> bool:
+def passes_fsck(store: Path) -> bool:
     report = json.loads(good("fsck", store, "--json"))
     return not report["differences"] and all(not node["problems"] for node in report["nodes"])
 
@@ -343,7 +343,7 @@ def is_sound(store: Path) -> bool:
 @pytest.mark.slow
 @pytest.mark.parametrize("lost", ["gone", "damaged", "well", "failing"])
 @pytest.mark.parametrize("node", [0, 3])
-def test_an_image_is_replaced_whatever_has_become_of_the_old_one(store: Path, node: int, lost: str) -> None:
+def test_replace_works_for_any_state_of_the_old_image(store: Path, node: int, lost: str) -> None:
     image = store / f"{node}.img"
     if lost == "gone":
         image.unlink()
@@ -357,7 +357,7 @@ def test_an_image_is_replaced_whatever_has_become_of_the_old_one(store: Path, no
     assert [row["in_step"] for row in json.loads(result.stdout)["nodes"]] == [True] * 4
     assert image.read_bytes()[: 1 << 20] != before
     assert image.stat().st_size == 2 << 20
-    assert is_sound(store)
+    assert passes_fsck(store)
     for other in {0, 1, 2} - {node, 2}:
         good("fail", store, str(other), "--how", "disconnect")
         assert run("get", store, "f").stdout_bytes == b"as it was"
@@ -365,19 +365,19 @@ def test_an_image_is_replaced_whatever_has_become_of_the_old_one(store: Path, no
     assert sorted(path.name for path in store.iterdir()) == ["0.img", "1.img", "2.img", "3.img"]
 
 
-def test_a_replacement_that_was_interrupted_is_taken_up_by_resync(store: Path) -> None:
+def test_resync_completes_an_interrupted_replacement(store: Path) -> None:
     put_new_image(store, 1, None)
     assert run("get", store, "f").stdout_bytes == b"as it was"
     result = run("put", store, "-", "g", stdin=b"meanwhile")
     assert (result.exit_code, "node 1 takes no part" in result.stderr) == (0, True)
     assert run("resync", store).exit_code == 0
-    assert is_sound(store)
+    assert passes_fsck(store)
     assert good("get", store, "g") == b"meanwhile"
 
 
 @pytest.mark.slow
 @pytest.mark.claims("C97")
-def test_an_image_that_has_been_replaced_does_not_vote_when_it_is_put_back(store: Path) -> None:
+def test_image_that_has_been_replaced_does_not_vote_when_it_is_put_back(store: Path) -> None:
     old = (store / "1.img").read_bytes()
     good("replace", store, "1")
     good("fail", store, "0", "--how", "disconnect")
@@ -392,12 +392,12 @@ def test_an_image_that_has_been_replaced_does_not_vote_when_it_is_put_back(store
     assert (store / "1.img").read_bytes() == old
     assert run("get", store, "g").stdout_bytes == b"acknowledged"
     good("replace", store, "1")
-    assert is_sound(store)
+    assert passes_fsck(store)
 
 
 @pytest.mark.slow
 @pytest.mark.claims("C97")
-def test_old_images_do_not_outvote_a_node_that_knows_what_has_replaced_them(store: Path) -> None:
+def test_old_images_do_not_outvote_a_node_with_the_replacement_record(store: Path) -> None:
     images = [store / "1.img", store / "2.img"]
     old = [image.read_bytes() for image in images]
     for node in ("1", "2"):
@@ -415,7 +415,7 @@ def test_old_images_do_not_outvote_a_node_that_knows_what_has_replaced_them(stor
     assert run("get", store, "f").stdout_bytes == b"acknowledged"
 
 
-def test_what_the_others_need_cannot_be_replaced_and_stays(store: Path) -> None:
+def test_replace_refuses_a_needed_node_and_invalid_arguments(store: Path) -> None:
     (store / "0.img").unlink()
     before = (store / "1.img").read_bytes()
     assert "node 1 cannot be replaced, the others need it" in refused("replace", store, "1")

@@ -35,7 +35,7 @@ BIG = b"0123456789" * 9000
 
 
 def fallen_behind(*, clients: int = 1, files: int = 3, target: int = 2) -> Cluster:
-    """A cluster whose node 2, or another one, has missed some writes."""
+    """Return a cluster whose node ``target`` has missed some writes."""
     cluster = Cluster(clients=clients, tasks=3)
     cluster.sim.run(0, cluster.put(0, b"before", BIG))
     cluster.sim.settle()
@@ -57,7 +57,7 @@ def all_equal(cluster: Cluster) -> bool:
 
 @pytest.mark.claims("C97")
 @pytest.mark.parametrize("seed", range(6))
-def test_a_node_that_fell_behind_is_in_step_again(seed: int) -> None:
+def test_resync_brings_a_lagging_node_back_in_sync(seed: int) -> None:
     cluster, pick = fallen_behind(), by_seed(seed)
     progress = cluster.sim.run("task 2", cluster.resync(2).run(), pick)
     assert progress == Progress(passes=1, copied=progress.copied, removed=1, skipped=2)
@@ -71,7 +71,7 @@ def test_a_node_that_fell_behind_is_in_step_again(seed: int) -> None:
     assert not problems(cluster.devices)
 
 
-def test_of_many_elements_a_node_looks_at_a_few_in_each_step(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_resync_lists_elements_in_bounded_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tree_diff, "MOST_AT_ONCE", 2)
     seen, look = [], tree_diff.elements_at
 
@@ -88,7 +88,7 @@ def test_of_many_elements_a_node_looks_at_a_few_in_each_step(monkeypatch: pytest
 
 
 @pytest.mark.claims("C97")
-def test_who_begins_to_write_while_a_pass_waits_for_a_session_and_never_pauses_keeps_no_node_out_of_sync() -> None:
+def test_continuous_writer_does_not_starve_a_pass_that_waits_for_a_session() -> None:
     cluster, pick = Cluster(watched=True), by_seed(0)
     cluster.sim.run(0, cluster.put(0, b"c", b"before"))
     cluster.sim.settle()
@@ -104,7 +104,7 @@ def test_who_begins_to_write_while_a_pass_waits_for_a_session_and_never_pauses_k
 
 
 @pytest.mark.claims("C97")
-def test_a_node_that_takes_longer_to_copy_than_a_write_may_is_in_sync_though_its_client_writes_on() -> None:
+def test_slow_copy_finishes_despite_continuous_writes() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -121,7 +121,7 @@ def test_a_node_that_takes_longer_to_copy_than_a_write_may_is_in_sync_though_its
 
 
 @pytest.mark.claims("C92")
-def test_what_did_not_change_is_not_copied_again() -> None:
+def test_unchanged_files_are_not_copied_again() -> None:
     cluster = fallen_behind(files=1)
     first = cluster.sim.run("task 2", cluster.resync(2).run())
     cluster.failures.disconnected(2)
@@ -135,7 +135,7 @@ def test_what_did_not_change_is_not_copied_again() -> None:
 
 
 @pytest.mark.claims("C92")
-def test_of_a_file_of_which_one_block_has_changed_that_block_and_its_inode_are_copied() -> None:
+def test_only_the_changed_block_and_its_inode_are_copied() -> None:
     cluster = fallen_behind(files=1)
     cluster.sim.run("task 2", cluster.resync(2).run())
     cluster.failures.disconnected(2)
@@ -148,7 +148,7 @@ def test_of_a_file_of_which_one_block_has_changed_that_block_and_its_inode_are_c
 
 
 @pytest.mark.claims("C95")
-def test_a_pass_copies_what_was_when_it_began_while_others_write_on() -> None:
+def test_pass_copies_its_snapshot_during_concurrent_writes() -> None:
     for seed in range(10):
         cluster, pick = fallen_behind(), by_seed(seed)
         cluster.sim.start("task 2", cluster.resync(2).run())
@@ -164,7 +164,7 @@ def test_a_pass_copies_what_was_when_it_began_while_others_write_on() -> None:
 
 
 @pytest.mark.claims("C95")
-def test_passes_that_overlap_for_ever_keep_no_more_than_what_they_read() -> None:
+def test_overlapping_passes_pin_a_bounded_amount_of_space() -> None:
     cluster = Cluster(slaves=2, tasks=5, writes=0)
     sim, begun, free = cluster.sim, cluster.control.taken, []
     cluster.sim.run(0, cluster.put(0, b"again", BIG))
@@ -176,7 +176,7 @@ def test_passes_that_overlap_for_ever_keep_no_more_than_what_they_read() -> None
         if sim.has_ended(f"task {n}"):
             sim.start(f"task {n}", tasks[n].run())
         before = begun["SyncBegin"]
-        while begun["SyncBegin"] == before:  # its last pass ends, and the next one begins
+        while begun["SyncBegin"] == before:  # its previous pass ends, and the next begins
             sim.happen()
         sim.paused = {"task 3", "task 4"}
         sim.run(0, cluster.put(0, b"again", b"%d" % times + BIG))
@@ -186,7 +186,7 @@ def test_passes_that_overlap_for_ever_keep_no_more_than_what_they_read() -> None
 
 
 @pytest.mark.claims("C95")
-def test_a_pass_keeps_from_its_source_only_the_room_of_what_it_reads() -> None:
+def test_pass_pins_only_the_space_of_its_snapshot() -> None:
     cluster = fallen_behind()
     sim, task = cluster.sim, cluster.resync(2)
     sim.start("task 2", task.run())
@@ -197,7 +197,7 @@ def test_a_pass_keeps_from_its_source_only_the_room_of_what_it_reads() -> None:
     times = 3 * source.freemap.free_bytes // len(BIG)
     for n in range(times):
         sim.run(0, cluster.put(0, b"again", b"%d" % n + BIG))
-    assert source.pins, "it is read all the time"
+    assert source.pins, "the snapshot stays pinned"
     sim.paused.clear()
     assert sim.run(0, cluster.get(0, b"again")) == b"%d" % (times - 1) + BIG
     assert all_equal(cluster)
@@ -205,7 +205,7 @@ def test_a_pass_keeps_from_its_source_only_the_room_of_what_it_reads() -> None:
 
 
 @pytest.mark.parametrize(("clients", "has_begun"), [(1, 0), (2, 0), (2, 1)])
-def test_clients_that_write_without_a_pause_do_not_keep_a_node_out_of_sync(clients: int, has_begun: int) -> None:
+def test_continuous_writers_do_not_starve_a_resync(clients: int, has_begun: int) -> None:
     cluster, pick = fallen_behind(clients=clients), by_seed(0)
     cluster.sim.start("task 2", cluster.resync(2).run())
     while cluster.control.taken["SyncBegin"] < has_begun:
@@ -216,7 +216,7 @@ def test_clients_that_write_without_a_pause_do_not_keep_a_node_out_of_sync(clien
     assert cluster.control.writers == []
 
 
-def test_a_file_that_shrinks_into_its_inode_during_a_pass_takes_its_blocks_along() -> None:
+def test_file_that_shrinks_into_its_inode_during_a_pass_frees_its_blocks() -> None:
     cluster = fallen_behind(files=1)
     task = cluster.resync(2)
     cluster.sim.start("task 2", task.run())
@@ -230,7 +230,7 @@ def test_a_file_that_shrinks_into_its_inode_during_a_pass_takes_its_blocks_along
 
 
 @pytest.mark.claims("C93")
-def test_nodes_that_nobody_tries_any_more_are_tried_again_when_a_session_misses_them() -> None:
+def test_abandoned_nodes_are_retried_when_a_session_needs_them() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", b"1"))
     cluster.sim.settle()
@@ -247,7 +247,7 @@ def test_nodes_that_nobody_tries_any_more_are_tried_again_when_a_session_misses_
 
 
 @pytest.mark.claims("C93")
-def test_a_node_that_has_never_been_brought_into_sync_has_no_more_attempts_than_another() -> None:
+def test_first_resync_has_the_usual_attempt_limit() -> None:
     cluster = fallen_behind()
     cluster.devices[2].faults.append(Fault(Kind.WRITE_ERROR))
     watcher = cluster.watch(2)
@@ -256,20 +256,20 @@ def test_a_node_that_has_never_been_brought_into_sync_has_no_more_attempts_than_
     assert cluster.control.taken["SyncBegin"] == ATTEMPTS
 
 
-def test_a_thread_that_has_work_is_not_idle_before_it_has_begun_with_it() -> None:
+def test_resync_thread_is_not_idle_while_work_is_pending() -> None:
     cluster = Cluster(tasks=3)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
     thread = SynchronizationThread(cluster.resync(2))
     assert thread.is_idle
     cluster.failures.disconnected(2)
-    assert thread.is_idle, "nobody tries to reach it"
+    assert thread.is_idle, "a disconnected node is not retried"
     cluster.failures.returned(2)
     assert not thread.is_idle
 
 
 @pytest.mark.claims("C93")
-def test_after_so_many_failures_in_a_row_a_node_waits_until_something_happens_elsewhere() -> None:
+def test_resync_pauses_after_repeated_failures_until_the_cluster_changes() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -286,7 +286,7 @@ def test_after_so_many_failures_in_a_row_a_node_waits_until_something_happens_el
         assert "write error" in cluster.watchers[2].trouble
         cluster.sim.run(0, cluster.put(0, b"d", BIG))
         cluster.sim.settle()
-        assert cluster.control.taken["SyncBegin"] == before + ATTEMPTS + 1, "one more, because others went on"
+        assert cluster.control.taken["SyncBegin"] == before + ATTEMPTS + 1, "one more attempt, after another write"
         assert cluster.watchers[2].has_given_up
         cluster.devices[2].faults.clear()
         cluster.sim.run(0, cluster.put(0, b"d", BIG))
@@ -296,7 +296,7 @@ def test_after_so_many_failures_in_a_row_a_node_waits_until_something_happens_el
         assert all_equal(cluster)
 
 
-def test_the_sessions_that_serve_or_recover_are_known_the_latest_first() -> None:
+def test_active_sessions_are_listed_newest_first() -> None:
     cluster = Cluster(clients=3)
     assert sessions_by_epoch(cluster.control) == []
     for c in (1, 2, 0):
@@ -307,9 +307,9 @@ def test_the_sessions_that_serve_or_recover_are_known_the_latest_first() -> None
     assert sessions_by_epoch(cluster.control) == [0, 1], "one that is not elected yet does not count"
 
 
-def test_a_node_is_out_of_sync_that_takes_no_writes_or_has_missed_some_of_the_latest_session() -> None:
+def test_node_is_out_of_sync_if_disabled_or_behind_the_latest_session() -> None:
     cluster = Cluster(clients=2)
-    assert is_out_of_step(cluster.control, 0), "before anybody has a session"
+    assert is_out_of_step(cluster.control, 0), "before the first session"
     cluster.sim.run(0, cluster.put(0, b"c", b"x"))
     cluster.sim.settle()
     assert not any(is_out_of_step(cluster.control, n) for n in range(3))
@@ -320,15 +320,15 @@ def test_a_node_is_out_of_sync_that_takes_no_writes_or_has_missed_some_of_the_la
     assert [is_out_of_step(cluster.control, n) for n in range(3)] == [False, False, True]
     for session in cluster.sessions:
         session.end()
-    assert not is_out_of_step(cluster.control, 2), "there is no session that it has missed some of"
+    assert not is_out_of_step(cluster.control, 2), "without a session it cannot lag"
 
 
-def test_a_pass_that_is_refused_does_not_sleep_through_the_loss_of_its_node() -> None:
+def test_refused_pass_ends_when_its_node_is_lost() -> None:
     waited = 0
     for moment in range(12):
         cluster = fallen_behind(clients=2)
         cluster.control.take("Preempt", 1)
-        cluster.control.take("Promise", 1, 2)  # so node 2 takes nothing of the other session
+        cluster.control.take("Promise", 1, 2)  # node 2 now refuses the older session
         cluster.sim.start("task 2", cluster.resync(2).run())
         for _ in range(moment):
             if cluster.sim.events():
@@ -340,7 +340,7 @@ def test_a_pass_that_is_refused_does_not_sleep_through_the_loss_of_its_node() ->
     assert 0 < waited < 12
 
 
-def test_no_pass_begins_from_a_write_that_is_not_acknowledged() -> None:
+def test_pass_does_not_start_from_an_unacknowledged_write() -> None:
     cluster = fallen_behind()
     cluster.control.take("Begin", 0)
     cluster.control.take("Deliver", 0, 0)
@@ -352,7 +352,7 @@ def test_no_pass_begins_from_a_write_that_is_not_acknowledged() -> None:
 
 
 @pytest.mark.parametrize("action", ["CrashClient", "Begin"])
-def test_a_copy_that_is_flushed_when_its_session_has_ended_or_writes_on_counts_for_nobody(
+def test_copy_is_discarded_if_its_session_ends_or_writes_during_the_flush(
     action: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster, sync = fallen_behind(), flush.sync
@@ -365,7 +365,7 @@ def test_a_copy_that_is_flushed_when_its_session_has_ended_or_writes_on_counts_f
     cluster.sim.start("task 2", cluster.resync(2).run())
     cluster.sim.exhaust()
     assert cluster.control.taken["SyncFinish"] == 0
-    assert not cluster.failures.is_mounted(2), "what it has in memory is more than it answers for"
+    assert not cluster.failures.is_mounted(2), "its memory holds an uncounted version"
     assert cluster.failures.causes[2] is Cause.STALL
 
 
@@ -387,7 +387,7 @@ def test_two_nodes_are_resynchronized_at_once() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lost", [0, 2])
-def test_a_pass_whose_source_or_target_is_lost_can_be_begun_again(lost: int) -> None:
+def test_pass_whose_source_or_target_is_lost_can_be_begun_again(lost: int) -> None:
     for moment in range(5, 60, 6):
         cluster, pick = fallen_behind(), by_seed(moment)
         cluster.sim.start("task 2", cluster.resync(2).run())
@@ -406,18 +406,16 @@ def test_a_pass_whose_source_or_target_is_lost_can_be_begun_again(lost: int) -> 
 
 
 @pytest.mark.parametrize(("source", "target"), [(0, 2), (1, 0)])
-def test_a_source_that_does_not_answer_in_time_is_evicted_and_what_it_does_later_harms_nobody(
-    source: int, target: int
-) -> None:
+def test_unresponsive_source_is_evicted_and_its_late_reply_is_harmless(source: int, target: int) -> None:
     cluster = fallen_behind(target=target)
     cluster.sim.stalled.add(source)
     with pytest.raises(Interrupted, match=f"node {source} does not answer"):
         cluster.sim.run(f"task {target}", cluster.resync(target).run())
     assert cluster.sim.now == RECOVERIES * GRACE
-    assert not cluster.failures.is_mounted(source), "as whenever a client has to wait for it"
+    assert not cluster.failures.is_mounted(source), "it is evicted like any stalled node"
     cluster.sim.stalled.clear()
     cluster.sim.settle()
-    assert cluster.control.taken["SyncBegin"] == 0, "the pass that it was for is over"
+    assert cluster.control.taken["SyncBegin"] == 0, "the late step belongs to a finished pass"
     assert not any(volume.pins for volume in cluster.chains.volumes if volume is not None)
     cluster.mount_again(source)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
@@ -425,7 +423,7 @@ def test_a_source_that_does_not_answer_in_time_is_evicted_and_what_it_does_later
     assert all_equal(cluster)
 
 
-def test_a_source_that_hangs_is_evicted_though_the_pass_waits_there_for_the_lock_of_another_client() -> None:
+def test_hung_source_is_evicted_while_the_pass_waits_for_a_lock_on_it() -> None:
     cluster = Cluster(slaves=1, tasks=4)
     sim = cluster.sim
     sim.run(0, cluster.put(0, b"c", BIG))
@@ -439,7 +437,7 @@ def test_a_source_that_hangs_is_evicted_though_the_pass_waits_there_for_the_lock
     while not any(waits.is_lock for _, waits in sim.nodes[0].waits()):
         sim.happen()
     sim.stalled.add(0)
-    sim.paused.clear()  # the client goes on without it, and what would unlock the root waits in its queue
+    sim.paused.clear()  # the client continues without node 0, whose queue holds the unlock
     while not sim.has_ended(0):
         sim.happen()
     assert sim.result(0) == BIG
@@ -449,7 +447,7 @@ def test_a_source_that_hangs_is_evicted_though_the_pass_waits_there_for_the_lock
         sim.result("task 3")
 
 
-def test_a_step_may_take_as_long_as_it_likes_while_its_device_is_at_work() -> None:
+def test_resync_step_does_not_time_out_while_its_device_makes_progress() -> None:
     cluster, beats = fallen_behind(), count()
     cluster.sim.shared.pulse = lambda _node: next(beats)
     cluster.sim.start("task 2", cluster.resync(2).run())
@@ -458,11 +456,11 @@ def test_a_step_may_take_as_long_as_it_likes_while_its_device_is_at_work() -> No
         cluster.sim.happen()
     cluster.sim.stalled.clear()
     cluster.sim.settle()
-    assert cluster.control.taken["Disconnect"] == 1, "that of the beginning"
+    assert cluster.control.taken["Disconnect"] == 1, "only the initial disconnect"
     assert all_equal(cluster)
 
 
-def test_a_source_that_falls_silent_in_the_middle_of_a_pass_is_not_taken_for_one_that_cannot_read() -> None:
+def test_source_that_stalls_during_a_pass_is_not_marked_unreadable() -> None:
     cluster = fallen_behind()
     task = cluster.resync(2)
     cluster.sim.start("task 2", task.run())
@@ -477,15 +475,15 @@ def test_a_source_that_falls_silent_in_the_middle_of_a_pass_is_not_taken_for_one
 
 
 @pytest.mark.claims("C93", "C97")
-def test_a_pass_that_outlives_its_session_changes_nothing_on_a_node_that_a_later_one_has_taken_into_sync() -> None:
+def test_orphaned_pass_does_not_change_a_node_synchronized_by_a_later_session() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"a", b"one"))
     cluster.sim.settle()
     cluster.failures.disconnected(1)
     cluster.failures.returned(1)
 
-    def happens_until(is_so: Callable[[], bool]) -> None:
-        """The pass does not go on meanwhile."""
+    def run_until(is_so: Callable[[], bool]) -> None:
+        """Run until the condition holds, with the pass paused."""
         me = "synchronization of 1"
         while not is_so() and (events := [it for it in cluster.sim.events() if it.what == "step" or it.client != me]):
             cluster.sim.take(events[0])
@@ -493,20 +491,20 @@ def test_a_pass_that_outlives_its_session_changes_nothing_on_a_node_that_a_later
     while cluster.control.state.nodes[1].sync is not Sync.PASS:
         cluster.sim.happen()
     cluster.sim.start(0, cluster.ons[0].perform(lambda: cluster.put(0, b"a", b"taken back"), UnavailableError, FAST))
-    happens_until(lambda: cluster.control.taken["Begin"] == 2)
+    run_until(lambda: cluster.control.taken["Begin"] == 2)
     cluster.ons[0].cancel()
-    happens_until(lambda: False)
+    run_until(lambda: False)
     with pytest.raises(Cancelled):
         cluster.sim.result(0)
     cluster.sim.start(0, cluster.put(0, b"a", b"two"))
-    happens_until(lambda: False)
+    run_until(lambda: False)
     cluster.sim.result(0)
     assert cluster.control.state.nodes[1].eligible
     cluster.sim.settle()
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_a_source_that_never_answers_keeps_no_node_out_of_step() -> None:
+def test_unresponsive_source_does_not_block_a_resync() -> None:
     cluster = Cluster(watched=True)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
@@ -518,7 +516,7 @@ def test_a_source_that_never_answers_keeps_no_node_out_of_step() -> None:
     assert equal_nodes(cluster, (1, 2))
 
 
-def test_a_target_that_does_not_answer_in_time_is_evicted_and_does_nothing_of_the_pass_later() -> None:
+def test_unresponsive_target_is_evicted_and_drops_its_pending_steps() -> None:
     cluster = fallen_behind()
     task = cluster.resync(2)
     cluster.sim.start("task 2", task.run())
@@ -541,7 +539,7 @@ def test_a_target_that_does_not_answer_in_time_is_evicted_and_does_nothing_of_th
     assert all_equal(cluster)
 
 
-def test_a_target_that_cannot_be_written_interrupts_the_pass_and_keeps_its_version() -> None:
+def test_target_that_cannot_be_written_interrupts_the_pass_and_keeps_its_version() -> None:
     cluster = fallen_behind()
     before = cluster.control.state.nodes[2].durable_tid
     cluster.devices[2].faults.append(Fault(Kind.WRITE_ERROR))
@@ -556,7 +554,7 @@ def test_a_target_that_cannot_be_written_interrupts_the_pass_and_keeps_its_versi
     assert all_equal(cluster)
 
 
-def test_the_identity_of_a_nodes_pfs_is_never_copied() -> None:
+def test_identity_of_a_nodes_pfs_is_never_copied() -> None:
     cluster = fallen_behind()
     root = cluster.failures.root(2)
     cluster.sim.run("task 2", cluster.resync(2).run())
@@ -598,7 +596,7 @@ def test_random_writes_and_losses_end_with_equal_nodes() -> None:
 
 
 def with_unreadable_data(cluster: Cluster, *blocks: tuple[int, int]) -> None:
-    """Flip a bit of the file ``2``: for each of these nodes in that one of its blocks."""
+    """Flip a bit in the file ``2`` for each pair of a node and a block number."""
     for n, number in blocks:
         memory = cluster.devices[n].below
         assert isinstance(memory, MemoryDevice)
@@ -610,7 +608,7 @@ BLOCKS = [bytes([n]) * 65536 for n in range(1, 5)]
 
 @pytest.mark.claims("C81", "C97")
 @pytest.mark.parametrize("bad", [[(0, 0)], [(0, 0), (1, 1), (0, 2), (1, 3)]])
-def test_what_one_source_cannot_read_is_copied_from_another_one_and_then_to_it(bad: list[tuple[int, int]]) -> None:
+def test_block_unreadable_on_one_source_is_copied_from_another_and_repaired(bad: list[tuple[int, int]]) -> None:
     cluster = Cluster(watched=True)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"2", b"".join(BLOCKS)))
@@ -623,7 +621,7 @@ def test_what_one_source_cannot_read_is_copied_from_another_one_and_then_to_it(b
     assert not problems(cluster.devices)
 
 
-def test_what_sources_can_read_only_together_is_copied_in_one_run() -> None:
+def test_resync_combines_readable_blocks_from_several_sources() -> None:
     cluster = Cluster(tasks=3)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"2", b"".join(BLOCKS)))
@@ -634,7 +632,7 @@ def test_what_sources_can_read_only_together_is_copied_in_one_run() -> None:
     assert cluster.control.state.nodes[2].eligible
 
 
-def test_a_block_that_no_source_can_read_is_copied_as_damaged() -> None:
+def test_block_that_no_source_can_read_is_copied_as_damaged() -> None:
     cluster = Cluster(tasks=3)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"2", b"".join(BLOCKS)))
@@ -649,11 +647,11 @@ def test_a_block_that_no_source_can_read_is_copied_as_damaged() -> None:
     memory.content[memory.content.index(BLOCKS[1][1:]) - 1] ^= 1
     assert at_once(scrub(cluster.chains.volumes)) == 2
     assert not problems(cluster.devices)
-    assert cluster.control.state.nodes[2].eligible, "one of them can read it again, and is asked again"
+    assert cluster.control.state.nodes[2].eligible, "the node stays in sync after the scrub"
 
 
 @pytest.mark.claims("C93")
-def test_a_node_that_hangs_while_it_is_mounted_is_tried_again() -> None:
+def test_node_that_hangs_while_it_is_mounted_is_tried_again() -> None:
     cluster = Cluster(watched=True)
     cluster.failures.disconnected(2)
     cluster.devices[2].faults.append(Fault(Kind.HANG, times=1))
@@ -663,7 +661,7 @@ def test_a_node_that_hangs_while_it_is_mounted_is_tried_again() -> None:
     assert cluster.control.state.nodes[2].eligible
 
 
-def behind_once_more() -> Cluster:
+def lagging_after_resync() -> Cluster:
     """Return a cluster whose node 2 was resynchronized, took more writes, and lags again."""
     cluster = fallen_behind(clients=2)
     cluster.sim.run("task 2", cluster.resync(2).run())
@@ -679,8 +677,8 @@ def behind_once_more() -> Cluster:
     return cluster
 
 
-def test_a_node_that_has_missed_some_writes_is_brought_into_sync_while_somebody_reads_there() -> None:
-    cluster = behind_once_more()
+def test_resync_completes_while_a_reader_holds_a_reference() -> None:
+    cluster = lagging_after_resync()
     root = cluster.failures.root(2)
     at_once(root.volume.lock(root, Resolve.ALWAYS))
     read = deref(first_entry(root, 0, KEY_MAX))
@@ -688,12 +686,12 @@ def test_a_node_that_has_missed_some_writes_is_brought_into_sync_while_somebody_
     root.volume.unlock(root)
     cluster.sim.run("task 2", cluster.resync(2).run())
     root.volume.drop(read)
-    assert cluster.control.taken["Disconnect"] == 1, "as it fell behind"
+    assert cluster.control.taken["Disconnect"] == 1, "only the initial disconnect"
     assert all_equal(cluster)
 
 
-def test_nothing_is_copied_over_what_a_write_that_is_over_has_left_in_memory() -> None:
-    cluster = behind_once_more()
+def test_resync_refuses_a_target_with_leftover_dirty_data() -> None:
+    cluster = lagging_after_resync()
     cluster.failures.root(2).flags |= ChainFlag.MODIFIED
     with pytest.raises(Interrupted, match="node 2"):
         cluster.sim.run("task 2", cluster.resync(2).run())
@@ -701,7 +699,7 @@ def test_nothing_is_copied_over_what_a_write_that_is_over_has_left_in_memory() -
 
 
 @pytest.mark.claims("C92", "C97")
-def test_a_file_that_took_the_name_of_one_written_together_with_it_is_copied_with_its_data() -> None:
+def test_file_that_took_the_name_of_a_sibling_is_copied_with_its_data() -> None:
     cluster = Cluster(watched=True)
     files, session = cluster.filesystems[0], cluster.sessions[0]
 

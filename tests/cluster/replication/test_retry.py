@@ -42,14 +42,14 @@ OPERATIONS: dict[str, Operation] = {
 
 
 MANY = FILES | {b"%d" % n: b"" for n in range(9)}
-"""More than a directory has room for: there are indirect blocks below it."""
+"""More entries than fit in the directory's inode, which forces indirect blocks."""
 
 
 WITH_PARENTS: dict[str, Operation] = OPERATIONS | {"climb": lambda world: climb(world.on, world.roots[0])}
 
 
-def perform(world: World, operation: Operation, patience: Patience = WAIT) -> Coroutine[Any, Any, object]:
-    return world.on.perform(lambda: operation(world), UnavailableError, patience)
+def perform(world: World, operation: Operation, policy: Patience = WAIT) -> Coroutine[Any, Any, object]:
+    return world.on.perform(lambda: operation(world), UnavailableError, policy)
 
 
 def read(world: World) -> Coroutine[Any, Any, object]:
@@ -57,7 +57,7 @@ def read(world: World) -> Coroutine[Any, Any, object]:
 
 
 @pytest.mark.claims("C05", "C85")
-def test_who_waits_goes_on_when_nodes_come_back() -> None:
+def test_waiting_operation_resumes_when_nodes_return() -> None:
     world = World()
     world.sim.start(0, perform(world, read))
     world.sim.disconnect(1)
@@ -68,11 +68,11 @@ def test_who_waits_goes_on_when_nodes_come_back() -> None:
     world.come_back(2)
     world.sim.settle()
     assert world.sim.result(0) == FILES[b"a"]
-    assert not world.what_is_held([0, 2])
+    assert not world.leaked([0, 2])
 
 
 @pytest.mark.claims("C05", "C85")
-def test_who_does_not_wait_fails_at_once() -> None:
+def test_fail_policy_fails_immediately_without_a_quorum() -> None:
     world = World()
     world.sim.disconnect(1)
     world.sim.disconnect(2)
@@ -80,19 +80,19 @@ def test_who_does_not_wait_fails_at_once() -> None:
         world.sim.run(0, perform(world, read, FAIL))
     assert world.sim.now == 0
     world.sim.settle()
-    assert not world.what_is_held([0])
+    assert not world.leaked([0])
 
 
-def test_what_an_operation_raises_for_another_reason_is_raised_at_once() -> None:
+def test_unrelated_exception_is_not_retried() -> None:
     world = World()
     with pytest.raises(NotFoundError):
         world.sim.run(0, perform(world, lambda it: read_all(it.filesystem, b"none"), WAIT))
     world.sim.settle()
-    assert not world.what_is_held()
+    assert not world.leaked()
 
 
 @pytest.mark.claims("C33")
-def test_a_lock_that_fails_says_so_holds_nothing_and_can_be_tried_again() -> None:
+def test_failed_lock_holds_nothing_and_can_be_retried() -> None:
     world = World()
     root = world.roots[0]
     world.sim.disconnect(1)
@@ -100,7 +100,7 @@ def test_a_lock_that_fails_says_so_holds_nothing_and_can_be_tried_again() -> Non
     assert world.sim.run(0, lock(world.on, root, Resolve.ALWAYS)) != 0
     world.sim.settle()
     assert root.refs == 1
-    assert not world.what_is_held([0])
+    assert not world.leaked([0])
     world.come_back(2)
     world.sim.settle()
     assert world.sim.run(0, lock(world.on, root, Resolve.ALWAYS)) == 0
@@ -109,7 +109,7 @@ def test_a_lock_that_fails_says_so_holds_nothing_and_can_be_tried_again() -> Non
 @pytest.mark.claims("C33", "C85")
 @pytest.mark.parametrize("lost", ["stalled", "disconnected"])
 @pytest.mark.parametrize("name", OPERATIONS)
-def test_who_waits_for_a_time_fails_after_it_and_holds_nothing(name: str, lost: str) -> None:
+def test_operation_fails_at_its_timeout_and_releases_everything(name: str, lost: str) -> None:
     world = World()
     for n in (0, 2):
         if lost == "stalled":
@@ -121,12 +121,12 @@ def test_who_waits_for_a_time_fails_after_it_and_holds_nothing(name: str, lost: 
     assert world.sim.now == 30
     world.sim.stalled.clear()
     world.sim.settle()
-    assert not world.what_is_held([1] if lost == "disconnected" else None)
+    assert not world.leaked([1] if lost == "disconnected" else None)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", WITH_PARENTS)
-def test_an_operation_that_is_cancelled_at_any_point_releases_everything(name: str) -> None:
+def test_operation_that_is_cancelled_at_any_point_releases_everything(name: str) -> None:
     for instant in (True, False):
         cancelled = 0
         for moment in range(1000):
@@ -141,14 +141,14 @@ def test_an_operation_that_is_cancelled_at_any_point_releases_everything(name: s
             with pytest.raises(Cancelled):
                 world.sim.result(0)
             world.sim.settle(pick)
-            assert not world.what_is_held(), moment
-            assert world.sim.run(0, perform(world, names)), "and what comes next knows nothing of it"
+            assert not world.leaked(), moment
+            assert world.sim.run(0, perform(world, names)), "the next operation is unaffected"
             cancelled += 1
         assert cancelled > 5
 
 
 @pytest.mark.parametrize("name", OPERATIONS)
-def test_an_operation_whose_quorum_is_lost_at_any_point_releases_everything(name: str) -> None:
+def test_operation_whose_quorum_is_lost_at_any_point_releases_everything(name: str) -> None:
     failed = 0
     for moment in range(0, 60, 3):
         world, pick = World(), by_seed(moment)
@@ -160,7 +160,7 @@ def test_an_operation_whose_quorum_is_lost_at_any_point_releases_everything(name
         world.sim.disconnect((moment + 1) % 3)
         world.sim.exhaust(pick)
         assert world.sim.has_ended(0)
-        assert not world.what_is_held([(moment + 2) % 3]), moment
+        assert not world.leaked([(moment + 2) % 3]), moment
         try:
             world.sim.result(0)
         except UnavailableError:
@@ -169,7 +169,7 @@ def test_an_operation_whose_quorum_is_lost_at_any_point_releases_everything(name
 
 
 @pytest.mark.claims("C31", "C32")
-def test_what_was_validated_is_read_from_one_node_whatever_becomes_of_the_quorum() -> None:
+def test_narrowed_view_stays_readable_after_the_quorum_is_lost() -> None:
     world = World()
     view = world.sim.run(0, narrowed(world.on, world.roots[0], lambda _: True, prefer=1))
     world.on.keep(view)
@@ -189,7 +189,7 @@ def test_what_was_validated_is_read_from_one_node_whatever_becomes_of_the_quorum
 
 @pytest.mark.claims("C31")
 @pytest.mark.parametrize("is_silent", [False, True])
-def test_the_member_that_is_preferred_is_waited_for_but_not_for_ever(is_silent: bool) -> None:
+def test_wait_for_the_preferred_member_is_bounded(is_silent: bool) -> None:
     world = World()
 
     async def narrow() -> Cluster | None:
@@ -207,7 +207,7 @@ def test_the_member_that_is_preferred_is_waited_for_but_not_for_ever(is_silent: 
 
 
 @pytest.mark.claims("C31")
-def test_a_read_is_narrowed_only_to_a_member_with_everything_below_it() -> None:
+def test_read_is_narrowed_only_to_a_member_with_everything_below_it() -> None:
     world = World()
     view = world.sim.run(0, narrowed(world.on, world.roots[0], lambda n: n == 2, prefer=1))
     world.sim.settle()
@@ -216,11 +216,11 @@ def test_a_read_is_narrowed_only_to_a_member_with_everything_below_it() -> None:
     assert world.sim.run(0, narrowed(world.on, world.roots[0], lambda _: False)) is None
     world.sim.settle()
     world.roots.append(view)
-    assert not world.what_is_held()
+    assert not world.leaked()
 
 
 @pytest.mark.claims("C31")
-def test_a_read_is_narrowed_only_to_a_member_that_a_quorum_has_validated() -> None:
+def test_read_is_narrowed_only_to_a_member_that_a_quorum_has_validated() -> None:
     world = World()
     deref(world.roots[0].array[1].chain).bref.mirror_tid -= 1
     view = world.sim.run(0, narrowed(world.on, world.roots[0], lambda _: True, prefer=1))
@@ -228,7 +228,7 @@ def test_a_read_is_narrowed_only_to_a_member_that_a_quorum_has_validated() -> No
     assert [item.chain is not None for item in view.array[:3]] == [True, False, False]
 
 
-def test_a_node_that_comes_back_while_a_read_is_narrowed_takes_part_in_the_next_one() -> None:
+def test_node_that_returns_during_narrowing_joins_the_next_read() -> None:
     for moment in range(12):
         world, pick = World(), by_seed(moment)
         world.sim.disconnect(2)
@@ -239,14 +239,14 @@ def test_a_node_that_comes_back_while_a_read_is_narrowed_takes_part_in_the_next_
         world.come_back(2)
         world.sim.settle(pick)
         world.roots.append(world.sim.result(0))
-        assert not world.what_is_held()
+        assert not world.leaked()
         world.on.join([2])
         world.sim.settle()
         assert world.roots[0].array[2].chain is not None
 
 
 class Loaded:
-    """A root that is locked on all nodes, its data dropped on some, and what was delivered of it."""
+    """A root locked on all nodes, with its data dropped on some, and the results of loading it."""
 
     def __init__(self, without_data: tuple[int, ...]) -> None:
         self.world = World()
@@ -269,7 +269,7 @@ class Loaded:
 
 
 @pytest.mark.claims("C71")
-def test_data_that_is_there_is_delivered_at_once_without_reading() -> None:
+def test_cached_data_is_delivered_without_reading() -> None:
     loaded = Loaded((0, 2))
     loaded.load()
     assert [iocb.lbase for iocb in loaded.delivered] == [1]
@@ -278,7 +278,7 @@ def test_data_that_is_there_is_delivered_at_once_without_reading() -> None:
 
 
 @pytest.mark.claims("C72")
-def test_data_that_is_not_there_is_read() -> None:
+def test_uncached_data_is_read() -> None:
     loaded = Loaded((0, 1, 2))
     load_async(loaded.world.straight, loaded.world.roots[0], loaded.delivered.append, None)
     assert loaded.read_since() == [1, 0, 0]
@@ -288,7 +288,7 @@ def test_data_that_is_not_there_is_read() -> None:
 
 @pytest.mark.claims("C72")
 @pytest.mark.parametrize("is_straight", [True, False])
-def test_what_was_never_written_is_zero_without_reading_and_is_not_dirty(is_straight: bool) -> None:
+def test_unwritten_block_is_zero_without_a_read_and_stays_clean(is_straight: bool) -> None:
     loaded = Loaded((0, 1, 2))
     root = loaded.world.roots[0]
     for _, chain in root.members():
@@ -303,7 +303,7 @@ def test_what_was_never_written_is_zero_without_reading_and_is_not_dirty(is_stra
 
 
 @pytest.mark.claims("C23", "C70")
-def test_the_first_data_wins_and_what_comes_later_is_ignored() -> None:
+def test_first_data_wins_and_later_replies_are_ignored() -> None:
     loaded = Loaded((0, 1, 2))
     loaded.load(last=0)
     assert [iocb.lbase for iocb in loaded.delivered] == [1]
@@ -313,11 +313,11 @@ def test_the_first_data_wins_and_what_comes_later_is_ignored() -> None:
     assert loaded.read_since() == [1, 1, 1]
     loaded.world.sim.run(0, unlock(loaded.world.on, loaded.world.roots[0]))
     loaded.world.sim.settle()
-    assert not loaded.world.what_is_held()
+    assert not loaded.world.leaked()
 
 
 @pytest.mark.claims("C70")
-def test_data_of_a_member_that_no_quorum_has_validated_does_not_win() -> None:
+def test_data_from_an_unvalidated_member_is_ignored() -> None:
     loaded = Loaded((0, 1, 2))
     deref(loaded.world.roots[0].array[1].chain).bref.mirror_tid -= 1
     loaded.load(last=0)
@@ -325,7 +325,7 @@ def test_data_of_a_member_that_no_quorum_has_validated_does_not_win() -> None:
 
 
 @pytest.mark.claims("C70")
-def test_where_members_are_asked_one_after_the_other_the_callback_is_made_once_too() -> None:
+def test_sequential_runner_calls_back_once() -> None:
     world, delivered = World(), list[Iocb]()
     on, root = world.straight, world.roots[0]
     on.run(lock(on, root, Resolve.ALWAYS))
@@ -335,7 +335,7 @@ def test_where_members_are_asked_one_after_the_other_the_callback_is_made_once_t
     assert [iocb.lbase for iocb in delivered] == [0]
 
 
-def test_two_who_share_a_lock_load_without_waiting_for_each_other() -> None:
+def test_shared_lock_holders_load_concurrently() -> None:
     world = World(clients=2)
     delivered: list[Iocb] = []
     for on, root in zip(world.ons, world.roots, strict=True):
@@ -349,7 +349,7 @@ def test_two_who_share_a_lock_load_without_waiting_for_each_other() -> None:
 
 
 @pytest.mark.claims("C70")
-def test_a_read_that_fails_does_not_win_and_without_any_valid_data_the_callback_says_so() -> None:
+def test_failed_read_is_skipped_and_total_failure_is_reported() -> None:
     loaded = Loaded((0, 1, 2))
     loaded.world.devices[0].faults.append(Fault(Kind.READ_ERROR))
     loaded.load()
@@ -361,7 +361,7 @@ def test_a_read_that_fails_does_not_win_and_without_any_valid_data_the_callback_
     assert [(iocb.chain, iocb.error != 0) for iocb in loaded.delivered] == [(None, True)]
 
 
-def test_whatever_takes_too_long_is_abandoned_where_it_waits() -> None:
+def test_timeout_abandons_an_operation_at_its_wait() -> None:
     world = World()
     ended: list[str] = []
 
@@ -381,7 +381,7 @@ def test_whatever_takes_too_long_is_abandoned_where_it_waits() -> None:
     assert (world.sim.now, ended) == (23, ["here"])
 
 
-def test_an_operation_that_fails_gives_back_references_that_it_has_beside_its_locks() -> None:
+def test_failed_operation_releases_its_extra_references() -> None:
     world = World()
 
     async def keep_and_fail() -> None:
@@ -392,11 +392,11 @@ def test_an_operation_that_fails_gives_back_references_that_it_has_beside_its_lo
     with pytest.raises(UnavailableError):
         world.sim.run(0, world.on.perform(keep_and_fail, UnavailableError, FAIL))
     world.sim.settle()
-    assert not world.what_is_held()
+    assert not world.leaked()
 
 
 @pytest.mark.claims("C02")
-def test_a_cluster_that_loses_the_node_of_its_focus_gets_another_one() -> None:
+def test_focus_moves_when_its_node_is_lost() -> None:
     world = World()
 
     async def lose_the_focus() -> int | None:
@@ -412,4 +412,4 @@ def test_a_cluster_that_loses_the_node_of_its_focus_gets_another_one() -> None:
 
     assert world.sim.run(0, lose_the_focus()) == 1
     world.sim.settle()
-    assert not world.what_is_held([1, 2])
+    assert not world.leaked([1, 2])

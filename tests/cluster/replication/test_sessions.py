@@ -48,7 +48,7 @@ def test_two_clients_take_turns_and_every_node_has_every_write(seed: int) -> Non
 
 @pytest.mark.claims("C06", "C80", "C82", "C83", "C86")
 @pytest.mark.parametrize(("kind", "cause"), [(Kind.WRITE_ERROR, Cause.WRITE), (Kind.FULL, Cause.FULL)])
-def test_a_node_that_fails_to_write_is_disabled_as_a_whole_and_its_media_stay(kind: Kind, cause: Cause) -> None:
+def test_write_error_disables_the_node_and_leaves_its_media_unchanged(kind: Kind, cause: Cause) -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -74,7 +74,7 @@ def test_a_node_that_fails_to_write_is_disabled_as_a_whole_and_its_media_stay(ki
 
 
 def with_a_stalled_node() -> Cluster:
-    """Node 2 does nothing any more, and has not written the last file."""
+    """Return a cluster whose node 2 has stalled and lacks the last file."""
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -84,7 +84,7 @@ def with_a_stalled_node() -> Cluster:
 
 
 @pytest.mark.claims("C02", "C85")
-def test_a_node_that_stalls_is_done_without_when_its_grace_is_over() -> None:
+def test_stalled_node_is_evicted_after_its_grace_period() -> None:
     cluster = with_a_stalled_node()
     assert cluster.sim.now == 0
     cluster.sim.run(0, cluster.put(0, b"e", BIG))
@@ -96,7 +96,7 @@ def test_a_node_that_stalls_is_done_without_when_its_grace_is_over() -> None:
     assert equal_nodes(cluster, (0, 1))
 
 
-def test_only_a_silent_node_that_is_in_sync_and_owes_the_last_write_is_given_up_for_it() -> None:
+def test_only_an_eligible_stalled_node_is_evicted_for_the_last_write() -> None:
     cluster = Cluster(5)
     cluster.failures.disconnected(4)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
@@ -108,7 +108,7 @@ def test_only_a_silent_node_that_is_in_sync_and_owes_the_last_write_is_given_up_
     assert [cluster.failures.is_mounted(n) for n in range(5)] == [True, True, True, False, True]
 
 
-def test_a_session_begins_at_once_where_a_majority_is_there() -> None:
+def test_session_opens_immediately_with_a_majority() -> None:
     cluster = Cluster()
     cluster.failures.disconnected(2)
     cluster.sim.settle()
@@ -116,7 +116,7 @@ def test_a_session_begins_at_once_where_a_majority_is_there() -> None:
     assert cluster.sim.now == 0
 
 
-def test_a_node_that_is_silent_while_a_session_is_opened_is_not_evicted() -> None:
+def test_node_that_is_silent_while_a_session_is_opened_is_not_evicted() -> None:
     cluster = Cluster()
     cluster.sim.stalled.add(2)
     cluster.sim.run(0, cluster.sessions[0].open())
@@ -127,7 +127,7 @@ def test_a_node_that_is_silent_while_a_session_is_opened_is_not_evicted() -> Non
     assert cluster.failures.is_mounted(2)
 
 
-def test_nodes_without_whose_promise_no_session_can_begin_are_evicted_if_they_are_silent() -> None:
+def test_stalled_nodes_that_block_an_election_are_evicted() -> None:
     cluster = Cluster()
     cluster.sim.stalled |= {1, 2}
     with pytest.raises(UnavailableError, match="too few masters promise"):
@@ -135,7 +135,7 @@ def test_nodes_without_whose_promise_no_session_can_begin_are_evicted_if_they_ar
     assert cluster.failures.causes == {1: Cause.STALL, 2: Cause.STALL}
 
 
-def test_a_node_that_is_silent_and_has_to_be_resynchronized_anyway_is_not_evicted() -> None:
+def test_stalled_node_that_already_needs_a_resync_is_not_evicted() -> None:
     cluster = Cluster(clients=2)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -143,7 +143,7 @@ def test_a_node_that_is_silent_and_has_to_be_resynchronized_anyway_is_not_evicte
     cluster.sim.run(0, cluster.put(0, b"d", BIG))
     cluster.sim.run(1, cluster.put(1, b"e", BIG))
     assert cluster.control.state.nodes[2].eligible
-    assert is_out_of_step(cluster.control, 2), "it has not what the second session began with"
+    assert is_out_of_step(cluster.control, 2), "it lacks the second session's first version"
     cluster.sim.stalled.clear()
     cluster.sim.settle()
     cluster.sim.run(1, cluster.put(1, b"f", BIG))
@@ -153,7 +153,7 @@ def test_a_node_that_is_silent_and_has_to_be_resynchronized_anyway_is_not_evicte
 
 
 @pytest.mark.claims("C05", "C97")
-def test_a_node_that_is_given_up_for_its_full_queue_does_not_count_as_having_the_last_write() -> None:
+def test_node_evicted_for_a_full_queue_does_not_count_for_the_last_write() -> None:
     cluster = Cluster(clients=2, watched=True, limit=60)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -172,7 +172,7 @@ def test_a_node_that_is_given_up_for_its_full_queue_does_not_count_as_having_the
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_where_too_few_are_in_sync_but_have_the_last_version_a_new_session_goes_on_with_it() -> None:
+def test_new_session_recovers_from_disabled_nodes_with_the_last_version() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -187,7 +187,7 @@ def test_where_too_few_are_in_sync_but_have_the_last_version_a_new_session_goes_
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_a_node_that_a_session_finds_to_have_missed_nothing_is_no_longer_in_the_queue() -> None:
+def test_session_dequeues_a_node_that_missed_nothing() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -200,7 +200,7 @@ def test_a_node_that_a_session_finds_to_have_missed_nothing_is_no_longer_in_the_
     assert (cluster.failures.queue, cluster.failures.causes) == ({}, {})
 
 
-def test_a_write_that_is_cancelled_before_it_has_begun_costs_nobody_his_session() -> None:
+def test_write_cancelled_before_it_begins_keeps_the_session() -> None:
     cluster = with_a_stalled_node()
     cluster.sim.start(0, cluster.ons[0].perform(partial(cluster.put, 0, b"e", BIG), UnavailableError))
     while cluster.sim.who_waits() != "client 0 waits for the last write to reach all nodes":
@@ -211,7 +211,7 @@ def test_a_write_that_is_cancelled_before_it_has_begun_costs_nobody_his_session(
     assert cluster.sessions[0].client.phase is Phase.READY
 
 
-def test_a_change_that_fails_half_way_is_seen_by_nobody() -> None:
+def test_failed_change_is_not_visible() -> None:
     cluster = Cluster(watched=True)
 
     async def half() -> None:
@@ -229,7 +229,7 @@ def test_a_change_that_fails_half_way_is_seen_by_nobody() -> None:
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_a_node_that_has_done_nothing_of_a_change_that_fails_is_not_given_up() -> None:
+def test_node_untouched_by_a_failed_change_is_not_evicted() -> None:
     cluster = Cluster()
 
     async def half() -> None:
@@ -241,13 +241,13 @@ def test_a_node_that_has_done_nothing_of_a_change_that_fails_is_not_given_up() -
         cluster.sim.run(0, cluster.sessions[0].write(half))
     cluster.sim.stalled.clear()
     cluster.sim.settle()
-    assert set(cluster.failures.queue) == {0, 1}, "what the others have in memory is thrown away"
+    assert set(cluster.failures.queue) == {0, 1}, "the other nodes' dirty data is discarded"
     assert cluster.control.state.nodes[2].eligible
-    assert not cluster.failures.root(2).flags & CHAIN_FLUSH_MASK, "and it does nothing of it later"
+    assert not cluster.failures.root(2).flags & CHAIN_FLUSH_MASK, "its queued steps change nothing"
 
 
 @pytest.mark.claims("C83")
-def test_a_node_that_comes_back_in_the_middle_of_a_write_takes_no_part_in_it() -> None:
+def test_node_that_returns_during_a_write_is_excluded_from_it() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -257,7 +257,7 @@ def test_a_node_that_comes_back_in_the_middle_of_a_write_takes_no_part_in_it() -
         cluster.failures.disconnected(1)
         cluster.mount_again(1)
         await cluster.filesystems[0].put(b"e", [BIG], len(BIG))
-        assert cluster.roots[0].array[1].chain is None, "nor is it asked"
+        assert cluster.roots[0].array[1].chain is None, "it gets no requests"
 
     cluster.sim.run(0, cluster.sessions[0].write(change))
     cluster.sim.settle()
@@ -265,7 +265,7 @@ def test_a_node_that_comes_back_in_the_middle_of_a_write_takes_no_part_in_it() -
     assert [node.eligible for node in cluster.control.state.nodes] == [True, False, True]
 
 
-def test_a_file_that_fits_nowhere_is_refused_before_anything_is_changed() -> None:
+def test_file_that_fits_nowhere_is_refused_before_anything_is_changed() -> None:
     cluster = Cluster()
     for _ in range(2):
         with pytest.raises(NoSpaceError, match="no room for"):
@@ -275,7 +275,7 @@ def test_a_file_that_fits_nowhere_is_refused_before_anything_is_changed() -> Non
 
 
 @pytest.mark.parametrize(("full", "last"), list(permutations(range(3), 2)))
-def test_a_file_that_fits_on_a_majority_is_written_whoever_answers_first(full: int, last: int) -> None:
+def test_file_that_fits_on_a_majority_is_written_in_any_reply_order(full: int, last: int) -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
     cluster.sim.settle()
@@ -288,7 +288,7 @@ def test_a_file_that_fits_on_a_majority_is_written_whoever_answers_first(full: i
 
 
 @pytest.mark.claims("C80", "C82")
-def test_a_node_that_has_no_room_for_what_the_others_wrote_is_called_full() -> None:
+def test_node_without_space_for_a_write_is_reported_full() -> None:
     devices = [*memory(2), *memory(1, 1 << 19)]
     make(devices)
     cluster = Cluster(memories=devices)
@@ -298,7 +298,7 @@ def test_a_node_that_has_no_room_for_what_the_others_wrote_is_called_full() -> N
     assert cluster.control.taken["NoSpace"] == 1
 
 
-def test_a_change_that_fails_before_it_changes_anything_costs_nothing() -> None:
+def test_change_that_fails_before_modifying_keeps_the_session_and_nodes() -> None:
     cluster = Cluster()
     with pytest.raises(NotFoundError):
         cluster.sim.run(0, cluster.sessions[0].write(lambda: cluster.filesystems[0].remove(b"nothing")))
@@ -307,7 +307,7 @@ def test_a_change_that_fails_before_it_changes_anything_costs_nothing() -> None:
     assert all(node.eligible for node in cluster.control.state.nodes)
 
 
-def test_a_write_that_is_cancelled_is_taken_back_everywhere() -> None:
+def test_cancelled_write_leaves_the_old_or_the_new_content() -> None:
     for moment in range(60, 200, 7):
         cluster, pick = Cluster(watched=True), by_seed(moment)
         cluster.sim.run(0, cluster.put(0, b"c", b"first"), pick)
@@ -326,7 +326,7 @@ def test_a_write_that_is_cancelled_is_taken_back_everywhere() -> None:
         cluster.sim.settle(pick)
 
 
-def test_a_write_that_is_cancelled_before_its_end_is_never_seen() -> None:
+def test_write_cancelled_before_commit_is_never_visible() -> None:
     cluster, has_put = Cluster(clients=2, watched=True), False
     cluster.sim.run(0, cluster.put(0, b"c", b"first"))
 
@@ -344,14 +344,14 @@ def test_a_write_that_is_cancelled_before_its_end_is_never_seen() -> None:
     cluster.sim.exhaust()
     cluster.sim.cancel(0)
     cluster.sim.settle()
-    assert cluster.sim.result(1) == b"first", "who reads meanwhile waits for what becomes of it"
+    assert cluster.sim.result(1) == b"first", "a concurrent read waits for the outcome"
     assert cluster.sim.run(1, cluster.get(1, b"c")) == b"first"
     cluster.sim.run(1, cluster.put(1, b"d", BIG))
     cluster.sim.settle()
     assert cluster.sim.run(1, cluster.get(1, b"c")) == b"first"
 
 
-def test_a_node_that_was_away_and_back_unnoticed_does_not_count_as_having_the_write_that_went_without_it() -> None:
+def test_briefly_disconnected_node_does_not_count_for_a_write_it_missed() -> None:
     cluster = Cluster(tasks=3)
     cluster.sim.run(0, cluster.put(0, b"a", b"one"))
     cluster.sim.settle()
@@ -367,7 +367,7 @@ def test_a_node_that_was_away_and_back_unnoticed_does_not_count_as_having_the_wr
     cluster.mount_again(2)
     cluster.sim.run("task 2", cluster.resync(2).run(), unnoticed)
     cluster.sim.start(0, cluster.put(0, b"a", b"two"))
-    cluster.sim.take(Event("answer", 2, 0))  # that it was gone; that it is back comes when the change has been made
+    cluster.sim.take(Event("answer", 2, 0))  # the disconnect; the reconnect is delivered after the change
     while not cluster.sim.has_ended(0):
         cluster.sim.happen(unnoticed)
     cluster.sim.settle()
@@ -376,7 +376,7 @@ def test_a_node_that_was_away_and_back_unnoticed_does_not_count_as_having_the_wr
 
 
 @pytest.mark.claims("C91")
-def test_a_node_that_is_heard_of_for_the_first_time_in_the_middle_of_a_write_costs_nobody_anything() -> None:
+def test_first_mount_of_a_node_during_a_write_does_not_disturb_it() -> None:
     moment, is_over = 0, False
     while not is_over:
         devices = devices_with(3)
@@ -400,7 +400,7 @@ def test_a_node_that_is_heard_of_for_the_first_time_in_the_middle_of_a_write_cos
         moment += 7
 
 
-def test_a_node_that_missed_a_part_of_a_write_does_not_count_as_having_it() -> None:
+def test_node_that_missed_a_part_of_a_write_does_not_count_as_having_it() -> None:
     cluster = Cluster()
 
     async def change() -> None:
@@ -413,7 +413,7 @@ def test_a_node_that_missed_a_part_of_a_write_does_not_count_as_having_it() -> N
     assert cluster.failures.queue == {1: ROOT}
 
 
-def test_who_reads_for_so_long_that_another_one_writes_meanwhile_is_told_so() -> None:
+def test_slow_read_fails_if_another_client_writes() -> None:
     cluster = Cluster(clients=2)
 
     async def look() -> None:
@@ -422,13 +422,13 @@ def test_who_reads_for_so_long_that_another_one_writes_meanwhile_is_told_so() ->
     cluster.sim.start(1, cluster.sessions[1].read(look))
     cluster.sim.exhaust()
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
-    assert cluster.sim.now == GRACE, "so long it has waited for its turn"
+    assert cluster.sim.now == GRACE, "the writer waited one grace period"
     cluster.sim.settle()
     with pytest.raises(UnavailableError, match="other clients keep writing"):
         cluster.sim.result(1)
 
 
-def test_who_reads_for_so_long_that_a_new_medium_is_recorded_meanwhile_is_told_so_too() -> None:
+def test_slow_read_fails_if_a_replacement_is_recorded() -> None:
     cluster = Cluster(clients=2)
 
     async def look() -> None:
@@ -445,7 +445,7 @@ def test_who_reads_for_so_long_that_a_new_medium_is_recorded_meanwhile_is_told_s
 
 
 @pytest.mark.parametrize("n", range(3))
-def test_a_node_that_did_something_else_than_the_majority_is_not_in_sync_whoever_answers_first(n: int) -> None:
+def test_node_that_diverges_from_the_majority_is_disabled_in_any_reply_order(n: int) -> None:
     cluster = Cluster()
 
     async def change() -> None:
@@ -458,38 +458,38 @@ def test_a_node_that_did_something_else_than_the_majority_is_not_in_sync_whoever
 
 
 def begin_to_write(cluster: Cluster, change: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    """Client 0 writes, and has come as far as the change."""
+    """Start a write of client 0, and run until it is in the write phase."""
     cluster.sim.start(0, cluster.sessions[0].write(change))
     while cluster.control.state.clients[0].phase is not Phase.WRITE:
         cluster.sim.happen()
 
 
-async def until_somebody_else_is_elected(cluster: Cluster) -> None:
+async def until_preempted(cluster: Cluster) -> None:
     """Wait, in the middle of a change, until another client wins an election."""
     elections = cluster.control.taken["Preempt"]
     await cluster.ons[0].wait(lambda: cluster.control.taken["Preempt"] > elections, "its end")
 
 
 def in_the_middle_of_a_write(cluster: Cluster, name: bytes) -> None:
-    """Client 0 has begun to write a file, and waits for the nodes."""
+    """Start a put of client 0, and run until its write has begun."""
     cluster.sim.start(0, cluster.put(0, name, BIG))
     while not cluster.control.taken["Begin"]:
         cluster.sim.happen()
 
 
-def test_a_session_lets_another_one_finish_its_write_and_then_goes_on_at_once() -> None:
+def test_new_session_waits_for_a_running_write_and_then_proceeds() -> None:
     cluster = Cluster(clients=2)
     in_the_middle_of_a_write(cluster, b"c")
     cluster.sim.run(1, cluster.put(1, b"d", BIG))
     assert cluster.sim.result(0) is None, "it was not cut off"
     cluster.sim.run(0, cluster.put(0, b"e", BIG))
     assert cluster.control.taken["Preempt"] == 2
-    assert cluster.sim.now == 0, "nobody waits for a session that is over"
+    assert cluster.sim.now == 0, "no client waits for an ended session"
     cluster.sim.settle()
     assert {node.eligible for node in cluster.control.state.nodes} == {True}
 
 
-def test_a_session_that_does_not_finish_its_write_is_waited_for_so_long_and_no_longer() -> None:
+def test_stuck_write_is_preempted_after_the_grace_period() -> None:
     cluster = Cluster(clients=2)
     in_the_middle_of_a_write(cluster, b"c")
     cluster.sim.stalled.update({0, 1, 2})
@@ -500,7 +500,7 @@ def test_a_session_that_does_not_finish_its_write_is_waited_for_so_long_and_no_l
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_write_that_comes_to_nothing_half_way_costs_the_next_one_nothing(seed: int) -> None:
+def test_failed_write_does_not_affect_the_next_one(seed: int) -> None:
     cluster, pick = Cluster(clients=2, watched=True), by_seed(seed)
 
     def source() -> Iterator[bytes]:
@@ -517,7 +517,7 @@ def test_a_write_that_comes_to_nothing_half_way_costs_the_next_one_nothing(seed:
     assert cluster.sim.result(1) is None
 
 
-def test_who_has_no_time_to_wait_for_the_writes_of_others_harms_nobody() -> None:
+def test_timeout_behind_other_writers_evicts_no_node() -> None:
     cluster = Cluster(clients=2)
 
     async def change() -> None:
@@ -533,7 +533,7 @@ def test_who_has_no_time_to_wait_for_the_writes_of_others_harms_nobody() -> None
     assert cluster.failures.causes == {}
 
 
-def test_who_has_no_time_at_all_blames_nobody() -> None:
+def test_very_short_timeout_evicts_no_node() -> None:
     cluster = Cluster()
     for ticks in (0, 1):
         cluster.sim.stalled.update({0, 1, 2})
@@ -545,19 +545,19 @@ def test_who_has_no_time_at_all_blames_nobody() -> None:
     assert cluster.failures.causes == {}
 
 
-def test_more_clients_than_epochs_are_told_apart_take_turns() -> None:
+def test_clients_take_turns_when_they_outnumber_the_model_epochs() -> None:
     cluster = Cluster(clients=EPOCHS + 2)
     for c in range(EPOCHS + 2):
         cluster.sim.run(c, cluster.put(c, b"c", b"%d" % c))
     assert cluster.sim.run(0, cluster.get(0, b"c")) == b"%d" % (EPOCHS + 1)
 
 
-def test_whoever_cuts_off_a_write_waits_for_the_nodes_that_have_some_of_it_in_memory() -> None:
+def test_preempting_client_waits_for_nodes_with_dirty_data() -> None:
     cluster = Cluster(clients=2, watched=True)
 
     async def change() -> None:
         await cluster.filesystems[0].put(b"c", [BIG], len(BIG))
-        await until_somebody_else_is_elected(cluster)
+        await until_preempted(cluster)
 
     begin_to_write(cluster, change)
     cluster.sim.run(1, cluster.put(1, b"d", BIG))
@@ -565,7 +565,7 @@ def test_whoever_cuts_off_a_write_waits_for_the_nodes_that_have_some_of_it_in_me
     assert cluster.sim.now == GRACE
 
 
-def test_who_waits_for_a_lock_of_another_client_for_too_long_gives_up_no_node() -> None:
+def test_long_wait_for_another_clients_lock_evicts_no_node() -> None:
     cluster = Cluster(clients=2)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -583,7 +583,7 @@ def test_who_waits_for_a_lock_of_another_client_for_too_long_gives_up_no_node() 
     assert not cluster.sim.has_ended(1)
 
 
-def test_a_client_that_hangs_in_a_write_is_waited_for_once_and_not_by_every_write_of_the_others() -> None:
+def test_hung_writer_delays_other_clients_only_once() -> None:
     cluster = Cluster(clients=2)
     begin_to_write(cluster, lambda: cluster.ons[0].wait(bool, "what never comes"))
     for name in (b"c", b"d", b"e"):
@@ -591,10 +591,10 @@ def test_a_client_that_hangs_in_a_write_is_waited_for_once_and_not_by_every_writ
         assert cluster.sim.now == GRACE
     sessions = cluster.control.taken["Win"]
     assert cluster.sim.run(1, cluster.sessions[1].read(lambda: cluster.get(1, b"c"))) == BIG
-    assert cluster.control.taken["Win"] == sessions, "what hangs is of an earlier one"
+    assert cluster.control.taken["Win"] == sessions, "the hung write belongs to an earlier session"
 
 
-def test_a_look_that_needed_more_time_and_has_had_it_needs_it_no_longer() -> None:
+def test_completed_slow_read_resets_its_extended_grace_period() -> None:
     cluster = Cluster(clients=2)
     cluster.sim.run(0, cluster.sessions[0].open())
     cluster.control.cut_off[0] = 3
@@ -608,7 +608,7 @@ def test_a_look_that_needed_more_time_and_has_had_it_needs_it_no_longer() -> Non
         assert cluster.control.cut_off[0] == left
 
 
-def test_what_a_change_raises_itself_is_told_though_its_session_was_cut_off() -> None:
+def test_exception_of_a_change_is_raised_even_after_preemption() -> None:
     cluster = Cluster(clients=2, watched=True)
 
     async def change() -> None:
@@ -623,17 +623,17 @@ def test_what_a_change_raises_itself_is_told_though_its_session_was_cut_off() ->
         cluster.sim.result(0)
 
 
-def test_a_client_that_was_cut_off_has_more_time_when_it_tries_again_until_it_had_enough(
+def test_grace_period_doubles_after_each_preemption_up_to_a_limit(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     cluster = Cluster(clients=2)
 
-    def time_that_a_client_has() -> int:
+    def measure_grace_period() -> int:
         cluster.sim.run(0, cluster.sessions[0].read(nothing))  # a reader gets no extended grace period
         begun = cluster.sim.now
 
         async def change() -> None:
-            await until_somebody_else_is_elected(cluster)
+            await until_preempted(cluster)
 
         begin_to_write(cluster, change)
         cluster.sim.run(1, cluster.put(1, b"d", BIG))
@@ -642,22 +642,22 @@ def test_a_client_that_was_cut_off_has_more_time_when_it_tries_again_until_it_ha
         return cluster.sim.now - begun
 
     monkeypatch.setattr(sessions, "DOUBLINGS", 3)
-    assert [time_that_a_client_has() for _ in range(5)] == [GRACE, 2 * GRACE, 4 * GRACE, 8 * GRACE, 8 * GRACE]
+    assert [measure_grace_period() for _ in range(5)] == [GRACE, 2 * GRACE, 4 * GRACE, 8 * GRACE, 8 * GRACE]
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
-    assert time_that_a_client_has() == GRACE
+    assert measure_grace_period() == GRACE
 
 
 @pytest.mark.claims("C90")
-def test_a_slave_holds_up_no_write() -> None:
+def test_slave_does_not_delay_writes() -> None:
     cluster = Cluster(slaves=1, watched=True)
 
     async def not_on_the_slave() -> None:
         await cluster.filesystems[0].put(b"b", [BIG], len(BIG))
         assert cluster.control.taken["Begin"] == 2
-        assert not cluster.control.state.nodes[3].eligible, "what this write changes is brought to it afterwards"
+        assert not cluster.control.state.nodes[3].eligible, "the slave gets this write by resync"
 
     cluster.sim.run(0, cluster.put(0, b"b", BIG))
-    assert cluster.failures.causes == {}, "it had nothing to fall behind with"
+    assert cluster.failures.causes == {}, "the slave was not in sync before"
     cluster.sim.settle()
     assert cluster.control.state.nodes[3].eligible
     writes = cluster.devices[3].count.writes
@@ -687,7 +687,7 @@ def test_only_masters_promise() -> None:
 
 @pytest.mark.claims("C87")
 @pytest.mark.parametrize("failing", [1, 2])
-def test_what_is_dirty_is_thrown_away_only_where_enough_nodes_remain_to_complete_the_write(failing: int) -> None:
+def test_dirty_data_is_discarded_only_if_a_quorum_remains(failing: int) -> None:
     """A write on too few nodes is not acknowledged, but a later session may adopt it."""
     cluster = Cluster()
     cluster.sim.run(0, cluster.put(0, b"c", b"before"))
@@ -697,7 +697,7 @@ def test_what_is_dirty_is_thrown_away_only_where_enough_nodes_remain_to_complete
     with pytest.raises(Unwritten, match="the outcome is unknown") if failing > 1 else nullcontext():
         cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
-    assert set(cluster.failures.queue) == {*range(failing)}, "those that remain are not given up"
+    assert set(cluster.failures.queue) == {*range(failing)}, "the remaining nodes are not evicted"
     for n in range(failing):
         cluster.devices[n].faults.clear()
         cluster.mount_again(n)
@@ -710,7 +710,7 @@ def test_what_is_dirty_is_thrown_away_only_where_enough_nodes_remain_to_complete
 
 @pytest.mark.claims("C05", "C87")
 @pytest.mark.parametrize("kind", [Kind.WRITE_ERROR, Kind.FULL])
-def test_who_waits_for_a_quorum_keeps_what_it_wrote_until_enough_nodes_have_it(kind: Kind) -> None:
+def test_waiting_write_is_retried_until_a_quorum_has_it(kind: Kind) -> None:
     cluster, attempts = Cluster(watched=True), count(1)
     cluster.sim.run(0, cluster.put(0, b"c", b"before"))
     cluster.sim.settle()
@@ -727,7 +727,7 @@ def test_who_waits_for_a_quorum_keeps_what_it_wrote_until_enough_nodes_have_it(k
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_a_write_whose_content_is_used_up_is_not_made_again_with_less() -> None:
+def test_write_with_exhausted_content_is_not_retried_with_less_data() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", b"before"))
     cluster.sim.settle()
@@ -741,15 +741,15 @@ def test_a_write_whose_content_is_used_up_is_not_made_again_with_less() -> None:
     assert cluster.sim.run(0, cluster.get(0, b"c")) == b"before"
 
 
-def go_on_to_the_next(cluster: Cluster, action: str) -> None:
-    """Until it has been taken once more."""
+def run_until_action(cluster: Cluster, action: str) -> None:
+    """Run until the action is taken once more."""
     before = cluster.control.taken[action]
     while cluster.control.taken[action] == before:
         cluster.sim.happen()
 
 
 @pytest.mark.claims("C05")
-def test_a_write_that_too_few_have_is_there_when_its_client_finds_it_and_is_not_made_again() -> None:
+def test_write_adopted_by_recovery_is_not_repeated() -> None:
     cluster, attempts = Cluster(watched=True), count(1)
 
     async def change() -> int:
@@ -759,14 +759,14 @@ def test_a_write_that_too_few_have_is_there_when_its_client_finds_it_and_is_not_
     cluster.sim.run(0, cluster.sessions[0].open())
     cluster.sim.settle()
     cluster.sim.start(0, cluster.ons[0].perform(cluster.sessions[0].writing(change), LOST))
-    go_on_to_the_next(cluster, "Flush")
+    run_until_action(cluster, "Flush")
     for n in (1, 2):
         cluster.failures.disconnected(n)
     cluster.sim.exhaust()
     assert not cluster.sim.has_ended(0)
     cluster.failures.returned(1)
-    go_on_to_the_next(cluster, "Restamp")
-    cluster.failures.disconnected(1)  # what node 0 has is another session's version by then
+    run_until_action(cluster, "Restamp")
+    cluster.failures.disconnected(1)  # by now node 0's version belongs to another session
     cluster.sim.exhaust()
     for n in range(3):
         cluster.failures.returned(n)
@@ -776,12 +776,12 @@ def test_a_write_that_too_few_have_is_there_when_its_client_finds_it_and_is_not_
 
 
 @pytest.mark.claims("C87")
-def test_a_write_changes_a_node_only_while_its_own_session_lasts_and_the_node_has_not_promised_on() -> None:
+def test_write_may_change_a_node_only_in_its_own_live_epoch() -> None:
     cluster = Cluster(clients=3)
     session, journal = cluster.sessions[0], cluster.journals[0]
     cluster.sim.run(2, cluster.sessions[2].open())
     cluster.sim.settle()
-    cluster.sim.stalled.add(2)  # so it has promised nothing to the next one
+    cluster.sim.stalled.add(2)  # so it makes no promise to the next session
     cluster.sim.run(0, session.open())
     epoch = session.client.epoch
     assert all(journal.may_change(n, epoch) for n in range(3))
@@ -790,14 +790,14 @@ def test_a_write_changes_a_node_only_while_its_own_session_lasts_and_the_node_ha
     cluster.control.take("Promise", 1, 0)
     assert [journal.may_change(n, epoch) for n in range(3)] == [False, True, True]
     cluster.failures.disconnected(2)
-    assert not journal.may_change(2, epoch), "it takes no writes any more"
+    assert not journal.may_change(2, epoch), "it is write-disabled"
     session.end()
     assert not any(journal.may_change(n, epoch) for n in range(3))
-    assert not journal.may_change(2, session.client.epoch), "there is none without a session"
+    assert not journal.may_change(2, session.client.epoch), "no change is allowed without a session"
 
 
 @pytest.mark.claims("C87")
-def test_what_goes_on_changing_after_its_session_has_ended_is_fenced_off() -> None:
+def test_change_after_its_session_ended_is_fenced() -> None:
     cluster = Cluster()
 
     async def change() -> None:
@@ -812,7 +812,7 @@ def test_what_goes_on_changing_after_its_session_has_ended_is_fenced_off() -> No
 
 
 @pytest.mark.parametrize(("cause", "waited"), [(Cause.STALL, GRACE), (Cause.DISCONNECT, 0)])
-def test_without_a_quorum_no_session_is_asked_for_and_nobody_is_given_up(cause: Cause, waited: int) -> None:
+def test_without_a_quorum_no_election_starts_and_no_node_is_evicted(cause: Cause, waited: int) -> None:
     cluster = Cluster()
     for n in (0, 1):
         cluster.failures.disconnected(n, cause)
@@ -820,12 +820,12 @@ def test_without_a_quorum_no_session_is_asked_for_and_nobody_is_given_up(cause: 
     cluster.sim.stalled.add(2)
     with pytest.raises(UnavailableError, match="too few masters are connected"):
         cluster.sim.run(0, cluster.sessions[0].open())
-    assert cluster.sim.now == waited, "it waits for those that may be mounted anew"
+    assert cluster.sim.now == waited, "it waits only for nodes that may be remounted"
     assert cluster.failures.causes == {0: cause, 1: cause}
 
 
 @pytest.mark.claims("C97")
-def test_a_write_that_meets_a_new_medium_when_it_would_begin_is_not_begun_and_the_next_one_records_it_first() -> None:
+def test_write_yields_to_a_pending_replacement_record() -> None:
     cluster = Cluster(5)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
     cluster.sim.stalled.add(4)
@@ -847,7 +847,7 @@ def test_a_write_that_meets_a_new_medium_when_it_would_begin_is_not_begun_and_th
 
 
 @pytest.mark.claims("C83")
-def test_a_node_that_is_left_out_of_writes_is_not_held_by_any_of_them() -> None:
+def test_writes_hold_no_reference_to_an_excluded_node() -> None:
     cluster = Cluster()
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
     cluster.failures.disconnected(1)
@@ -862,13 +862,13 @@ def test_a_node_that_is_left_out_of_writes_is_not_held_by_any_of_them() -> None:
 
 
 @pytest.mark.claims("C91")
-def test_the_highest_common_point_covers_all_that_failed() -> None:
+def test_highest_common_point_covers_all_that_failed() -> None:
     assert common((1, 2), (1, 3)) == (1,)
     assert common((1, 2), (1, 2)) == (1, 2)
     assert common((4,), (5,)) == ROOT
 
 
-def test_a_client_that_thinks_for_too_long_and_changes_nothing_costs_nobody_anything() -> None:
+def test_preempting_an_idle_writer_disables_no_node() -> None:
     cluster = Cluster(clients=2)
 
     async def think() -> None:
@@ -883,7 +883,7 @@ def test_a_client_that_thinks_for_too_long_and_changes_nothing_costs_nobody_anyt
     assert all(node.eligible for node in cluster.control.state.nodes)
 
 
-def test_a_write_returns_what_its_change_returns() -> None:
+def test_write_returns_the_result_of_its_change() -> None:
     async def change() -> int:
         return 42
 
@@ -892,7 +892,7 @@ def test_a_write_returns_what_its_change_returns() -> None:
 
 
 @pytest.mark.claims("C05", "C93")
-def test_nodes_that_come_back_with_the_last_version_while_a_session_begins_are_not_waited_for_in_vain() -> None:
+def test_recovery_uses_current_nodes_that_reconnect_during_it() -> None:
     cluster = Cluster(watched=True)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.settle()
@@ -909,14 +909,14 @@ def test_nodes_that_come_back_with_the_last_version_while_a_session_begins_are_n
 
 
 def recovering(cluster: Cluster) -> None:
-    """A new session of the first client has been promised its epoch, and is to bring the last version into it."""
+    """Open a session of client 0, and run until it has won its election."""
     cluster.sim.start(0, cluster.sessions[0].open())
     while not cluster.control.taken["Win"]:
         cluster.sim.happen()
 
 
 @pytest.mark.claims("C05")
-def test_a_recovery_may_take_longer_than_one_step_of_it() -> None:
+def test_recovery_may_exceed_the_timeout_of_one_step() -> None:
     cluster = Cluster(clients=2)
 
     async def go_on_later() -> None:
@@ -933,7 +933,7 @@ def test_a_recovery_may_take_longer_than_one_step_of_it() -> None:
 
 
 @pytest.mark.claims("C05")
-def test_a_recovery_that_has_lost_all_who_have_the_last_version_ends_at_once() -> None:
+def test_recovery_fails_immediately_when_all_sources_are_lost() -> None:
     cluster = Cluster()
     recovering(cluster)
     for n in range(3):
@@ -947,8 +947,8 @@ def test_a_recovery_that_has_lost_all_who_have_the_last_version_ends_at_once() -
 @pytest.mark.slow
 @pytest.mark.claims("C06", "C87", "C97")
 @pytest.mark.parametrize("time_passes", [True, False])
-def test_what_a_slow_node_has_of_a_cancelled_write_is_part_of_no_later_version(time_passes: bool) -> None:
-    """Not of the one that the client's next session stamps, nor of what a resynchronization copies (time_passes)."""
+def test_cancelled_write_on_a_slow_node_reaches_no_later_version(time_passes: bool) -> None:
+    """It is neither stamped by the client's next session, nor copied by a resync (``time_passes``)."""
     moment, first = 0, 40
     while (cluster := cancelled_in_the_middle(first + moment)) is not None:
         sim = cluster.sim
@@ -964,11 +964,9 @@ def test_what_a_slow_node_has_of_a_cancelled_write_is_part_of_no_later_version(t
         sim.stalled.clear()
         delivered = cluster.control.taken["Deliver"]
         sim.exhaust()
-        assert not time_passes or cluster.control.taken["Deliver"] == delivered, (
-            "what is delivered late is of no session"
-        )
-        in_step = tuple(n for n, node in enumerate(cluster.control.state.nodes) if node.eligible)
-        assert equal_nodes(cluster, in_step), f"cancelled after {first + moment} events"
+        assert not time_passes or cluster.control.taken["Deliver"] == delivered, "a late delivery belongs to no session"
+        in_sync = tuple(n for n, node in enumerate(cluster.control.state.nodes) if node.eligible)
+        assert equal_nodes(cluster, in_sync), f"cancelled after {first + moment} events"
         moment += 1
     assert moment > 20
 
@@ -978,7 +976,7 @@ def cancelled_in_the_middle(events: int) -> Cluster | None:
     cluster = Cluster(clients=2, watched=True)
     cluster.failures.disconnected(2)
     cluster.sim.run(0, cluster.put(0, b"c", b"old!" * 300))
-    cluster.failures.returned(2)  # and is copied to
+    cluster.failures.returned(2)  # starts a resync
     cluster.sim.exhaust()
     cluster.sim.start(0, cluster.sessions[0].write(lambda: cluster.filesystems[0].write(b"c", 0, b"NEW!")))
     for _ in range(events):
@@ -991,7 +989,7 @@ def cancelled_in_the_middle(events: int) -> Cluster | None:
 
 
 @pytest.mark.claims("C02", "C85")
-def test_a_reader_that_was_overtaken_looks_again_though_no_node_comes_or_goes() -> None:
+def test_overtaken_read_is_retried_without_a_membership_change() -> None:
     overtaken = 0
     for events in range(4, 60, 2):
         cluster = Cluster(clients=2)
@@ -1001,9 +999,9 @@ def test_a_reader_that_was_overtaken_looks_again_though_no_node_comes_or_goes() 
         for _ in range(events):
             if not sim.has_ended(0):
                 sim.happen()
-        sim.paused.add(0)  # for longer than another client waits
+        sim.paused.add(0)  # longer than another client waits
         overtaken += not sim.has_ended(0)
-        with suppress(UnavailableError):  # if the reader has the lock of the root
+        with suppress(UnavailableError):  # fails if the reader holds the root's lock
             sim.run(1, cluster.ons[1].perform(partial(cluster.put, 1, b"c", b"two"), UnavailableError, FAST))
         sim.paused.clear()
         sim.exhaust()
@@ -1011,7 +1009,7 @@ def test_a_reader_that_was_overtaken_looks_again_though_no_node_comes_or_goes() 
     assert overtaken > 5
 
 
-def test_who_waits_for_others_sees_that_they_have_written_however_often() -> None:
+def test_waiter_sees_progress_after_any_number_of_writes() -> None:
     """Renumbering may return the control state to an earlier value."""
     cluster = Cluster(writes=0)
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
@@ -1024,7 +1022,7 @@ def test_who_waits_for_others_sees_that_they_have_written_however_often() -> Non
 
 
 @pytest.mark.claims("C02", "C85")
-def test_who_waits_for_a_quorum_goes_on_when_a_node_has_been_brought_into_sync() -> None:
+def test_quorum_wait_ends_when_a_node_is_resynchronized() -> None:
     cluster = Cluster(clients=2, watched=True)
     sim, failures = cluster.sim, cluster.failures
     sim.run(1, cluster.put(1, b"c", b"one"))
@@ -1048,7 +1046,7 @@ def test_who_waits_for_a_quorum_goes_on_when_a_node_has_been_brought_into_sync()
 
 
 @pytest.mark.claims("C02", "C93")
-def test_two_clients_that_write_in_turn_give_up_no_node_that_is_only_slow() -> None:
+def test_alternating_writers_do_not_evict_slow_nodes() -> None:
     cluster, slow = Cluster(clients=2), Fault(Kind.SLOW, ticks=GRACE * 3 // 5)
     for device in cluster.devices:
         device.faults.append(slow)
@@ -1064,8 +1062,8 @@ def test_two_clients_that_write_in_turn_give_up_no_node_that_is_only_slow() -> N
 
 @pytest.mark.claims("C06", "C87")
 @pytest.mark.parametrize("seed", range(30))
-def test_no_node_that_rests_has_a_version_on_its_medium_that_is_not_known_of_it(seed: int) -> None:
-    """Such as one whose flush came to its end when the node was copied to, or had the next version in memory."""
+def test_media_of_idle_nodes_match_the_control_state(seed: int) -> None:
+    """This includes a flush that ends during a resync of its node, or while the next version is in memory."""
     cluster, pick, chance = Cluster(clients=2, watched=True), by_seed(seed), random.Random(seed)
     for device in cluster.devices:
         if ticks := chance.choice([0, 0, 1, 2, 5]):
@@ -1082,7 +1080,7 @@ def test_no_node_that_rests_has_a_version_on_its_medium_that_is_not_known_of_it(
 
 
 @pytest.mark.parametrize("hangs", [False, True])
-def test_a_client_whose_session_takes_long_to_open_is_waited_for_but_not_for_ever(hangs: bool) -> None:
+def test_wait_for_a_slowly_opening_session_is_bounded(hangs: bool) -> None:
     cluster = Cluster(clients=2)
     sim, control = cluster.sim, cluster.control
     sim.start(0, cluster.put(0, b"c", b"one"))
@@ -1105,8 +1103,8 @@ def test_a_client_whose_session_takes_long_to_open_is_waited_for_but_not_for_eve
 
 
 @pytest.mark.claims("C06", "C87")
-def test_a_cancelled_write_is_not_flushed_as_the_version_before() -> None:
-    """Its node reads a block for the flush when the next session begins to copy to it: it is no part of the write."""
+def test_cancelled_write_is_not_flushed_under_the_previous_tid() -> None:
+    """The next session starts a resync while the node is reading a block for the write's flush."""
     devices = [BusyDevice(device) for device in devices_with(3)]
     cluster = Cluster(clients=2, watched=True, memories=devices)
     sim, control = cluster.sim, cluster.control
@@ -1139,8 +1137,8 @@ def test_a_cancelled_write_is_not_flushed_as_the_version_before() -> None:
 
 
 @pytest.mark.claims("C06", "C87", "C97")
-def test_what_a_slow_node_comes_to_when_it_is_copied_to_is_no_part_of_the_copy() -> None:
-    """It has yet to do most of an older session's write, which the others have, and a newer one."""
+def test_late_write_on_a_slow_node_does_not_leak_into_its_resync() -> None:
+    """The node still has most of an old session's write queued. The others have that write and a newer one."""
     cluster = Cluster(clients=2, watched=True)
     sim, (files, others) = cluster.sim, cluster.filesystems
     sim.run(0, cluster.put(0, b"c", BIG))
@@ -1153,7 +1151,7 @@ def test_what_a_slow_node_comes_to_when_it_is_copied_to_is_no_part_of_the_copy()
         for _ in range(2):
             await files.write(b"a", 0, b"old")
 
-    sim.paused.add("synchronization of 2")  # before it copies, both are written
+    sim.paused.add("synchronization of 2")  # both writes finish before it copies
     sim.run(0, cluster.sessions[0].write(change))
     sim.run(1, cluster.sessions[1].write(lambda: others.write(b"a", 0, b"new")))
     cluster.devices[2].faults.append(Fault(Kind.SLOW, ticks=1))
@@ -1165,7 +1163,7 @@ def test_what_a_slow_node_comes_to_when_it_is_copied_to_is_no_part_of_the_copy()
     assert equal_nodes(cluster, (0, 1, 2))
 
 
-def test_a_node_that_is_still_at_its_last_flush_when_a_session_goes_on_without_it_is_not_stamped_later() -> None:
+def test_node_still_flushing_when_a_session_opens_is_not_stamped_later() -> None:
     cluster = Cluster(clients=2)
     sim, headers = cluster.sim, range(header_offset(0), header_offset(3) + 1)
     sim.run(0, cluster.put(0, b"c", b"one"))
@@ -1180,8 +1178,8 @@ def test_a_node_that_is_still_at_its_last_flush_when_a_session_goes_on_without_i
 
 
 @pytest.mark.claims("C06", "C86")
-def test_what_a_node_has_flushed_is_known_before_the_next_session_stamps_it() -> None:
-    """Else, when that one's flush is cut short, what is left on the medium is taken for the version before."""
+def test_completed_flush_is_recorded_before_the_next_session_stamps_the_node() -> None:
+    """Otherwise, if the next flush is interrupted, the medium is mistaken for the previous version."""
     cluster = Cluster(clients=2)
     sim, device = cluster.sim, cluster.devices[2]
     sim.run(0, cluster.put(0, b"c", b"one"))

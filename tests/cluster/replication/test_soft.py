@@ -40,7 +40,7 @@ def test_soft_members_follow_the_quorum_and_work_without_it_but_never_vote(devic
         assert service.soft[MASTER].names() == [b"hard", b"soft"]
 
 
-def test_the_quorum_neither_sees_nor_changes_the_writes_of_a_soft_master(devices):
+def test_quorum_neither_sees_nor_changes_the_writes_of_a_soft_master(devices):
     with closing(Service(devices)) as service:
         put(service, b"before")
         service.soft[MASTER].put(b"soft", b"x")
@@ -59,7 +59,7 @@ def test_the_quorum_neither_sees_nor_changes_the_writes_of_a_soft_master(devices
             service.read(0, lambda: read_all(service.clients[0].filesystem, b"soft"))
 
 
-def test_a_refused_soft_write_leaves_the_member_following(devices):
+def test_refused_soft_write_leaves_the_member_following(devices):
     with closing(Service(devices)) as service:
         with pytest.raises(FilesystemError, match="soft slave"):
             service.soft[SLAVE].put(b"a", b"x")

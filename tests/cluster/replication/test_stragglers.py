@@ -18,19 +18,19 @@ SHORT = 20
 """Less than half the grace period."""
 
 
-def ticks_of_a_write(cluster: Cluster, patience: Patience, c: int = 0) -> int:
+def ticks_of_a_write(cluster: Cluster, policy: Patience, c: int = 0) -> int:
     began = cluster.sim.now
-    cluster.sim.run(c, cluster.ons[c].perform(lambda: cluster.put(c, b"k", b"x"), LOST, patience))
+    cluster.sim.run(c, cluster.ons[c].perform(lambda: cluster.put(c, b"k", b"x"), LOST, policy))
     return cluster.sim.now - began
 
 
-def in_step(cluster: Cluster) -> Cluster:
+def in_sync(cluster: Cluster) -> Cluster:
     cluster.sim.run(0, cluster.sessions[0].write(nothing))
     cluster.sim.settle()
     return cluster
 
 
-def test_the_only_node_asks_for_no_turn_to_copy() -> None:
+def test_single_node_never_queues_for_a_resync() -> None:
     cluster = Cluster(1, watched=True)
     for _ in range(3):
         assert ticks_of_a_write(cluster, WAIT) == 0
@@ -42,29 +42,29 @@ def test_the_only_node_asks_for_no_turn_to_copy() -> None:
 @pytest.mark.claims("C02", "C85")
 @pytest.mark.parametrize("c", [0, 1], ids=["in the same session", "in a new one"])
 @pytest.mark.parametrize("n", [2, 3], ids=["master", "slave"])
-def test_a_node_that_hangs_fails_no_write_whose_timeout_is_shorter_than_a_grace(n: int, c: int) -> None:
-    cluster = in_step(Cluster(slaves=1, clients=2, watched=True))
+def test_hung_node_does_not_fail_a_write_with_a_short_timeout(n: int, c: int) -> None:
+    cluster = in_sync(Cluster(slaves=1, clients=2, watched=True))
     cluster.devices[n].faults.append(Fault(Kind.HANG))
     for _ in range(3):
         assert ticks_of_a_write(cluster, fail_after(SHORT), c) < SHORT
 
 
 @pytest.mark.parametrize("copies", [1, 3, 4])
-def test_a_write_keeps_as_much_of_its_timeout_as_it_gives_to_each_copy(copies: int) -> None:
-    cluster = in_step(Cluster())
+def test_write_shares_its_timeout_equally_with_waiting_copies(copies: int) -> None:
+    cluster = in_sync(Cluster())
     cluster.control.writers.extend(map(Copying, range(copies)))
     assert ticks_of_a_write(cluster, fail_after(SHORT)) == SHORT * copies // (copies + 1)
 
 
-def test_a_copy_that_is_cut_off_has_twice_as_long_at_its_next_turn_up_to_a_limit() -> None:
-    cluster = in_step(Cluster())
+def test_preempted_copy_gets_double_the_time_up_to_a_limit() -> None:
+    cluster = in_sync(Cluster())
     for doublings in (*range(DOUBLINGS_OF_A_COPY + 1), DOUBLINGS_OF_A_COPY):
         cluster.control.writers.append(Copying(2))
         assert ticks_of_a_write(cluster, WAIT) == GRACE << doublings
 
 
-def test_a_copy_keeps_no_turn_when_the_session_has_ended() -> None:
-    cluster = in_step(Cluster(watched=True))
+def test_copy_leaves_the_queue_when_the_session_ends() -> None:
+    cluster = in_sync(Cluster(watched=True))
     sim = cluster.sim
     cluster.failures.disconnected(2)
     sim.start(0, cluster.sessions[0].write(lambda: cluster.ons[0].wait(bool, "ever")))
@@ -78,8 +78,8 @@ def test_a_copy_keeps_no_turn_when_the_session_has_ended() -> None:
 
 
 @pytest.mark.claims("C05")
-def test_who_does_not_wait_is_told_at_once_that_most_masters_are_away() -> None:
-    cluster = in_step(Cluster(watched=True))
+def test_fail_policy_reports_a_lost_majority_immediately() -> None:
+    cluster = in_sync(Cluster(watched=True))
     for n in (0, 1):
         cluster.failures.disconnected(n)
     for _ in ("in its session", "without one"):
@@ -89,16 +89,16 @@ def test_who_does_not_wait_is_told_at_once_that_most_masters_are_away() -> None:
     assert cluster.failures.is_mounted(2)
 
 
-def test_what_cannot_be_read_stays_queued_if_a_session_stamps_the_node_before_any_pass() -> None:
+def test_unreadable_element_stays_queued_after_a_restamp() -> None:
     cluster = Cluster(tasks=3)
     cluster.failures.cannot_be_read(2, ROOT)
     cluster.sim.start("task 2", cluster.resync(2).run())
-    assert not is_out_of_step(in_step(cluster).control, 2)
+    assert not is_out_of_step(in_sync(cluster).control, 2)
     assert cluster.failures.queue == {2: ROOT}
 
 
-def test_who_waits_for_a_lock_that_is_kept_is_called_stuck_though_time_passes() -> None:
-    cluster = in_step(Cluster(clients=2))
+def test_waiting_for_a_held_lock_is_reported_as_stuck() -> None:
+    cluster = in_sync(Cluster(clients=2))
     sim, ons, roots = cluster.sim, cluster.ons, cluster.roots
     sim.run(0, lock(ons[0], roots[0], Resolve.ALWAYS))
     sim.start(1, lock(ons[1], roots[1], Resolve.ALWAYS))
@@ -111,8 +111,8 @@ def test_who_waits_for_a_lock_that_is_kept_is_called_stuck_though_time_passes() 
 
 
 @pytest.mark.parametrize("masters", [2, 3])
-def test_a_slow_node_with_a_bad_block_is_not_taken_out_again_and_again_while_a_session_recovers(masters: int) -> None:
-    cluster = in_step(Cluster(masters, watched=True))
+def test_slow_node_with_a_bad_block_is_not_evicted_repeatedly_during_recovery(masters: int) -> None:
+    cluster = in_sync(Cluster(masters, watched=True))
     cluster.sessions[0].end()
     cluster.failures.cannot_be_read(1, ROOT)
     cluster.sim.exhaust()

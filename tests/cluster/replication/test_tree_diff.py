@@ -23,7 +23,7 @@ INODE_RADIX = INODE_BYTES.bit_length() - 1
 
 
 class Pair:
-    """Node 0 has a file that node 2 has not."""
+    """A cluster in which node 0 has a file that node 2 lacks."""
 
     def __init__(self) -> None:
         self.cluster = Cluster()
@@ -59,7 +59,7 @@ class Pair:
         return at_once(find())
 
 
-def test_what_is_copied_is_as_it_is_at_the_source_and_is_declared_to_be_so_only_afterwards() -> None:
+def test_copy_matches_its_source_and_gets_its_tid_only_when_stamped() -> None:
     pair = Pair()
     pair.copy((), pair.missing)
     blocks = pair.below(pair.missing)
@@ -82,14 +82,14 @@ def test_what_is_copied_is_as_it_is_at_the_source_and_is_declared_to_be_so_only_
     assert new.bref.methods == pair.missing.methods
 
 
-def test_a_copy_is_checked_and_compressed_as_its_source_is() -> None:
+def test_copy_keeps_the_check_and_compression_methods() -> None:
     pair = Pair()
     other = pair.missing._replace(methods=pair.missing.methods ^ 1)
     at_once(tree_diff.replace(pair.target, (), other, pair.content(pair.missing), None))
     assert pair.chain_at((), pair.missing.key).bref.methods == other.methods
 
 
-def test_a_copy_that_is_changed_again_is_no_longer_what_it_was_declared_to_be() -> None:
+def test_copying_again_clears_the_stamped_tid() -> None:
     pair = Pair()
     pair.copy((), pair.missing)
     at_once(tree_diff.stamp(pair.target, (pair.missing.key,), pair.missing.mirror_tid))
@@ -106,14 +106,14 @@ def test_elements_are_listed_without_reading_them() -> None:
     assert pair.cluster.devices[2].count.reads <= before + 1, "the root alone"
 
 
-def test_behind_the_last_key_there_are_no_elements() -> None:
+def test_listing_past_the_last_key_is_empty() -> None:
     target = Pair().target
     keys = sorted(deref(at_once(tree_diff.elements_at(target, ()))))
     assert sorted(deref(at_once(tree_diff.elements_at(target, (), keys[0] + 1)))) == keys[1:]
     assert at_once(tree_diff.elements_at(target, (), KEY_MAX + 1)) == {}
 
 
-def test_nothing_is_done_where_there_is_nothing() -> None:
+def test_operations_on_a_missing_element_change_nothing() -> None:
     pair = Pair()
     with pytest.raises(ReadError, match="nothing at"):
         at_once(tree_diff.elements_at(pair.target, (NOWHERE,)))
@@ -126,7 +126,7 @@ def test_nothing_is_done_where_there_is_nothing() -> None:
     assert pair.target.locks == 0
 
 
-def test_what_is_removed_is_gone_with_all_below_it() -> None:
+def test_remove_deletes_an_element_with_children() -> None:
     pair = Pair()
     pair.copy((), pair.missing)
     for block in pair.below(pair.missing):
@@ -136,7 +136,7 @@ def test_what_is_removed_is_gone_with_all_below_it() -> None:
 
 
 @pytest.mark.parametrize(("failed", "wrong"), [(FullError("full"), FullError), (WriteError("broken"), WriteError)])
-def test_where_nothing_can_be_written_nothing_is_copied_or_removed(failed: WriteError, wrong: type[WriteError]) -> None:
+def test_remove_fails_on_a_failed_volume(failed: WriteError, wrong: type[WriteError]) -> None:
     pair = Pair()
     found = at_once(tree_diff.elements_at(pair.target, ()))
     assert found is not None
@@ -146,7 +146,7 @@ def test_where_nothing_can_be_written_nothing_is_copied_or_removed(failed: Write
     assert isinstance(pair.target.volume.failed, wrong)
 
 
-def test_what_does_not_fit_is_not_copied() -> None:
+def test_copy_without_space_is_refused() -> None:
     pair = Pair()
     pair.target.volume.promised = pair.target.volume.freemap.free_bytes
     with pytest.raises(FullError, match="no room for the copy"):
@@ -154,7 +154,7 @@ def test_what_does_not_fit_is_not_copied() -> None:
     assert pair.is_missing(pair.missing)
 
 
-def test_what_is_there_and_has_no_room_to_change_stays_as_it_is() -> None:
+def test_overwrite_without_space_fails_the_volume_and_releases_locks() -> None:
     pair = Pair()
     volume = pair.target.volume
     while volume.freemap.allocate(INODE_RADIX) is not None:
@@ -176,7 +176,7 @@ def test_nothing_is_copied_below_a_directory_that_cannot_be_read() -> None:
     assert pair.target.locks == 0
 
 
-def test_a_block_that_cannot_be_read_is_not_written_over_in_place_but_made_anew() -> None:
+def test_unreadable_block_is_reallocated_instead_of_overwritten() -> None:
     pair = Pair()
     key = next(key for key in at_once(tree_diff.elements_at(pair.target, ())) or {})
     entry = next(entry for entry in pair.below(pair.source.entry()) if entry.key == key)
@@ -190,14 +190,14 @@ def test_a_block_that_cannot_be_read_is_not_written_over_in_place_but_made_anew(
     assert bytes(pair.chain_at((), key).content or b"") == pair.content(entry)
 
 
-def test_a_directory_of_which_not_all_can_be_read_has_no_list() -> None:
+def test_unreadable_directory_has_no_listing() -> None:
     pair = Pair()
     where = pair.target.entry().offset
     pair.cluster.devices[2].faults.append(Fault(Kind.READ_ERROR, range(where, where + 1)))
     assert at_once(tree_diff.elements_at(pair.target, ())) is None
 
 
-def test_a_block_of_the_source_that_is_not_what_its_entry_says_is_not_copied() -> None:
+def test_corrupt_source_block_is_not_copied() -> None:
     pair = Pair()
     device = pair.cluster.devices[0]
     device.faults.append(Fault(Kind.CORRUPTION, range(pair.missing.offset, pair.missing.offset + 1)))
@@ -205,14 +205,14 @@ def test_a_block_of_the_source_that_is_not_what_its_entry_says_is_not_copied() -
         pair.content(pair.missing)
 
 
-def test_the_files_of_a_store_are_the_elements_below_its_root() -> None:
+def test_files_of_a_store_are_the_elements_below_its_root() -> None:
     pair = Pair()
     entries = pair.below(pair.source.entry())
     assert [entry.type for entry in entries] == [BrefType.INODE] * (len(FILES) + 1)
     assert [entry.key for entry in entries] == sorted(entry.key for entry in entries)
 
 
-def test_data_that_has_no_check_code_is_not_taken_for_the_same() -> None:
+def test_data_without_a_check_code_never_compares_equal() -> None:
     pair = Pair()
     block, *_ = pair.below(pair.missing)
     found = tree_diff.Found(tree_diff.element_of(block), block.mirror_tid, block.check)

@@ -66,21 +66,21 @@ PROGRAMS: tuple[Program, ...] = (lock_and_modify, scan, climb)
 
 
 def media(world: World) -> list[Any]:
-    """What the nodes hold in memory and on their media, whatever the order in which it came about."""
+    """Return the nodes' state in memory and on media, independent of the order of events."""
     return [
         sorted((chain.bref.key, chain.flags, chain.refs, chain.locks) for chain in world.chains_in_memory()),
         [tree_of(volume) for volume in world.volumes],
     ]
 
 
-def end_of(program: Program, world: World, pick: Pick) -> object:
+def result_of(program: Program, world: World, pick: Pick) -> object:
     result = world.sim.run(0, program(world.on, world.roots[0]), pick)
     world.sim.settle(pick)
-    assert not world.what_is_held()
+    assert not world.leaked()
     return result, media(world)
 
 
-def straight_end_of(program: Program, count: int) -> object:
+def sequential_result(program: Program, count: int) -> object:
     world = World(count, files={b"a": b"x"})
     return world.straight.run(program(world.straight, world.roots[0])), media(world)
 
@@ -97,23 +97,23 @@ def straight_end_of(program: Program, count: int) -> object:
         (climb, 2, True, 8),
     ],
 )
-def test_every_schedule_ends_as_the_straight_runner_does(
+def test_every_schedule_matches_the_sequential_runner(
     program: Program, count: int, reduced: bool, schedules: int
 ) -> None:
     def run(world: World, pick: Pick) -> object:
-        return end_of(program, world, pick)
+        return result_of(program, world, pick)
 
     ends = list(every_run(lambda: World(count, files={b"a": b"x"}, instant=True), run, 2000, reduced=reduced))
     assert len(ends) == schedules
-    expected = straight_end_of(program, count)
+    expected = sequential_result(program, count)
     assert all(end == expected for end in ends)
 
 
 @pytest.mark.parametrize("program", PROGRAMS)
-def test_on_three_nodes_schedules_drawn_at_random_end_as_the_straight_runner_does(program: Program) -> None:
-    expected = straight_end_of(program, 3)
+def test_random_schedules_on_three_nodes_match_the_sequential_runner(program: Program) -> None:
+    expected = sequential_result(program, 3)
     for seed in range(100):
-        assert end_of(program, World(3, files={b"a": b"x"}), by_seed(seed)) == expected
+        assert result_of(program, World(3, files={b"a": b"x"}), by_seed(seed)) == expected
 
 
 @pytest.mark.claims("C01", "C04")
@@ -127,7 +127,7 @@ def test_two_clients_on_one_directory_in_any_order_leave_equal_nodes_and_hold_no
     assert world.sim.run(1, read_all(world.filesystems[1], b"c"), pick) == BIG
     world.sim.run(0, world.filesystem.flush(), pick)
     world.sim.settle(pick)
-    assert not world.what_is_held()
+    assert not world.leaked()
     assert len({tree_of(volume) for volume in world.volumes}) == 1
     assert not problems(world.devices)
 
@@ -141,13 +141,13 @@ def test_writes_of_two_clients_to_one_file_have_one_order_on_all_nodes(seed: int
     assert len({tree_of(volume) for volume in world.volumes}) == 1
     assert world.sim.run(0, read_all(world.filesystem, b"a"), pick) in (b"first", b"other")
     world.sim.settle(pick)
-    assert not world.what_is_held()
+    assert not world.leaked()
 
 
 @pytest.mark.claims("C02", "C03")
 @pytest.mark.parametrize("stalled", range(3))
 @pytest.mark.parametrize("seed", range(4))
-def test_a_node_that_stalls_costs_nothing_but_itself_and_harms_nothing_when_it_goes_on(stalled: int, seed: int) -> None:
+def test_stalled_node_blocks_nothing_and_catches_up(stalled: int, seed: int) -> None:
     world, pick = World(clients=2), by_seed(seed)
     world.sim.stalled.add(stalled)
     world.sim.run(0, world.filesystem.put(b"c", [BIG], len(BIG)), pick)
@@ -155,17 +155,17 @@ def test_a_node_that_stalls_costs_nothing_but_itself_and_harms_nothing_when_it_g
     world.sim.run(0, world.filesystem.remove(b"b"), pick)
     world.sim.settle(pick)
     assert world.on.owed[stalled] > 10
-    assert not world.what_is_held([n for n in range(3) if n != stalled])
+    assert not world.leaked([n for n in range(3) if n != stalled])
     world.sim.stalled.clear()
     world.sim.settle(pick)
-    assert not world.what_is_held()
+    assert not world.leaked()
     assert not +world.on.owed
     world.sim.run(0, world.filesystem.flush(), pick)
     world.sim.settle(pick)
     assert len({tree_of(volume) for volume in world.volumes}) == 1
 
 
-def test_without_a_quorum_an_operation_waits_and_says_for_whom() -> None:
+def test_operation_without_a_quorum_waits_and_names_the_nodes() -> None:
     world = World()
     world.sim.stalled |= {1, 2}
     with pytest.raises(Stuck, match="client 0 waits for answers of nodes 1, 2"):
@@ -178,7 +178,7 @@ def test_without_a_quorum_an_operation_waits_and_says_for_whom() -> None:
 @pytest.mark.claims("C05", "C80", "C84")
 @pytest.mark.parametrize("lost", range(3))
 @pytest.mark.parametrize("seed", range(6))
-def test_a_node_that_is_disconnected_in_the_middle_is_done_without(lost: int, seed: int) -> None:
+def test_operation_continues_when_a_node_disconnects(lost: int, seed: int) -> None:
     world, pick = World(), by_seed(seed)
     world.sim.start(0, world.filesystem.put(b"c", [BIG], len(BIG)))
     for _ in range(10 + 5 * seed):
@@ -189,7 +189,7 @@ def test_a_node_that_is_disconnected_in_the_middle_is_done_without(lost: int, se
     assert world.sim.run(0, read_all(world.filesystem, b"c"), pick) == BIG
     world.sim.settle(pick)
     others = [n for n in range(3) if n != lost]
-    assert not world.what_is_held(others)
+    assert not world.leaked(others)
     assert world.roots[0].array[lost].chain is None
     world.sim.run(0, world.filesystem.flush(), pick)
     world.sim.settle(pick)
@@ -209,7 +209,7 @@ def test_without_a_quorum_of_connected_nodes_an_operation_fails_and_holds_nothin
 
 
 @pytest.mark.claims("C07")
-def test_a_node_whose_queue_is_full_is_treated_as_disconnected() -> None:
+def test_node_whose_queue_is_full_is_treated_as_disconnected() -> None:
     world = World(limit=20)
     world.sim.stalled.add(2)
     for n in range(10):
@@ -217,10 +217,10 @@ def test_a_node_whose_queue_is_full_is_treated_as_disconnected() -> None:
     world.sim.settle()
     assert not world.sim.nodes[2].connected
     assert world.sim.nodes[2].owes == 0
-    assert not world.what_is_held([0, 1])
+    assert not world.leaked([0, 1])
 
 
-def test_a_client_forgets_the_clusters_that_it_has_done_with() -> None:
+def test_client_forgets_released_clusters() -> None:
     world = World()
     for _ in range(100):
         world.sim.run(0, read_all(world.filesystem, b"b"))
@@ -228,14 +228,14 @@ def test_a_client_forgets_the_clusters_that_it_has_done_with() -> None:
     assert len(world.on._known) < 300  # noqa: SLF001 - no public way to see it
 
 
-def test_a_slow_medium_is_waited_for_only_while_it_is_needed() -> None:
+def test_slow_medium_is_waited_for_only_while_it_is_needed() -> None:
     world = World()
     world.devices[2].faults.append(Fault(Kind.SLOW, ticks=50))
     assert world.sim.run(0, read_all(world.filesystem, b"b")) == FILES[b"b"]
     assert world.sim.now == 0
     world.sim.settle()
     assert world.sim.now >= 50
-    assert not world.what_is_held()
+    assert not world.leaked()
     world.sim.stalled.add(0)
     assert world.sim.run(0, read_all(world.filesystem, b"b")) == FILES[b"b"]
     assert world.sim.now >= 100
@@ -251,14 +251,14 @@ def node_last(n: int) -> Pick:
 
 
 @pytest.mark.claims("C80")
-def test_a_node_that_cannot_read_something_does_not_help_to_decide_before_the_others_have_answered() -> None:
+def test_node_with_a_read_error_does_not_count_towards_an_early_quorum() -> None:
     world = World()
     world.devices[1].faults.append(Fault(Kind.READ_ERROR))
     assert world.sim.run(0, read_all(world.filesystem, b"b"), node_last(2)) == FILES[b"b"]
 
 
 @pytest.mark.claims("C03")
-def test_a_master_with_an_older_tid_makes_no_quorum_for_a_lock() -> None:
+def test_master_with_an_older_tid_makes_no_quorum_for_a_lock() -> None:
     world = World()
     root = world.roots[0]
     deref(root.array[0].chain).bref.mirror_tid -= 1
@@ -275,7 +275,7 @@ async def first_entry(on: Runner, root: Cluster) -> Cluster:
 
 
 def with_an_older_entry(n: int) -> World:
-    """The first entry of the directory has an older tid on that node than on the others."""
+    """Return a world in which the directory's first entry has an older tid on node n."""
     world = World()
     on = world.straight
     entry = on.run(first_entry(on, world.root))
@@ -286,21 +286,21 @@ def with_an_older_entry(n: int) -> World:
 
 
 @pytest.mark.claims("C04")
-def test_a_master_with_an_older_tid_makes_no_quorum_for_a_lookup() -> None:
+def test_master_with_an_older_tid_makes_no_quorum_for_a_lookup() -> None:
     world = with_an_older_entry(0)
     found = world.sim.run(0, first_entry(world.on, world.roots[0]), node_last(2))
     assert believed(world.on, found) == [1, 2]
 
 
 @pytest.mark.claims("C04")
-def test_a_scan_comes_to_its_end_though_a_node_is_silent() -> None:
+def test_scan_finishes_despite_a_stalled_node() -> None:
     world = World()
     world.sim.stalled.add(0)
     assert len(world.sim.run(0, scan(world.on, world.roots[0]))) == len(FILES)
 
 
 @pytest.mark.claims("C81")
-def test_a_chain_that_nobody_expected_is_no_member_of_what_was_found() -> None:
+def test_late_chain_with_an_older_tid_is_not_a_member() -> None:
     world = with_an_older_entry(2)
     found = world.sim.run(0, first_entry(world.on, world.roots[0]), node_last(2))
     world.sim.settle()
@@ -309,7 +309,7 @@ def test_a_chain_that_nobody_expected_is_no_member_of_what_was_found() -> None:
 
 @pytest.mark.claims("C63", "C80", "C81")
 @pytest.mark.parametrize("what", ["other size", "error", "other tid", "other flags"])
-def test_a_late_member_that_found_something_else_leaves_the_cluster_and_is_reported(what: str) -> None:
+def test_late_member_with_a_different_result_is_removed_and_reported(what: str) -> None:
     world = World()
     reported: list[int | None] = []
 
@@ -342,21 +342,21 @@ def test_a_late_member_that_found_something_else_leaves_the_cluster_and_is_repor
     assert (odd.refs, odd.locks) == (before, 0)
     odd.flags &= ~ChainFlag.MODIFIED
     world.chains.drop(odd)
-    assert not world.what_is_held()
+    assert not world.leaked()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("one", "other"), [(climb, climb), (climb, scan), (scan, lock_and_modify)])
-def test_two_clients_that_go_up_and_down_never_wait_for_each_other_in_a_circle(one: Program, other: Program) -> None:
+def test_clients_that_ascend_and_descend_never_deadlock(one: Program, other: Program) -> None:
     for seed in range(150):
         world, pick = World(clients=2, files={b"a": b"x"}, instant=seed % 2 == 0), by_seed(seed)
         world.sim.start(0, one(world.ons[0], world.roots[0]))
         world.sim.start(1, other(world.ons[1], world.roots[1]))
         world.sim.settle(pick)
-        assert not world.what_is_held()
+        assert not world.leaked()
 
 
-def test_at_a_node_no_step_overtakes_an_earlier_one_of_its_client() -> None:
+def test_node_runs_each_clients_steps_in_order() -> None:
     node, done, may_go_on = Node(0, reply=lambda _: None), list[str](), list[str]()
 
     def send(client: str, what: str) -> None:
@@ -375,7 +375,7 @@ def test_at_a_node_no_step_overtakes_an_earlier_one_of_its_client() -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_two_clients_make_one_slow_node_durable_at_once(seed: int) -> None:
+def test_two_clients_can_sync_one_slow_node_concurrently(seed: int) -> None:
     world = World(1, clients=2)
     world.devices[0].faults.append(Fault(Kind.SLOW))
     root = world.root.array[0].chain
@@ -402,7 +402,7 @@ def test_two_clients_make_one_slow_node_durable_at_once(seed: int) -> None:
     assert not problems(world.devices)
 
 
-def test_what_a_step_raises_reaches_its_client() -> None:
+def test_exception_in_a_step_reaches_its_client() -> None:
     world = World()
 
     async def operation() -> None:
@@ -417,7 +417,7 @@ def test_what_a_step_raises_reaches_its_client() -> None:
         world.sim.run(0, operation())
 
 
-def test_the_same_seed_gives_the_same_run() -> None:
+def test_same_seed_gives_the_same_run() -> None:
     def happened(seed: int) -> list[Event]:
         world, pick = World(clients=2), by_seed(seed)
         world.sim.start(0, world.filesystem.put(b"c", [BIG], len(BIG)))
@@ -429,7 +429,7 @@ def test_the_same_seed_gives_the_same_run() -> None:
     assert happened(5) != happened(6)
 
 
-def test_a_client_that_is_made_while_a_node_goes_away_counts_that_once() -> None:
+def test_client_created_during_a_disconnect_counts_it_once() -> None:
     world = World()
     world.sim.nodes[1].disconnect()
     on = world.sim.client("late", world.chains)
@@ -437,7 +437,7 @@ def test_a_client_that_is_made_while_a_node_goes_away_counts_that_once() -> None
     assert not on.has_news_of(1)
 
 
-def test_an_answer_that_is_posted_behind_the_loss_of_its_node_is_not_counted() -> None:
+def test_reply_posted_after_a_disconnect_is_ignored() -> None:
     world = World()
     node, late = world.sim.nodes[1], list[Errand]()
     reply, node.reply = node.reply, late.append

@@ -50,20 +50,20 @@ class Running:
         ]
 
     def load(self, c: int, rounds: int) -> None:
-        """Put and read back."""
+        """Put files and read them back."""
         for n in range(rounds):
             name, data = b"%d-%d" % (c, n % 5), b"%d" % n * 2000
             self.threads.run(c, self.filesystems[c].put(name, [data], len(data)))
             assert self.threads.run(c, read_all(self.filesystems[c], name)) == data
 
     def load_all(self, rounds: int) -> None:
-        """All clients at once."""
+        """Run the load on all clients concurrently."""
         failed: list[BaseException] = []
 
         def work(c: int) -> None:
             try:
                 self.load(c, rounds)
-            except BaseException as error:  # noqa: BLE001 - told below
+            except BaseException as error:  # noqa: BLE001 - asserted below
                 failed.append(error)
 
         clients = [threading.Thread(target=work, args=(c,)) for c in range(CLIENTS)]
@@ -74,7 +74,7 @@ class Running:
             assert not client.is_alive(), "a client is stuck"
         assert not failed
 
-    def judge(self, nodes: tuple[int, ...]) -> None:
+    def check_nodes(self, nodes: tuple[int, ...]) -> None:
         """Check that the nodes are equal and undamaged."""
         self.threads.run(0, self.filesystems[0].flush())
         self.threads.close()
@@ -99,11 +99,11 @@ def test_clients_in_threads_leave_equal_nodes(running: Running) -> None:
     for node in running.threads.nodes:
         while node.owes:
             pass
-    running.judge((0, 1, 2))
+    running.check_nodes((0, 1, 2))
 
 
 @pytest.mark.claims("C07")
-def test_all_nodes_are_at_a_step_at_once_each_in_a_thread_of_its_own(running: Running) -> None:
+def test_nodes_run_a_step_concurrently_in_separate_threads(running: Running) -> None:
     on, all_there = running.ons[0], threading.Barrier(3)
 
     async def meet(_: int) -> int:
@@ -116,33 +116,33 @@ def test_all_nodes_are_at_a_step_at_once_each_in_a_thread_of_its_own(running: Ru
     assert len(running.threads.run(0, ask()) - {threading.get_ident()}) == 3
 
 
-def test_a_node_that_is_slow_is_waited_for_by_nobody(running: Running) -> None:
+def test_slow_node_does_not_block_clients(running: Running) -> None:
     running.devices[1].faults.append(Fault(Kind.SLOW, ticks=20, times=5))
     running.load_all(10)
     while running.threads.nodes[1].owes:
         pass
-    running.judge((0, 1, 2))
+    running.check_nodes((0, 1, 2))
 
 
 @pytest.mark.claims("C02", "C80")
-def test_a_medium_that_never_answers_again_costs_one_node(running: Running) -> None:
+def test_hung_medium_affects_only_its_node(running: Running) -> None:
     running.devices[2].faults.append(Fault(Kind.HANG))
     running.load_all(10)
     assert running.threads.nodes[2].owes > 0
-    running.judge((0, 1))
+    running.check_nodes((0, 1))
 
 
 @pytest.mark.claims("C02", "C80", "C84")
-def test_a_disconnect_in_the_middle_of_the_load_stops_nobody(running: Running) -> None:
+def test_disconnect_under_load_stops_no_client(running: Running) -> None:
     timer = threading.Timer(0.05, running.threads.disconnect, (0,))
     timer.start()
     running.load_all(15)
     timer.join()
     assert not running.threads.nodes[0].connected
-    running.judge((1, 2))
+    running.check_nodes((1, 2))
 
 
-def test_a_node_that_two_threads_give_up_at_once_is_lost_twice_for_everybody(
+def test_concurrent_disconnects_of_a_node_are_counted_consistently(
     running: Running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     is_first = [True]
@@ -162,7 +162,7 @@ def test_a_node_that_two_threads_give_up_at_once_is_lost_twice_for_everybody(
     assert not running.ons[0].has_news_of(0)
 
 
-def test_who_waits_for_a_lost_quorum_can_be_called_back(running: Running) -> None:
+def test_wait_for_a_lost_quorum_can_be_cancelled(running: Running) -> None:
     for device in running.devices[1:]:
         device.faults.append(Fault(Kind.HANG))
     timer = threading.Timer(0.2, running.threads.cancel, (0,))
@@ -172,22 +172,20 @@ def test_who_waits_for_a_lost_quorum_can_be_called_back(running: Running) -> Non
     assert FILES[b"a"]
 
 
-def test_a_cancel_that_comes_too_late_ends_nothing_else(running: Running) -> None:
+def test_late_cancel_does_not_affect_the_next_operation(running: Running) -> None:
     assert running.threads.run(0, read_all(running.filesystems[0], b"a")) == FILES[b"a"]
     running.threads.cancel(0)
     assert running.threads.run(0, read_all(running.filesystems[0], b"a")) == FILES[b"a"]
 
 
-def test_who_begins_when_all_is_closed_waits_for_nothing(running: Running) -> None:
+def test_operation_started_after_close_is_cancelled(running: Running) -> None:
     late = running.threads.client("late", cast("Any", running.chains))
     running.threads.close()
     with pytest.raises(Cancelled):
         running.threads.run("late", late.wait(lambda: False, "what never happens"))
 
 
-def test_one_question_reaches_all_nodes_before_the_next_one_is_asked(
-    running: Running, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_request_is_queued_at_all_nodes_under_the_mutex(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     mutex, alone = running.threads.shared.mutex, []
     accept = Node.accept
 

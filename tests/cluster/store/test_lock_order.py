@@ -26,11 +26,11 @@ from tests.support.store_kit import make, memory
 
 Program = Callable[[World, int], Coroutine[Any, Any, None]]
 MOST = 4000
-"""States; more are a failure of the test."""
+"""The most states that an exploration may reach before the test fails."""
 
 
 async def both(world: World, c: int) -> None:
-    """Lock the parent, then its child, then let go of both."""
+    """Lock the parent, then its child, then unlock both."""
     on, root = world.ons[c], world.roots[c]
     parent = deref(await lookup_init(on, root, 0))
     child, _ = await lookup(on, parent, 0, DIRHASH_VISIBLE, KEY_MAX, Lookup.ALWAYS)
@@ -39,7 +39,7 @@ async def both(world: World, c: int) -> None:
 
 
 def position(program: Any) -> list[tuple[str, int]]:
-    """Where a client stands, from its program down to what it awaits."""
+    """Return a client's coroutine stack, outermost first."""
     frames = []
     while program is not None and hasattr(program, "cr_frame"):
         frame = program.cr_frame
@@ -49,7 +49,7 @@ def position(program: Any) -> list[tuple[str, int]]:
 
 
 def named(errand: Errand) -> str:
-    """An errand, the same in every run."""
+    """Return a description of an errand that is the same in every run."""
     step = getattr(errand.step, "func", errand.step)
     return f"{errand.client} {step.__qualname__} {errand.asked.id} {errand.slot}"
 
@@ -59,7 +59,7 @@ def fingerprint(world: World) -> str:
     known = [
         (cluster.id, cluster.flags, cluster.refs, [(item.owes, item.chain is None) for item in cluster.array[:3]])
         for on in world.ons
-        for cluster in on._known.values()  # noqa: SLF001 - a test may look
+        for cluster in on._known.values()  # noqa: SLF001 - the fingerprint needs private state
     ]
     nodes = [
         (
@@ -93,7 +93,7 @@ def explore(programs: Sequence[Program]) -> tuple[int, int]:
         events = world.sim.events()
         if not events:
             world.sim.settle()
-            assert world.what_is_held() == []
+            assert world.leaked() == []
             ends += 1
             continue
         where = fingerprint(world)
@@ -109,13 +109,13 @@ def explore(programs: Sequence[Program]) -> tuple[int, int]:
 
 @pytest.mark.slow
 @pytest.mark.claims("C02")
-def test_two_clients_three_nodes_parent_and_child_never_wait_for_each_other_in_any_schedule() -> None:
+def test_parent_then_child_locking_never_deadlocks() -> None:
     states, ends = explore([both, both])
     assert states > 50
     assert ends
 
 
-def test_who_holds_a_child_and_locks_its_parent_is_told() -> None:
+def test_locking_a_parent_while_holding_its_child_is_refused() -> None:
     world = World(files={b"a": b"x"})
     root = world.root.array[0].chain
     assert isinstance(root, StoredChain)
@@ -124,7 +124,7 @@ def test_who_holds_a_child_and_locks_its_parent_is_told() -> None:
         at_once(root.volume.lock(deref(root.volume.super_root), Resolve.ALWAYS))
 
 
-def test_a_session_locks_from_above_though_snapshots_have_put_a_block_between_the_super_root_and_its_pfs() -> None:
+def test_session_keeps_the_lock_order_with_an_indirect_block_below_the_super_root() -> None:
     memories = memory(3)
     store = make(memories)
     filesystem = store.mount()
@@ -138,7 +138,7 @@ def test_a_session_locks_from_above_though_snapshots_have_put_a_block_between_th
     assert cluster.locked() == []
 
 
-def test_without_one_order_of_questions_two_clients_do_wait_for_each_other(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clients_deadlock_if_requests_reach_nodes_in_different_orders(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without one order of fan-outs across the queues, the same clients deadlock."""
     world = World(2, clients=2, files={b"a": b"x"}, instant=True)
     late: list[Errand] = []
@@ -160,11 +160,11 @@ def test_without_one_order_of_questions_two_clients_do_wait_for_each_other(monke
         world.sim.settle()
 
 
-# ---------------------------------------------------------------- the original, slot after slot
+# ---------------------------------------------------------------- the original's slot-by-slot locking
 
 
-class Doors:
-    """The locks of a few chains, as one client takes them; it waits at each, once at least."""
+class Locks:
+    """One client's view of a few chain locks. The client yields at least once at each lock."""
 
     def __init__(self, me: str, held: dict[Chain, list[str]]) -> None:
         self.me = me
@@ -183,7 +183,7 @@ class Doors:
     def drop(self, chain: Chain) -> None:
         chain.refs -= 1
 
-    async def lock(self, chain: Chain, how: int) -> None:  # noqa: ARG002 - a ChainLayer's
+    async def lock(self, chain: Chain, how: int) -> None:  # noqa: ARG002 - required by ChainLayer
         self.waits = chain
         await suspended(Suspended(lambda: self.is_free(chain), f"chain {chain.id}"))
         self.waits = None
@@ -200,7 +200,7 @@ class Doors:
     async def next(
         self, parent: ClusterItem, chain: Chain, key_next: int, beg: int, _end: int, flags: int
     ) -> tuple[Chain, int]:
-        """The element of the next key: on the way up a block is let go first, on the way down the directory last."""
+        """Move to the next key. Ascending unlocks the block first; descending unlocks the directory last."""
         self.unlock(chain)
         found, was = next(c for c in self.held if c.hmp == chain.hmp and c.bref.key == beg), deref(parent.chain)
         above = parent.chain = deref(found.parent)
@@ -242,7 +242,7 @@ PFS = Pfs(0, [PfsType.MASTER] * 2 + [PfsType.NONE] * 6, 2)
 
 
 def two(type: int, above: Sequence[Chain | None], key: int = 0, keybits: int = 0) -> list[Chain]:
-    """The chains of one thing on two nodes."""
+    """Return the chains of one element on two nodes."""
     brefs = [Blockref(type, key=key, keybits=keybits, mirror_tid=1) for _ in above]
     return [Chain(0, bref, parent=above[n], pmp=PFS, hmp=n) for n, bref in enumerate(brefs)]
 
@@ -277,14 +277,14 @@ def a_scan(ons: dict[str, Straight], held: dict[Chain, list[str]]) -> dict[str, 
 Ways = Callable[[dict[str, Straight], dict[Chain, list[str]]], dict[str, Coroutine[Any, Any, None]]]
 
 
-def who_waits_in(schedule: Sequence[int], semantics: Semantics, ways: Ways) -> list[str]:
+def deadlocked_clients(schedule: Sequence[int], semantics: Semantics, ways: Ways) -> list[str]:
     """Return the deadlocked clients after these choices, followed by the first choice each time."""
     held: dict[Chain, list[str]] = {}
-    doors = {me: Doors(me, held) for me in ("up", "down")}
-    going = ways({me: Straight(cast("ChainLayer", door), semantics) for me, door in doors.items()}, held)
+    layers = {me: Locks(me, held) for me in ("up", "down")}
+    going = ways({me: Straight(cast("ChainLayer", layer), semantics) for me, layer in layers.items()}, held)
     choices = iter(schedule)
     while going:
-        able = [me for me in going if (door := doors[me].waits) is None or doors[me].is_free(door)]
+        able = [me for me in going if (layer := layers[me].waits) is None or layers[me].is_free(layer)]
         if not able:
             return sorted(going)
         me = able[next(choices, 0) if len(able) > 1 else 0]
@@ -297,10 +297,8 @@ def who_waits_in(schedule: Sequence[int], semantics: Semantics, ways: Ways) -> l
 
 @pytest.mark.claims("C02", "C62", "C64")
 @pytest.mark.parametrize(("ways", "repair"), [(a_parent, "released_children"), (a_scan, "searches_from_above")])
-def test_who_goes_up_slot_by_slot_meets_who_comes_down_unless_it_lets_go_on_all_nodes_first(
-    ways: Ways, repair: str
-) -> None:
+def test_ascending_slot_by_slot_deadlocks_unless_all_nodes_unlock_first(ways: Ways, repair: str) -> None:
     for semantics in (SEED, REPAIRED, REPAIRED._replace(**{repair: False})):
-        ends = [who_waits_in(schedule, semantics, ways) for schedule in product(range(2), repeat=8)]
+        ends = [deadlocked_clients(schedule, semantics, ways) for schedule in product(range(2), repeat=8)]
         assert (["down", "up"] in ends) == (not getattr(semantics, repair)), describe(semantics)
         assert [] in ends

@@ -31,7 +31,7 @@ def table(block: bytes) -> Iterator[Ref]:
 
 
 class Reader:
-    """An image, by the page."""
+    """Reads an image as the documentation describes."""
 
     def __init__(self, image: bytes) -> None:
         self.image = image
@@ -58,7 +58,7 @@ class Reader:
         return data
 
     def entries(self, block: bytes) -> Iterator[tuple[Ref, bytes]]:
-        """What is below a table, without indirect blocks; counts references."""
+        """Yield the entries below a table, flattening indirect blocks, and count references."""
         for ref in table(block):
             first = ref.data_off not in self.references
             self.references[ref.data_off] = self.references.get(ref.data_off, 0) + 1
@@ -69,7 +69,7 @@ class Reader:
             yield from below
 
     def forget(self, block: bytes) -> None:
-        """A block that is shared refers once to what is below."""
+        """Undo the counts below a shared block, which references its children only once."""
         for ref in table(block):
             self.references[ref.data_off] -= 1
             if ref.type == 2:
@@ -102,7 +102,7 @@ class Reader:
         return found
 
     def counts(self) -> bytes:
-        """The freemap."""
+        """Return the freemap's reference counts."""
         zones = -(-len(self.image) // 2**24)
         counts = bytearray()
         for zone in range(zones):
@@ -114,7 +114,7 @@ class Reader:
         return bytes(counts)
 
 
-def test_the_page_is_enough_to_read_an_image() -> None:
+def test_documented_layout_is_enough_to_read_an_image() -> None:
     devices = memory(3, 3 << 22)
     store = make(devices, radixes=[10, 12, 14])
     filesystem, chance, files = store.mount(), random.Random(11), Files()
@@ -136,7 +136,7 @@ def test_the_page_is_enough_to_read_an_image() -> None:
         assert reader.counts() == units
 
 
-def test_the_page_explains_snapshots() -> None:
+def test_documented_layout_covers_snapshots() -> None:
     (device,) = memory(1, 1 << 20)
     store = make([device])
     filesystem = store.mount()

@@ -38,7 +38,7 @@ def files_of(devices: list[MemoryDevice | None]) -> tuple[dict[bytes, bytes], li
     return content_of(store, store.mount()), store.trouble
 
 
-def test_a_foreign_image_takes_no_part_and_is_not_touched() -> None:
+def test_foreign_image_is_excluded_and_unchanged() -> None:
     ours, theirs = store_with(b"ours"), another_store()
     before = bytes(theirs[1].content)
     files, trouble = files_of([ours[0], theirs[1], ours[2]])
@@ -47,8 +47,8 @@ def test_a_foreign_image_takes_no_part_and_is_not_touched() -> None:
     assert theirs[1].content == before
 
 
-def test_a_foreign_image_does_not_confirm_what_a_crash_has_left_open() -> None:
-    """Its tid is higher; a generation that none of our nodes has confirmed must be undone all the same."""
+def test_foreign_image_does_not_confirm_an_interrupted_flush() -> None:
+    """Although the foreign tid is higher, a generation that none of our nodes confirmed must be undone."""
     ours, theirs = store_with(b"flushed"), another_store()
     store = reopen(theirs)
     filesystem = store.mount()
@@ -62,14 +62,14 @@ def test_a_foreign_image_does_not_confirm_what_a_crash_has_left_open() -> None:
     assert files_of([*ours, theirs[2]]) == ({b"a": b"flushed"}, ["", "", "", "it was made for another store"])
 
 
-def test_where_no_store_has_more_images_than_another_none_is_opened() -> None:
+def test_tie_between_two_stores_is_refused() -> None:
     ours, theirs = store_with(b"ours", 2), another_store(2)
     with pytest.raises(BadVolumeError, match="all nodes: it was not made together with the others"):
         reopen([ours[0], theirs[1]])
 
 
-def test_a_copy_does_not_vote() -> None:
-    """One node of three is no quorum, however often it is there."""
+def test_copy_does_not_vote() -> None:
+    """Copies of one node of three do not form a quorum."""
     ours = store_with(b"ours")
     copies = [MemoryDevice(SIZE, ours[0].content) for _ in range(2)]
     store = reopen([ours[0], *copies])
@@ -85,14 +85,14 @@ def test_copies_of_a_foreign_image_do_not_outvote_the_store() -> None:
     assert trouble == ["", "", "", *["it was made for another store"] * 4]
 
 
-def test_images_that_changed_places_take_no_part() -> None:
+def test_swapped_images_are_excluded() -> None:
     ours = store_with(b"ours", 5)
     files, trouble = files_of([ours[1], ours[0], *ours[2:]])
     assert files == {b"a": b"ours"}
     assert trouble == ["it is node 1, or a copy of it", "it is node 0, or a copy of it", "", "", ""]
 
 
-def test_images_that_are_missing_at_the_end_are_noticed() -> None:
+def test_missing_trailing_images_are_detected() -> None:
     ours = store_with(b"ours", 5)
     assert files_of([*ours[:3]]) == ({b"a": b"ours"}, ["", "", "", "not there", "not there"])
     assert at_once(members_of([None, ours[1]])).trouble == ["not there", "", "not there", "not there", "not there"]
@@ -106,7 +106,7 @@ def directory(tmp_path: Path) -> Path:
 
 
 def names_node(directory: Path, line: str) -> None:
-    """Every command that reads says so in one line, and does its work; fsck finds it."""
+    """Check that each reading command succeeds with this warning, and that fsck reports the node."""
     commands: list[list[str | Path]] = [["get", directory, "a"], ["ls", directory], ["status", directory]]
     for command in commands:
         result = run(*command)
@@ -117,33 +117,33 @@ def names_node(directory: Path, line: str) -> None:
     assert f"{node}: {why}\n{node}: 0 blocks, 1 problem\n" in result.stdout
 
 
-def test_the_command_names_a_missing_last_image(directory: Path) -> None:
+def test_command_names_a_missing_last_image(directory: Path) -> None:
     (directory / "2.img").unlink()
     names_node(directory, "node 2 takes no part: not there")
     assert "node 2  -" in run("status", directory).stdout
 
 
-def test_the_command_names_a_foreign_image(directory: Path, tmp_path: Path) -> None:
+def test_command_names_a_foreign_image(directory: Path, tmp_path: Path) -> None:
     good("init", tmp_path / "other", "--masters", "3", "--size", "512K")
     shutil.copy(tmp_path / "other" / "0.img", directory / "0.img")
     names_node(directory, "node 0 takes no part: it was made for another store")
 
 
-def test_the_command_names_a_copy(directory: Path) -> None:
+def test_command_names_a_copy(directory: Path) -> None:
     shutil.copy(directory / "0.img", directory / "1.img")
     names_node(directory, "node 1 takes no part: it is node 0, or a copy of it")
     (directory / "2.img").unlink()
     assert "no quorum" in run("get", directory, "a").stderr.splitlines()[-1]
 
 
-def test_make_says_to_each_volume_who_it_is() -> None:
+def test_make_gives_each_volume_its_slot_and_a_unique_id() -> None:
     store = make(memory(4, SIZE))
     assert [(v.header.slot, v.header.nodes) for v in store.volumes if v is not None] == [(n, 4) for n in range(4)]
     assert len({v.header.volume_id for v in store.volumes if v is not None}) == 4
 
 
-def test_a_prepared_generation_that_cannot_be_read_when_a_volume_is_opened_does_not_come_back() -> None:
-    """What is written meanwhile may take the place of its freemap."""
+def test_unreadable_prepared_generation_is_discarded_on_open() -> None:
+    """Later writes may overwrite its freemap."""
     memories = memory(1, SIZE)
     store = make(memories)
     filesystem = store.mount()

@@ -1,4 +1,4 @@
-"""The parts that a volume is made of: tables, headers, the freemap, locks, check codes, the shape of the tree."""
+"""The parts of a volume: tables, headers, the freemap, locks, check codes and the shape of the tree."""
 
 import random
 from collections.abc import Callable, Hashable
@@ -43,7 +43,7 @@ def entry(key: int, keybits: int = 0, data_off: int = 0x10000 | 10) -> Entry:
 
 
 def test_check_codes_are_the_published_ones() -> None:
-    text = b"123456789"  # the check value that catalogues of CRCs give
+    text = b"123456789"  # the standard input of CRC catalogues
     assert check_code(enc_check(Check.ISCSI32), text)[:4] == 0xE3069283.to_bytes(4, "little")
     assert check_code(enc_check(Check.CRC64), text)[:8] == 0x995DC9BBDF1939FA.to_bytes(8, "little")
     assert check_code(enc_check(Check.SHA192), text).hex().startswith("15e2b0d3c33891ebb0f1ef609ec41942")
@@ -51,7 +51,7 @@ def test_check_codes_are_the_published_ones() -> None:
 
 
 @pytest.mark.parametrize("algorithm", [Check.ISCSI32, Check.CRC64, Check.SHA192, Check.FREEMAP])
-def test_every_flipped_bit_is_noticed(algorithm: Check) -> None:
+def test_every_flipped_bit_is_detected(algorithm: Check) -> None:
     data = bytearray(random.Random(1).randbytes(1024))
     check = check_code(enc_check(algorithm), data)
     for bit in range(8 * len(data)):
@@ -66,13 +66,13 @@ longs = st.integers(0, 2**64 - 1)
 
 
 @given(st.builds(Entry, *[bytes_] * 6, *[longs] * 4, st.binary(min_size=24, max_size=24)))
-def test_an_entry_survives_the_medium(some: Entry) -> None:
+def test_entry_round_trips(some: Entry) -> None:
     assert len(pack(some)) == 64
     assert unpack(pack(some), 0) == some
 
 
 @given(st.lists(st.tuples(st.integers(0, 40), st.integers(0, 3)), max_size=40), st.integers(0, 50))
-def test_a_table_is_a_sorted_list_of_ranges_that_never_overlap(wanted: list[tuple[int, int]], probe: int) -> None:
+def test_table_is_a_sorted_list_of_ranges_that_never_overlap(wanted: list[tuple[int, int]], probe: int) -> None:
     table, model = BlockTable(bytearray(64 * 12), 0, 12), dict[int, Entry]()
     for key, keybits in wanted:
         new = entry(key >> keybits << keybits, keybits)
@@ -92,7 +92,7 @@ def test_a_table_is_a_sorted_list_of_ranges_that_never_overlap(wanted: list[tupl
     assert table.first_from(probe) == sum(old.last < probe for old in model.values())
 
 
-def test_a_table_in_disorder_is_not_sound() -> None:
+def test_malformed_table_is_rejected() -> None:
     good = pack(entry(4, 2)) + pack(entry(8, 2)) + bytes(64)
     assert is_sound(BlockTable(good, 0, 3), 0, 4)
     assert not is_sound(BlockTable(good, 0, 3), 0, 3)  # beyond the range
@@ -105,7 +105,7 @@ def test_a_table_in_disorder_is_not_sound() -> None:
 
 
 @given(st.binary(max_size=255), st.integers(0, 255), st.integers(0, 2**64 - 1), st.binary(min_size=16, max_size=16))
-def test_an_inode_survives_the_medium(name: bytes, small: int, size: int, uuid: bytes) -> None:
+def test_inode_round_trips(name: bytes, small: int, size: int, uuid: bytes) -> None:
     inode = InodeData(small, small, small, size, small, small, uuid, uuid[::-1], name)
     data = bytearray(b"x" * 1024)
     inode.write(data)
@@ -136,7 +136,7 @@ def current(device: MemoryDevice, tid: int = NOTHING_CONFIRMED) -> VolumeHeader:
     return at_once(generations(device)).current(tid)
 
 
-def test_the_newest_header_wins() -> None:
+def test_newest_header_wins() -> None:
     device = written(*(VolumeHeader(SIZE, generation=n, mirror_tid=10 * n) for n in (1, 2, 3)))
     assert current(device) == VolumeHeader(SIZE, generation=3, mirror_tid=30)
 
@@ -149,7 +149,7 @@ def test_one_bad_block_never_hides_the_newest_header(copy: int) -> None:
     assert current(device).generation == 2
 
 
-def test_a_header_torn_while_it_was_written_is_as_if_never_written() -> None:
+def test_torn_header_is_ignored() -> None:
     device = written(VolumeHeader(SIZE, generation=0), VolumeHeader(SIZE, generation=1))
     offset, _ = VolumeHeader(SIZE, generation=2).offsets()
     at_once(device.write(offset, VolumeHeader(SIZE, generation=2).pack()[:512] + bytes(HEADER_BYTES - 512)))
@@ -157,7 +157,7 @@ def test_a_header_torn_while_it_was_written_is_as_if_never_written() -> None:
 
 
 @pytest.mark.parametrize("generation", [1, 2])
-def test_where_both_copies_of_a_header_are_bad_the_other_one_wins_and_nothing_is_written(generation: int) -> None:
+def test_two_bad_header_copies_allow_only_a_read_only_fallback(generation: int) -> None:
     device = MemoryDevice(SIZE)
     at_once(format_volume(device, b"v" * 16, b"c" * 16))
     at_once(sync(volume := at_once(open_volume(device)), 1))
@@ -180,7 +180,7 @@ def test_where_both_copies_of_a_header_are_bad_the_other_one_wins_and_nothing_is
     assert at_once(generations(unreadable)).doubt == f"{doubt}, 1 cannot be read: block {places[0]:#x}: read error"
 
 
-def test_what_cannot_be_read_is_not_said_to_be_destroyed() -> None:
+def test_unreadable_headers_are_reported_as_read_errors() -> None:
     device = written(VolumeHeader(SIZE, generation=1), VolumeHeader(SIZE, generation=2))
     unreadable = FaultyDevice(device, faults=[Fault(Kind.READ_ERROR)])
     with pytest.raises(BadVolumeError, match="none of the four volume headers is valid, 4 cannot be read: block 0x0: "):
@@ -188,18 +188,18 @@ def test_what_cannot_be_read_is_not_said_to_be_destroyed() -> None:
 
 
 @pytest.mark.parametrize(("slot", "nodes"), [(3, 3), (0, 9), (8, 8)])
-def test_a_header_that_says_what_cannot_be_is_refused(slot: int, nodes: int) -> None:
+def test_header_with_an_invalid_slot_is_refused(slot: int, nodes: int) -> None:
     with pytest.raises(BadVolumeError, match=f"1 to 8 volumes are made together, this one as {slot} of {nodes}"):
         current(written(*(VolumeHeader(SIZE, generation=n, slot=slot, nodes=nodes) for n in (1, 2))))
     with pytest.raises(ValueError, match="made together"):
         at_once(format_volume(MemoryDevice(SIZE), b"v" * 16, b"c" * 16, slot=slot, nodes=nodes))
 
 
-def test_a_generation_counts_when_it_is_confirmed_here_or_elsewhere() -> None:
+def test_generation_counts_once_any_node_confirms_it() -> None:
     before, last = VolumeHeader(SIZE, generation=4, mirror_tid=8), VolumeHeader(SIZE, generation=5, mirror_tid=9)
     device = written(VolumeHeader(SIZE, generation=3, mirror_tid=7), before)
     at_once(device.write(last.offsets()[0], last.pack()))
-    assert confirmed_tid([at_once(generations(device))]) == 8  # this one was begun upon it
+    assert confirmed_tid([at_once(generations(device))]) == 8  # implied by the generation prepared on top of it
     assert current(device) == before
     assert current(device, 8) == before
     assert current(device, 9) == last
@@ -212,8 +212,8 @@ def test_a_generation_counts_when_it_is_confirmed_here_or_elsewhere() -> None:
 
 
 @pytest.mark.parametrize("slot", [1, 3])
-def test_a_bad_second_copy_is_repaired_when_the_volume_is_opened(slot: int) -> None:
-    """Else the generation that is prepared beside it would look confirmed."""
+def test_bad_second_copy_is_repaired_when_the_volume_is_opened(slot: int) -> None:
+    """Otherwise the next prepared generation would look confirmed."""
     device = MemoryDevice(SIZE)
     at_once(format_volume(device, b"v" * 16, b"c" * 16))
     device.content[slot * HEADER_BYTES + 9] ^= 1
@@ -225,7 +225,7 @@ def test_a_bad_second_copy_is_repaired_when_the_volume_is_opened(slot: int) -> N
     assert at_once(generations(device)).newest.generation == 1
 
 
-def test_a_volume_that_has_to_be_settled_and_cannot_is_only_read() -> None:
+def test_volume_that_cannot_be_repaired_opens_only_for_reading() -> None:
     below = MemoryDevice(SIZE)
     at_once(format_volume(below, b"v" * 16, b"c" * 16))
     below.content[HEADER_BYTES + 9] ^= 1
@@ -236,13 +236,13 @@ def test_a_volume_that_has_to_be_settled_and_cannot_is_only_read() -> None:
     assert (volume.header.generation, volume.unreadable) == (1, "")
 
 
-def test_a_new_volume_has_promised_nothing() -> None:
+def test_new_volume_has_promised_nothing() -> None:
     device = MemoryDevice(SIZE, b"\xff" * SIZE)
     at_once(format_volume(device, b"v" * 16, b"c" * 16))
     assert at_once(read_promise(device)) == 0
 
 
-def test_an_opened_volume_has_nothing_locked_or_loaded() -> None:
+def test_opened_volume_has_nothing_locked_or_loaded() -> None:
     device = MemoryDevice(SIZE)
     at_once(format_volume(device, b"v" * 16, b"c" * 16))
     volume = at_once(open_volume(device))
@@ -252,7 +252,7 @@ def test_an_opened_volume_has_nothing_locked_or_loaded() -> None:
     assert not volume.vchain.lock.is_exclusive
 
 
-def test_what_is_no_volume_is_refused() -> None:
+def test_invalid_volume_is_refused() -> None:
     with pytest.raises(BadVolumeError, match="not a volume"):
         current(MemoryDevice(SIZE))
     garbage = MemoryDevice(SIZE, random.Random(2).randbytes(SIZE))
@@ -277,14 +277,14 @@ def test_extents_are_aligned_disjoint_and_never_in_a_reserved_place() -> None:
     assert freemap.free_bytes < ZONE_BYTES // 100
 
 
-def test_a_volume_is_used_to_the_last_unit() -> None:
+def test_volume_is_used_to_the_last_unit() -> None:
     freemap = Freemap(SIZE)
     count = sum(1 for _ in iter(lambda: freemap.allocate(10), None))
     assert count == (SIZE - RESERVED_BYTES) // 1024
     assert freemap.free_bytes == 0
 
 
-def test_what_comes_free_can_be_used_again_only_after_a_commit() -> None:
+def test_freed_extent_is_reusable_only_after_a_commit() -> None:
     freemap, last = Freemap(1 << 19), 0
     while (data_off := freemap.allocate(16)) is not None:
         freemap.hold(data_off)
@@ -297,7 +297,7 @@ def test_what_comes_free_can_be_used_again_only_after_a_commit() -> None:
     assert freemap.allocate(16) == last
 
 
-def test_what_a_snapshot_has_is_used_again_only_when_nobody_reads_it_and_the_rest_at_once() -> None:
+def test_only_extents_of_pinned_snapshots_stay_reserved() -> None:
     freemap = Freemap(SIZE)
     old = freemap.allocate(16) or 0
     freemap.hold(old)
@@ -313,10 +313,10 @@ def test_what_a_snapshot_has_is_used_again_only_when_nobody_reads_it_and_the_res
     freemap.commit([before, after])
     assert freemap.free_bytes == free + 65536
     freemap.commit([after])
-    assert freemap.free_bytes == free + 2 * 65536, "who came later does not have what was kept for others"
+    assert freemap.free_bytes == free + 2 * 65536, "a later snapshot does not pin extents kept for an earlier one"
 
 
-def test_a_zone_that_is_emptied_after_loading_is_written() -> None:
+def test_zone_that_is_emptied_after_loading_is_written() -> None:
     device, header, freemap = MemoryDevice(SIZE), VolumeHeader(SIZE), Freemap(SIZE)
     data_off = freemap.allocate(12) or 0
     freemap.hold(data_off)
@@ -330,7 +330,7 @@ def test_a_zone_that_is_emptied_after_loading_is_written() -> None:
     assert third.count(data_off) == 0
 
 
-def test_a_reserved_place_is_no_extent() -> None:
+def test_reserved_place_is_no_extent() -> None:
     size = 2 * ZONE_BYTES
     assert is_an_extent(RESERVED_BYTES | 10, size)
     assert is_an_extent(ZONE_BYTES + RESERVED_BYTES | 10, size)
@@ -338,7 +338,7 @@ def test_a_reserved_place_is_no_extent() -> None:
         assert not is_an_extent(data_off, size)
 
 
-def test_a_shared_extent_is_free_when_the_last_entry_goes() -> None:
+def test_shared_extent_is_free_when_the_last_entry_goes() -> None:
     freemap = Freemap(SIZE)
     data_off = freemap.allocate(12)
     assert data_off is not None
@@ -359,7 +359,7 @@ def test_too_many_references_are_refused() -> None:
         freemap.hold(data_off)
 
 
-def test_the_freemap_survives_the_medium_and_leaves_its_older_copy_alone(tmp_path: Path) -> None:
+def test_freemap_round_trips_and_preserves_its_previous_copy(tmp_path: Path) -> None:
     size = 65 * ZONE_BYTES  # two nodes
     device = FaultyDevice(FileDevice.make(tmp_path / "sparse", size))
     header, freemap = VolumeHeader(size), Freemap(size)
@@ -390,7 +390,7 @@ def test_the_freemap_survives_the_medium_and_leaves_its_older_copy_alone(tmp_pat
     device.close()
 
 
-def test_a_damaged_freemap_is_refused() -> None:
+def test_damaged_freemap_is_refused() -> None:
     device, header, freemap = MemoryDevice(SIZE), VolumeHeader(SIZE), Freemap(SIZE)
     freemap.hold(freemap.allocate(10) or 0)
     at_once(freemap.write(device, header))
@@ -406,7 +406,7 @@ def test_a_damaged_freemap_is_refused() -> None:
 
 
 class Clients(NeverWaits):
-    """Several callers; who has to wait is noted and goes on at once."""
+    """A scheduler for several callers that records who would block, without blocking."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -423,7 +423,7 @@ class Clients(NeverWaits):
 
 
 def waits(*steps: str) -> str:
-    """Callers who had to wait. A step is a caller and S (shared), X (exclusive) or U (unlock)."""
+    """Return the callers that would block. A step is a caller and S (shared), X (exclusive) or U (unlock)."""
     lock, clients = ChainLock(), Clients()
     for step in steps:
         who, what = step[0], step[1]
@@ -435,29 +435,29 @@ def waits(*steps: str) -> str:
     return "".join(clients.waited)
 
 
-def test_an_exclusive_lock_excludes_everybody_else() -> None:
+def test_exclusive_lock_excludes_other_callers() -> None:
     assert waits("aX", "bX") == "b"
     assert waits("aX", "bS") == "b"
     assert waits("aS", "bX") == "b"
     assert waits("aX", "aU", "bX") == ""
 
 
-def test_a_shared_lock_is_shared() -> None:
+def test_shared_lock_is_shared() -> None:
     assert waits("aS", "bS") == ""
 
 
-def test_who_holds_a_lock_can_lock_again() -> None:
+def test_locks_are_reentrant() -> None:
     assert waits("aX", "aX", "aS") == ""
     assert waits("aX", "aX", "aU", "bX") == "b"
     assert waits("aX", "aX", "aU", "aU", "bX") == ""
 
 
-def test_a_shared_lock_becomes_exclusive_when_it_is_the_only_one() -> None:
+def test_shared_lock_becomes_exclusive_when_it_is_the_only_one() -> None:
     assert waits("aS", "aX") == ""
     assert waits("aS", "bS", "aX") == "a"
 
 
-def test_a_lock_that_is_not_held_cannot_be_released() -> None:
+def test_lock_that_is_not_held_cannot_be_released() -> None:
     with pytest.raises(RuntimeError, match="does not hold it"):
         waits("aX", "bU")
 
@@ -473,7 +473,7 @@ KEYS: dict[str, tuple[Callable[[random.Random], Range], int]] = {
 
 @pytest.mark.parametrize("kind", KEYS)
 @pytest.mark.parametrize(("room", "capacity"), [(8, 16), (8, 64), (16, 16), (64, 64), (64, 1024)])
-def test_a_new_indirect_block_makes_room_and_has_room(kind: str, room: int, capacity: int) -> None:
+def test_new_indirect_block_frees_slots_and_fits_its_entries(kind: str, room: int, capacity: int) -> None:
     draw, rounds = KEYS[kind]
     for seed in range(rounds * 20):
         chance = random.Random(seed)

@@ -15,7 +15,7 @@ from hammer2_cluster.store.promises import begin_epoch, read_promise, write_prom
 from tests.support.cluster_kit import GRACE, Cluster
 
 
-def test_a_promise_is_read_as_it_was_written_and_none_is_zero() -> None:
+def test_promise_round_trips_and_defaults_to_zero() -> None:
     device = FaultyDevice(MemoryDevice(1 << 20))
     assert at_once(read_promise(device)) == 0
     for count, epoch in enumerate((1, 2**63), 1):
@@ -25,7 +25,7 @@ def test_a_promise_is_read_as_it_was_written_and_none_is_zero() -> None:
 
 
 @pytest.mark.parametrize("at", range(20))
-def test_a_damaged_promise_is_not_believed(at: int) -> None:
+def test_corrupt_promise_is_rejected(at: int) -> None:
     device = MemoryDevice(1 << 20)
     at_once(write_promise(device, 5))
     device.content[PROMISE_OFFSET + at] ^= 1
@@ -40,7 +40,7 @@ def test_all_of_a_promise_lies_in_one_sector() -> None:
     assert not any(device.content[PROMISE_OFFSET + 512 : PROMISE_OFFSET + 1024])
 
 
-def test_a_session_that_never_served_is_not_repeated_by_another_process() -> None:
+def test_epoch_of_an_unfinished_session_is_not_reused_after_a_restart() -> None:
     """An epoch must be durable before it is used, or a second session could reuse its tids."""
     cluster = Cluster()
     cluster.sim.start(0, cluster.put(0, b"c", b"never"))
@@ -49,7 +49,7 @@ def test_a_session_that_never_served_is_not_repeated_by_another_process() -> Non
     assert cluster.control.taken["Restamp"] == 0
     promised = [at_once(read_promise(device.below)) for device in cluster.devices]
     epoch = cluster.control.now.epochs[cluster.sessions[0].client.epoch]
-    assert sum(said == epoch for said in promised) >= 2
+    assert sum(stored == epoch for stored in promised) >= 2
     tids = [cluster.control.now.tids[node.durable_tid] for node in cluster.control.state.nodes]
     after = Control(tids, 3, 1, promised=promised)
     after.take("Elect", 0)
@@ -57,7 +57,7 @@ def test_a_session_that_never_served_is_not_repeated_by_another_process() -> Non
 
 
 @pytest.mark.parametrize(("ticks", "lost"), [(3 * GRACE, None), (2 * GRACE + 20, 1)])
-def test_a_promise_that_comes_late_counts_for_no_later_session(ticks: int, lost: int | None) -> None:
+def test_late_promise_does_not_count_for_a_later_session(ticks: int, lost: int | None) -> None:
     cluster = Cluster(clients=2)
     slow = Fault(Kind.SLOW, range(PROMISE_OFFSET, PROMISE_OFFSET + 1), times=1, ticks=ticks)
     cluster.devices[2].faults.append(slow)
@@ -70,10 +70,10 @@ def test_a_promise_that_comes_late_counts_for_no_later_session(ticks: int, lost:
     cluster.sim.settle()
     state, epochs, _ = cluster.control.now
     for node, device in zip(state.nodes, cluster.devices, strict=True):
-        assert epochs[node.promised] <= at_once(read_promise(device.below)), "it has said so on its medium"
+        assert epochs[node.promised] <= at_once(read_promise(device.below)), "the promise is durable"
 
 
-def test_a_node_that_cannot_write_its_promise_has_not_promised() -> None:
+def test_node_that_cannot_write_its_promise_has_not_promised() -> None:
     cluster = Cluster()
     cluster.devices[1].faults.append(Fault(Kind.WRITE_ERROR, times=1))
     cluster.sim.run(0, cluster.put(0, b"c", b"two are enough"))
@@ -82,7 +82,7 @@ def test_a_node_that_cannot_write_its_promise_has_not_promised() -> None:
     assert set(cluster.failures.queue) == {1}
 
 
-def test_a_new_epoch_is_above_all_that_anybody_there_has_heard_of() -> None:
+def test_new_epoch_exceeds_every_reachable_promise() -> None:
     cluster = Cluster()
     at_once(write_promise(cluster.devices[1], 7))
     volumes = cluster.chains.volumes
@@ -91,14 +91,14 @@ def test_a_new_epoch_is_above_all_that_anybody_there_has_heard_of() -> None:
     assert at_once(begin_epoch([volumes[0], None, volumes[2]])) == 9 << 32
 
 
-def test_who_cannot_promise_is_not_written() -> None:
+def test_volume_that_cannot_promise_is_failed() -> None:
     cluster = Cluster()
     cluster.devices[0].faults.append(Fault(Kind.WRITE_ERROR))
     at_once(begin_epoch(cluster.chains.volumes))
     assert [volume is not None and volume.failed is None for volume in cluster.chains.volumes] == [False, True, True]
 
 
-def test_a_node_whose_promise_cannot_be_read_does_not_stop_the_others() -> None:
+def test_node_whose_promise_cannot_be_read_does_not_stop_the_others() -> None:
     cluster = Cluster(5)
     at_once(write_promise(cluster.devices[1].below, 7))
     content = bytearray(at_once(cluster.devices[1].below.read(PROMISE_OFFSET, 1024)))

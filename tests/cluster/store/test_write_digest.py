@@ -67,7 +67,7 @@ def digest_after(
     size: int = 1024,
     before: tuple[str, ...] = (),
 ) -> bytes:
-    """Of a node at which this was done last."""
+    """Return a node's digest after the changes ``before``, followed by this one."""
     journal = Journal(cast("ChainLayer", Below(error)))
     journal.begin(hmp, EPOCH)
     for change in (*before, what):
@@ -77,7 +77,7 @@ def digest_after(
 
 
 @pytest.mark.parametrize("what", CHANGES)
-def test_every_kind_of_change_that_succeeds_is_in_the_digest_and_none_that_fails(what: str) -> None:
+def test_digest_includes_successful_changes_and_omits_failed_ones(what: str) -> None:
     assert digest_after(what) not in (NOTHING, SPOILED, *(digest_after(other) for other in {*CHANGES} - {what}))
     assert digest_after(what, error=Error.IO) == NOTHING
 
@@ -91,13 +91,13 @@ def test_nodes_have_equal_digests_if_they_did_the_same_in_the_same_order(what: s
     assert digest_after("modify", before=("delete",)) != digest_after("delete", before=("modify",))
 
 
-def test_where_a_node_keeps_the_root_of_a_pfs_is_its_own_affair() -> None:
+def test_digest_ignores_the_key_of_a_pfs_root() -> None:
     assert digest_after("modify", key=8, flags=BrefFlag.PFSROOT) == digest_after("modify", flags=BrefFlag.PFSROOT)
     assert digest_after("modify", key=8, flags=BrefFlag.ZERO) != digest_after("modify", flags=BrefFlag.ZERO)
 
 
 @pytest.mark.parametrize("what", CHANGES)
-def test_a_change_by_somebody_whose_session_is_over_is_not_made(what: str) -> None:
+def test_change_from_an_ended_session_is_fenced(what: str) -> None:
     below = Below()
     journal = Journal(cast("ChainLayer", below))
     journal.begin(0, EPOCH)
@@ -119,7 +119,7 @@ def test_a_change_by_somebody_whose_session_is_over_is_not_made(what: str) -> No
 
 
 @pytest.mark.parametrize("what", ["modify", "resize"])
-def test_into_what_may_not_be_edited_nothing_is_copied_either(what: str) -> None:
+def test_fenced_chain_gets_an_error_that_prevents_edits(what: str) -> None:
     journal, edited = Journal(cast("ChainLayer", Below())), chain()
     journal.may_change = lambda _n, _epoch: False
     with pytest.raises(Fenced):
@@ -127,7 +127,7 @@ def test_into_what_may_not_be_edited_nothing_is_copied_either(what: str) -> None
     assert edited.error == Error.IO
 
 
-def test_what_a_node_has_missed_is_not_made_good_by_what_it_does_later_in_the_same_write() -> None:
+def test_spoiled_digest_stays_spoiled_until_the_next_write() -> None:
     journal = Journal(cast("ChainLayer", Below()))
     journal.spoil(0)
     at_once(journal.modify(chain(), 0))

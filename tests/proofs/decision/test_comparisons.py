@@ -27,8 +27,8 @@ def test_errors_are_only_compared_with_each_other_and_with_0_and_chosen(decision
 
 
 @EVERY_DECISION
-def test_the_analysis_does_see_what_a_decision_does(decision: Decision) -> None:
-    """It finds the other things that are done with other fields, and the constant that errors are mixed with."""
+def test_analysis_finds_other_uses_of_fields(decision: Decision) -> None:
+    """It finds the uses of other fields, and the constant that errors are combined with."""
     assert leaks(decision.implementation, "present", {0})
     assert leaks(decision.implementation, "type", {0})
     assert [leak.text for leak in leaks(decision.implementation, "error", {0})] == ["Error.INCOMPLETE"]
@@ -136,7 +136,7 @@ def calls_with_a_constant(slots: Sequence[Slot]) -> int:
 
 
 def asks_by_name(slots: Sequence[Slot]) -> object:
-    return getattr(slots[0], "tid")  # noqa: B009 - what is to be found out
+    return getattr(slots[0], "tid")  # noqa: B009 - the construct under test
 
 
 def chooses(slots: Sequence[Slot]) -> bool:
@@ -190,12 +190,12 @@ LEAKY: list[Callable[..., object]] = [
 ]  # fmt: skip
 
 
-def test_comparing_and_carrying_about_is_no_leak() -> None:
+def test_comparing_and_copying_a_tid_is_no_leak() -> None:
     assert leaks(harmless, "tid", {0}) == []
 
 
 @pytest.mark.parametrize("function", LEAKY, ids=lambda function: str(function.__name__))
-def test_whatever_else_is_done_with_a_tid_is_a_leak(function: Callable[..., object]) -> None:
+def test_any_other_use_of_a_tid_is_a_leak(function: Callable[..., object]) -> None:
     found = leaks(function, "tid", {0})
     assert found
     assert __file__ in str(found[0])
@@ -205,7 +205,7 @@ def without_annotations(slots):
     return slots[0].tid
 
 
-def test_a_function_that_cannot_be_followed_is_refused() -> None:
+def test_function_that_cannot_be_followed_is_refused() -> None:
     with pytest.raises(TypeError, match="lacks annotations"):
         leaks(without_annotations, "tid", {0})
 
@@ -222,7 +222,7 @@ def in_order(numbers: Sequence[int], fixed: Sequence[int], images: Sequence[int]
 
 @EVERY_DECISION
 @given(configurations(), st.lists(st.integers(1, 2**60), min_size=8, max_size=8), st.sampled_from([SEED, REPAIRED]))
-def test_tids_in_the_same_order_decide_the_same(
+def test_verdict_depends_only_on_the_order_of_tids(
     decision: Decision, configuration: Configuration, steps: list[int], semantics: Semantics
 ) -> None:
     image = in_order([slot.tid for slot in configuration.slots], [0], steps)

@@ -54,7 +54,7 @@ def count_in_a_new_process(directory: Path) -> tuple[int, bool]:
 
 
 @pytest.mark.slow
-def test_a_warm_start_compiles_nothing_and_a_change_anywhere_is_compiled_anew(tmp_path: Path) -> None:
+def test_cache_is_reused_until_any_source_changes(tmp_path: Path) -> None:
     outer, inner = tmp_path / "outer.py", tmp_path / "inner.py"
     outer.write_text(OUTER)
     inner.write_text(INNER)
@@ -77,7 +77,7 @@ def test_a_warm_start_compiles_nothing_and_a_change_anywhere_is_compiled_anew(tm
 
 
 @pytest.mark.slow
-def test_damaged_files_in_the_cache_do_no_harm(tmp_path: Path) -> None:
+def test_corrupt_cache_files_are_rebuilt(tmp_path: Path) -> None:
     (tmp_path / "outer.py").write_text(OUTER)
     (tmp_path / "inner.py").write_text(INNER)
     assert count_in_a_new_process(tmp_path) == (6, True)
@@ -89,7 +89,7 @@ def test_damaged_files_in_the_cache_do_no_harm(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_without_a_place_for_the_cache_everything_works(tmp_path: Path) -> None:
+def test_compilation_works_without_a_cache_directory(tmp_path: Path) -> None:
     (tmp_path / "outer.py").write_text(OUTER)
     (tmp_path / "inner.py").write_text(INNER)
     (tmp_path / "cache").write_text("a file where a directory should be")
@@ -125,7 +125,7 @@ TEXT = "def calls(number):\n    return called(number) + Level.LOW\n"
 
 
 def recompiled(old: str, new: str, **more: object) -> FunctionType:
-    """``calls`` from another text."""
+    """Compile a modified copy of ``calls``."""
     text = TEXT.replace(old, new)
     namespace: dict[str, object] = {"called": called, "Level": Level} | more
     exec(compile(text, __file__, "exec"), namespace)  # noqa: S102 - our own text
@@ -134,7 +134,7 @@ def recompiled(old: str, new: str, **more: object) -> FunctionType:
     return made
 
 
-def test_the_digest_names_all_that_is_compiled_and_nothing_else(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_digest_covers_exactly_the_compiled_inputs(monkeypatch: pytest.MonkeyPatch) -> None:
     same = digest(recompiled("", ""))
     assert digest(recompiled("    return", "    # a comment\n\n    return")) == same
     different = [
@@ -171,12 +171,12 @@ def uses_something_unknown(number: int) -> bool:
     return number == UNKNOWN
 
 
-def test_what_could_change_unnoticed_is_refused() -> None:
+def test_global_that_cannot_be_hashed_is_refused() -> None:
     with pytest.raises(NotCompilable, match="UNKNOWN is <object"):
         compiled(uses_something_unknown)
 
 
-def test_code_that_nothing_has_used_for_long_is_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_cache_entries_are_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HAMMER2_CACHE", str(tmp_path))
     old, young, foreign = (tmp_path / "decisions" / name for name in ("old", "young", "../explorer"))
     for directory in (old, young, foreign):

@@ -58,12 +58,12 @@ def configurations(nslots: int, nerrors: int) -> int:
 
 
 @pytest.mark.parametrize("campaign", [*CAMPAIGNS, *DEEP_CAMPAIGNS], ids=lambda campaign: str(campaign.name))
-def test_the_pinned_number_of_configurations_is_that_of_all_there_are(campaign: Campaign) -> None:
+def test_pinned_configuration_counts_are_correct(campaign: Campaign) -> None:
     each = sum(configurations(nslots, len(campaign.errors)) for nslots in range(campaign.most_slots + 1))
     assert campaign.configurations == each * len(campaign.semantics)
 
 
-def test_seed_and_repaired_are_visited_up_to_four_slots_and_every_set_of_repairs_up_to_two() -> None:
+def test_campaigns_cover_four_slots_and_every_repair_subset_on_two() -> None:
     assert CAMPAIGNS[0].most_slots == 4
     assert set(CAMPAIGNS[0].semantics) == {SEED, REPAIRED}
     assert 0 in CAMPAIGNS[0].errors
@@ -71,7 +71,7 @@ def test_seed_and_repaired_are_visited_up_to_four_slots_and_every_set_of_repairs
     assert len(set(CAMPAIGNS[2].semantics)) == 2 ** len(RESOLVE_REPAIRS)
 
 
-def test_the_repairs_of_the_decision_are_those_that_it_looks_at() -> None:
+def test_resolve_repairs_are_the_switches_that_resolve_reads() -> None:
     names: set[str] = set()
     ahead: list[FunctionType] = [cast("FunctionType", resolve)]
     while ahead:
@@ -82,7 +82,7 @@ def test_the_repairs_of_the_decision_are_those_that_it_looks_at() -> None:
 
 
 def search(nslots: int, decide: Decide, semantics: Semantics, types: Sequence[int] = TYPES) -> int:
-    """Search without a compiler: how many configurations were compared, negative if the last one differed."""
+    """Search in plain Python. Return the number of configurations compared, negated if the last one differed."""
 
     def plainly(decide: Decide) -> Callable[..., Verdict]:
         return lambda slots, *rest: decide(tuple([Slot(*slot) for slot in slots.tolist()]), *rest)
@@ -101,7 +101,7 @@ def search(nslots: int, decide: Decide, semantics: Semantics, types: Sequence[in
     return count
 
 
-def test_the_search_visits_every_configuration_once() -> None:
+def test_search_visits_every_configuration_once() -> None:
     asked: Counter[Configuration] = Counter()
 
     def notes(
@@ -125,7 +125,7 @@ def test_the_search_visits_every_configuration_once() -> None:
 
 
 @pytest.mark.slow
-def test_a_small_campaign_compares_what_it_should() -> None:
+def test_small_campaign_compares_every_configuration() -> None:
     tally = Tally()
     run(Campaign("small", 2, (0, 1), (SEED, REPAIRED), 0), tally)
     assert tally.difference is None
@@ -154,13 +154,13 @@ MISTAKES = [
 
 
 @pytest.mark.parametrize(("old", "new", "semantics"), MISTAKES)
-def test_a_mistake_is_found_among_two_slots(old: str, new: str, semantics: Semantics) -> None:
+def test_injected_bug_is_found_within_two_slots(old: str, new: str, semantics: Semantics) -> None:
     assert search(1, resolve, semantics) == configurations(1, 2)
     assert any(search(nslots, wrong(old, new), semantics) < 0 for nslots in range(3))
 
 
 @pytest.mark.parametrize("field", Verdict._fields)
-def test_a_verdict_that_differs_in_one_field_is_found(field: str) -> None:
+def test_verdict_that_differs_in_one_field_is_found(field: str) -> None:
     def differs(
         slots: Sequence[Slot], pfs_nmasters: int | None, prior: int | None, flags: int, semantics: Semantics
     ) -> Verdict:
@@ -176,14 +176,14 @@ def test_a_verdict_that_differs_in_one_field_is_found(field: str) -> None:
     assert search(0, differs, REPAIRED) < 0
 
 
-def test_the_types_that_are_tried_are_those_that_the_decision_knows_and_another() -> None:
+def test_enumerated_types_are_the_known_ones_and_one_unknown() -> None:
     known = {PfsType.MASTER, PfsType.SLAVE, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT}
     assert known < set(TYPES)
     assert len(TYPES) == len(known) + 1
 
 
 @pytest.mark.parametrize(("field", "constants"), [("tid", {0}), ("error", {0, Error.INCOMPLETE})])
-def test_a_decision_that_counts_with_tids_or_errors_is_not_compared_by_rank(
+def test_enumeration_refuses_a_decision_that_computes_with_tids_or_errors(
     monkeypatch: pytest.MonkeyPatch, field: str, constants: set[int]
 ) -> None:
     def leaky(decide: object, asked: str, allowed: set[int]) -> list[str]:
@@ -196,14 +196,14 @@ def test_a_decision_that_counts_with_tids_or_errors_is_not_compared_by_rank(
 
 
 @pytest.mark.slow
-def test_a_mistake_is_found_in_machine_code_and_confirmed_by_cpython() -> None:
+def test_injected_bug_is_found_in_machine_code_and_confirmed_by_cpython() -> None:
     decide = wrong(*MISTAKES[1][:2])
     *_, last = compare(1, (0, 1), SEED, decide, cache=False)
     assert isinstance(last, Difference)
     assert decide(*last.configuration, SEED) != resolve(*last.configuration, SEED)
 
 
-def test_the_command_prints_its_counts_and_says_so_when_they_are_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_command_prints_counts_and_fails_on_a_mismatch(monkeypatch: pytest.MonkeyPatch) -> None:
     count = sum(configurations(nslots, 1) for nslots in range(2))
     for expected, status, said in ((count, 0, "each decided alike"), (count + 1, 1, f"expected {count + 1} ")):
         monkeypatch.setattr(enumeration, "CAMPAIGNS", (Campaign("tiny", 1, (0,), (SEED,), expected),))
@@ -213,7 +213,7 @@ def test_the_command_prints_its_counts_and_says_so_when_they_are_wrong(monkeypat
         assert said in result.stdout.splitlines()[-1]
 
 
-def test_a_difference_is_drawn_with_a_line_that_can_be_pasted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_difference_is_drawn_with_a_reproduction_command(monkeypatch: pytest.MonkeyPatch) -> None:
     def differs(*_: object, **__: object) -> list[Difference]:
         return [Difference(Configuration((Slot(True, 6, 1, 0), Slot(True, 3, 1, 2)), 1, 1, 4), REPAIRED)]
 
@@ -226,7 +226,7 @@ def test_a_difference_is_drawn_with_a_line_that_can_be_pasted(monkeypatch: pytes
     assert line.endswith("hammer2-cluster resolve --semantics repaired --nmasters 1 --flags 0x4 master:1 '*slave:1/2'")
 
 
-def test_an_interrupt_says_how_far_it_came(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupt_reports_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(_: Campaign, tally: Tally) -> None:
         tally.configurations = 1234
         raise KeyboardInterrupt
@@ -237,7 +237,7 @@ def test_an_interrupt_says_how_far_it_came(monkeypatch: pytest.MonkeyPatch) -> N
     assert result.stdout == "enumeration: stopped; 1,234 configurations decided alike by then\n"
 
 
-def test_the_module_is_a_command() -> None:
+def test_module_is_a_command() -> None:
     finished = subprocess.run(
         [sys.executable, "-m", "hammer2_proofs.decision.enumeration", "--help"],
         capture_output=True,

@@ -21,10 +21,10 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 TEXT = Path(hammer2_cluster.decision.resolve.__file__).read_text()
 
 
-def planted(old: str, new: str) -> types.ModuleType:
-    """resolve with one change to its text."""
+def with_bug(old: str, new: str) -> types.ModuleType:
+    """Load resolve with one change to its source."""
     assert TEXT.count(old) == 1, old
-    module = types.ModuleType("planted")
+    module = types.ModuleType("injected")
     vars(module).update(load(TEXT.replace(old, new), f"<planted: {new}>"))
     return module
 
@@ -42,14 +42,14 @@ def refuted(program: types.ModuleType, count: int, about: str = "") -> dict[str,
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", range(5))
-def test_resolve_is_its_specification(count: int) -> None:
+def test_resolve_equals_its_specification(count: int) -> None:
     for obligation in equivalence.obligations(counts=[count]):
         for solver in obligation.solvers:
             assert discharge(obligation, solver).status is Status.PROVED, (obligation.name, solver)
 
 
 @pytest.mark.slow
-def test_the_obligations_are_about_every_size_every_function_and_every_field() -> None:
+def test_obligations_cover_every_size_function_and_field() -> None:
     names = [obligation.name for obligation in equivalence.obligations()]
     assert len(set(names)) == len(names)
     for count in range(MAXCLUSTER + 1):
@@ -129,9 +129,9 @@ BUGS = {
 
 
 @pytest.mark.parametrize("bug", BUGS)
-def test_an_injected_bug_is_refuted_by_an_obligation_that_names_what_is_wrong(bug: str) -> None:
+def test_injected_bug_is_refuted_by_the_expected_obligation(bug: str) -> None:
     old, new, count, name = BUGS[bug]
-    found = refuted(planted(old, new), count)
+    found = refuted(with_bug(old, new), count)
     culprits = [detail for obligation, detail in found.items() if obligation.startswith(name)]
     assert culprits, f"{name} should be refuted, but {[*found]} is"
     assert all("\nreturns " in detail for detail in culprits)
@@ -139,8 +139,8 @@ def test_an_injected_bug_is_refuted_by_an_obligation_that_names_what_is_wrong(bu
 
 
 @pytest.mark.slow
-def test_a_bug_that_needs_eight_slots_is_found() -> None:
-    program = planted(
+def test_bug_that_needs_eight_slots_is_found() -> None:
+    program = with_bug(
         "slot.tid == tid:\n            nmasters += 1", "slot.tid == tid:\n            nmasters = min(nmasters + 1, 7)"
     )
     assert not refuted(program, 7, "votes_for")
@@ -149,7 +149,7 @@ def test_a_bug_that_needs_eight_slots_is_found() -> None:
     assert detail.endswith("returns    7\nspecified  8")
 
 
-def test_the_domain_of_the_proofs_is_that_of_valid_configurations() -> None:
+def test_domain_of_the_proofs_is_that_of_valid_configurations() -> None:
     draw = random.Random(20150330)
     seen: Counter[bool] = Counter()
     for _ in range(600):
@@ -180,7 +180,7 @@ def test_the_domain_of_the_proofs_is_that_of_valid_configurations() -> None:
 
 
 def pairs(symbolic: Configuration, concrete: Configuration) -> list[tuple[z3.ExprRef, z3.ExprRef]]:
-    """The variables of a symbolic configuration, and what they are in a concrete one."""
+    """Pair the variables of a symbolic configuration with their values in a concrete one."""
     found = [
         (z3.Bool("no_prior"), z3.BoolVal(concrete.prior is None)),
         (z3.Int("prior"), z3.IntVal(concrete.prior or 0)),

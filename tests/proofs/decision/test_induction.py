@@ -33,13 +33,13 @@ both = pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=describe)
 
 
 def not_proved(obligations: Iterable[Obligation], solver: Solver = "z3") -> dict[str, Status]:
-    """The obligations that fail, and how."""
+    """Return the status of each obligation that is not proved."""
     results = (discharge(obligation, solver, timeout=30) for obligation in obligations)
     return {result.name: result.status for result in results if result.status is not Status.PROVED}
 
 
 def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluster.decision.resolve) -> Claim:
-    """The claim about one function."""
+    """Return the claim about one function."""
     [claim] = [claim for claim in claims(semantics, program) if claim.function.__name__ == function]
     return claim
 
@@ -49,23 +49,23 @@ def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluste
 
 @pytest.mark.slow
 @both
-def test_the_decision_is_right_for_any_number_of_slots(semantics: Semantics) -> None:
+def test_decision_is_right_for_any_number_of_slots(semantics: Semantics) -> None:
     assert not_proved(any_number_of_slots(semantics)) == {}
 
 
 @both
-def test_cvc5_agrees_on_what_the_masters_agree_on(semantics: Semantics) -> None:
+def test_cvc5_also_proves_the_quorum_function(semantics: Semantics) -> None:
     assert not_proved(by_induction(of("quorum", semantics)), "cvc5") == {}
 
 
 @both
 @pytest.mark.parametrize("length", [0, 1, 3])
-def test_the_specification_is_the_declarative_one(semantics: Semantics, length: int) -> None:
+def test_quantified_specification_equals_the_declarative_one(semantics: Semantics, length: int) -> None:
     assert not_proved(x for claim in declared(semantics, length) for x in written_out(claim)) == {}
 
 
 @both
-def test_the_specification_leaves_no_choice(semantics: Semantics) -> None:
+def test_specification_determines_a_unique_verdict(semantics: Semantics) -> None:
     assert not_proved([*no_choice_is_left(semantics), *a_best_one_exists()]) == {}
 
 
@@ -73,7 +73,7 @@ def test_the_specification_leaves_no_choice(semantics: Semantics) -> None:
 
 
 def changed(path: Path, before: str, after: str) -> ModuleType:
-    """The module of the decision with one piece of its text replaced."""
+    """Load the decision's module with one piece of its source replaced."""
     text = Path(hammer2_cluster.decision.resolve.__file__).read_text()
     assert before in text
     path.write_text(text.replace(before, after, 1))
@@ -135,7 +135,7 @@ def changed(path: Path, before: str, after: str) -> ModuleType:
         pytest.param(SEED, "KKASSERT_L408, prior, 0", "KKASSERT_L408, prior, 1", "resolve: return 1: error", id="L408"),
     ],
 )
-def test_an_injected_bug_is_refuted(tmp_path: Path, semantics: Semantics, before: str, after: str, fails: str) -> None:
+def test_injected_bug_is_refuted(tmp_path: Path, semantics: Semantics, before: str, after: str, fails: str) -> None:
     function, _, name = fails.partition(": ")
     claim = of(function, semantics, changed(tmp_path / "planted.py", before, after))
     assert not_proved(x for x in by_induction(claim) if x.name == name) == {name: Status.REFUTED}
@@ -155,7 +155,7 @@ def test_none_used_as_a_number_is_refuted(tmp_path: Path) -> None:
 @pytest.mark.slow
 @both
 @pytest.mark.parametrize("function", ["votes_for", "quorum", "choose"])
-def test_no_part_of_an_invariant_can_be_spared(semantics: Semantics, function: str) -> None:
+def test_every_part_of_an_invariant_is_needed(semantics: Semantics, function: str) -> None:
     claim = of(function, semantics)
     steps = [x.name.split(", step: ") for x in by_induction(claim) if ", step: " in x.name]
     parts = [(int(loop.removeprefix("loop ")) - 1, part) for loop, part in steps if "no other flag" not in part]
@@ -165,7 +165,7 @@ def test_no_part_of_an_invariant_can_be_spared(semantics: Semantics, function: s
 
 
 def fails_without(claim: Claim, k: int, part: str) -> bool:
-    """Whether some obligation fails if loop k's invariant lacks a part."""
+    """Return whether some obligation fails if loop k's invariant lacks a part."""
     whole = claim.loops[k]
     loops = list(claim.loops)
     loops[k] = replace(
@@ -176,7 +176,7 @@ def fails_without(claim: Claim, k: int, part: str) -> bool:
     return any(discharge(obligation, "z3", timeout=30).status is not Status.PROVED for obligation in likely_first)
 
 
-def test_a_loop_needs_an_invariant() -> None:
+def test_loop_needs_an_invariant() -> None:
     with pytest.raises(Refused, match="without an invariant"):
         list(by_induction(replace(of("quorum", SEED), loops=[])))
     claim = of("quorum", SEED)
@@ -196,7 +196,7 @@ def test_a_loop_needs_an_invariant() -> None:
         (REPAIRED, "outranks", lambda i, j: slots.slot(i).tid > slots.slot(j).tid),
     ],
 )
-def test_a_wrong_specification_is_refuted(
+def test_wrong_specification_is_refuted(
     monkeypatch: pytest.MonkeyPatch, semantics: Semantics, name: str, wrong: Callable[..., Truth]
 ) -> None:
     monkeypatch.setattr(specification, name, wrong)
@@ -204,15 +204,15 @@ def test_a_wrong_specification_is_refuted(
     assert Status.REFUTED in failed.values()
 
 
-def test_a_specification_that_leaves_a_choice_is_refuted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ambiguous_specification_is_refuted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(specification, "last", lambda bound, kind, i: slots.at(bound, i, kind))
     assert set(not_proved(no_choice_is_left(SEED))) >= {"one focus of the verdict"}
 
 
-# Not vacuous.
+# Vacuity.
 
 
-def test_hypotheses_that_contradict_each_other_are_noticed() -> None:
+def test_contradictory_hypotheses_are_reported_as_vacuous() -> None:
     claim = of("quorum", SEED)
     none_present = slots.none(claim.situation.length, lambda i: slots.slot(i).present)
     one_master = claim.situation.masters.before(claim.situation.length) >= 1
@@ -220,7 +220,7 @@ def test_hypotheses_that_contradict_each_other_are_noticed() -> None:
     assert set(failed.values()) == {Status.VACUOUS}
 
 
-def test_counting_a_few_slots_is_counting() -> None:
+def test_finite_instance_of_a_count_satisfies_its_axioms() -> None:
     situation = any_situation(SEED, z3.Int("n"))
     counts = {c.name: c for loop in in_choose(situation, any_quorum("agreed")) for c in loop.counts}
     counts |= {"votes": situation.votes, "masters": situation.masters}

@@ -32,7 +32,7 @@ def test_machine_code_and_cpython_decide_the_same(
 @pytest.mark.slow
 @settings(max_examples=1000)
 @given(configurations(), ANY_SEMANTICS)
-def test_the_naive_reference_decides_the_same(configuration: Configuration, semantics: Semantics) -> None:
+def test_naive_reference_decides_the_same(configuration: Configuration, semantics: Semantics) -> None:
     assert naive(*configuration, semantics) == DECISIONS["resolve"].implementation(*configuration, semantics)
 
 
@@ -40,7 +40,7 @@ TIDS = st.one_of(st.integers(0, 3), st.sampled_from([2**63 - 1, 2**63, 2**63 + 1
 
 
 @given(st.lists(TIDS, max_size=8))
-def test_ranks_compare_as_the_tids_do_also_with_0(tids: list[int]) -> None:
+def test_ranks_preserve_the_order_of_tids_and_zero(tids: list[int]) -> None:
     ranks = np.zeros(len(tids), np.int64)
     rank_tids(np.array(tids, np.uint64), ranks)
     for tid, rank in zip([*tids, 0], [*ranks, 0], strict=True):

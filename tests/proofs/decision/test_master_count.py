@@ -25,7 +25,7 @@ from hammer2_spec.semantics import REPAIRED_2, all_but
         ("repaired-2", "master:6 slave:5", True),
     ],
 )
-def test_a_count_of_zero(semantics, slots, writable):
+def test_writability_with_a_master_count_of_zero(semantics, slots, writable):
     result = CliRunner().invoke(main, f"resolve --json --semantics {semantics} --nmasters 0 {slots}")
     assert json.loads(result.stdout)["writable"] is writable
 

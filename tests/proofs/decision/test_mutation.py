@@ -40,28 +40,28 @@ def chosen(mutation: Mutation, *changes: str) -> list[Mutant]:
     return found
 
 
-def nothing_known() -> Bank:
+def empty_bank() -> Bank:
     return Bank()
 
 
 class GivesUp:
     """A prover that never proves nor refutes anything."""
 
-    def equivalent(self, mutant: Mutant, module: ModuleType) -> bool:  # noqa: ARG002 - what a prover is asked
+    def equivalent(self, mutant: Mutant, module: ModuleType) -> bool:  # noqa: ARG002 - required by Prover
         return False
 
-    def difference(self, module: ModuleType) -> tuple[Configuration, Semantics] | None:  # noqa: ARG002 - the same
+    def difference(self, module: ModuleType) -> tuple[Configuration, Semantics] | None:  # noqa: ARG002 - required by Prover
         return None
 
 
-class Imagines(GivesUp):
+class Spurious(GivesUp):
     """A prover whose counterexamples CPython does not reproduce."""
 
-    def difference(self, module: ModuleType) -> tuple[Configuration, Semantics] | None:  # noqa: ARG002 - the same
+    def difference(self, module: ModuleType) -> tuple[Configuration, Semantics] | None:  # noqa: ARG002 - required by Prover
         return Configuration((), None, None, 0), REPAIRED
 
 
-def test_there_are_many_mutants_of_every_function(mutation: Mutation) -> None:
+def test_every_function_has_many_mutants(mutation: Mutation) -> None:
     assert len(mutation.mutants) >= LEAST_MUTANTS >= 60
     assert {m.function for m in mutation.mutants} == {
         "pfs_type", "votes", "votes_for", "configured_masters", "quorum", "outranks", "choose", "resolve",
@@ -69,38 +69,38 @@ def test_there_are_many_mutants_of_every_function(mutation: Mutation) -> None:
     assert len({m.operator for m in mutation.mutants}) >= 15
 
 
-def test_a_condition_forced_to_be_true_or_false_is_refuted_by_a_call_that_cpython_answers_differently(
+def test_forced_conditions_are_refuted_by_concrete_calls(
     monkeypatch: pytest.MonkeyPatch, mutation: Mutation, calls: Bank
 ) -> None:
     monkeypatch.setattr(mutation_module, "SAMPLE", len(mutation.mutants))  # the prover is not asked
     forced = [mutant for mutant in mutation.mutants if mutant.operator == "forced condition"]
     assert len(forced) > 40
-    for fate in MutationTester(calls, GivesUp()).judge(forced):
-        assert fate.outcome is Outcome.REFUTED, fate.mutant.description
-        assert fate.kill is not None
-        configuration, semantics, expected = fate.kill.call
+    for result in MutationTester(calls, GivesUp()).judge(forced):
+        assert result.outcome is Outcome.REFUTED, result.mutant.description
+        assert result.kill is not None
+        configuration, semantics, expected = result.kill.call
         validate(configuration)
-        if not fate.kill.raised:
-            assert load(fate.mutant).resolve(*configuration, semantics) == fate.kill.got != expected
+        if not result.kill.raised:
+            assert load(result.mutant).resolve(*configuration, semantics) == result.kill.got != expected
 
 
-def test_a_mutant_that_is_wrong_under_one_repair_alone_is_refuted_there(mutation: Mutation, calls: Bank) -> None:
+def test_mutant_that_needs_a_partial_repair_set_is_refuted(mutation: Mutation, calls: Bank) -> None:
     wrong_between = "`semantics.no_focus_error` became `semantics.honest_access`"
-    [fate] = MutationTester(calls, GivesUp()).judge(chosen(mutation, wrong_between))
-    assert fate.outcome is Outcome.REFUTED
-    assert fate.kill is not None
-    assert fate.kill.call.semantics not in (SEED, REPAIRED)
+    [result] = MutationTester(calls, GivesUp()).judge(chosen(mutation, wrong_between))
+    assert result.outcome is Outcome.REFUTED
+    assert result.kill is not None
+    assert result.kill.call.semantics not in (SEED, REPAIRED)
 
 
 @pytest.mark.slow
-def test_z3_finds_the_call_that_refutes_and_the_next_mutant_is_tried_with_it(mutation: Mutation) -> None:
-    teeth = MutationTester(nothing_known())
+def test_counterexample_from_z3_is_reused_for_the_next_mutant(mutation: Mutation) -> None:
+    tester = MutationTester(empty_bank())
     [first, second] = chosen(mutation, "`slot.tid > tid` became `slot.tid < tid`", "`slot.tid > tid` became `False`")
-    [fate] = teeth.judge([first])
-    assert fate.outcome is Outcome.REFUTED
-    assert len(teeth.calls.calls) == 1
-    [fate] = MutationTester(teeth.calls, GivesUp()).judge([second])
-    assert fate.outcome is Outcome.REFUTED
+    [result] = tester.judge([first])
+    assert result.outcome is Outcome.REFUTED
+    assert len(tester.calls.calls) == 1
+    [result] = MutationTester(tester.calls, GivesUp()).judge([second])
+    assert result.outcome is Outcome.REFUTED
 
 
 @pytest.mark.slow
@@ -110,38 +110,38 @@ def test_equivalent_mutants_are_proved_equivalent(mutation: Mutation) -> None:
         "`len(slots) > 0` became `len(slots) != 0`",
         "`flags & ~CLUSTER_ZFLAGS | nflags` became `flags & ~CLUSTER_ZFLAGS ^ nflags`",
     )
-    for fate in MutationTester(nothing_known()).judge(chosen(mutation, *equivalent)):
-        assert fate.outcome is Outcome.EQUIVALENT, fate
+    for result in MutationTester(empty_bank()).judge(chosen(mutation, *equivalent)):
+        assert result.outcome is Outcome.EQUIVALENT, result
 
 
-@pytest.mark.parametrize("prover", [GivesUp(), Imagines()])
-def test_a_mutant_that_survives_makes_the_command_fail(
+@pytest.mark.parametrize("prover", [GivesUp(), Spurious()])
+def test_mutant_that_survives_makes_the_command_fail(
     mutation: Mutation, prover: GivesUp, capsys: pytest.CaptureFixture[str]
 ) -> None:
     survivor = chosen(mutation, "`slot.tid > tid` became `slot.tid < tid`")
-    planted = mutation._replace(mutants=tuple(survivor))
-    assert prove_teeth(False, planted, MutationTester(nothing_known(), prover)) is Status.UNDECIDED
+    subset = mutation._replace(mutants=tuple(survivor))
+    assert prove_teeth(False, subset, MutationTester(empty_bank(), prover)) is Status.UNDECIDED
     printed = capsys.readouterr().out
     assert "undecided  resolve.py:" in printed
     assert "`slot.tid > tid` became `slot.tid < tid`" in printed
     assert f"Reproduce with: {program()} prove --mutation" in printed
 
 
-def test_calls_that_cannot_tell_are_noticed_because_the_proof_fails(mutation: Mutation) -> None:
-    asleep = Bank([asked(Configuration((), 1, None, 0), REPAIRED)])
-    [fate] = MutationTester(asleep).judge(chosen(mutation, "`focus is None or error != 0` became `focus is None`"))
-    assert fate.outcome is Outcome.REFUTED
-    assert len(asleep.calls) == 2
+def test_prover_refutes_a_mutant_that_the_known_calls_miss(mutation: Mutation) -> None:
+    weak = Bank([asked(Configuration((), 1, None, 0), REPAIRED)])
+    [result] = MutationTester(weak).judge(chosen(mutation, "`focus is None or error != 0` became `focus is None`"))
+    assert result.outcome is Outcome.REFUTED
+    assert len(weak.calls) == 2
 
 
-def test_a_mutant_that_leaves_the_dialect_needs_a_call_that_refutes_it(mutation: Mutation, calls: Bank) -> None:
+def test_mutant_outside_the_dialect_needs_a_concrete_counterexample(mutation: Mutation, calls: Bank) -> None:
     [leaving] = chosen(mutation, "`nquorum = 0` deleted")
-    assert [fate.outcome for fate in MutationTester(calls).judge([leaving])] == [Outcome.REFUTED]
+    assert [result.outcome for result in MutationTester(calls).judge([leaving])] == [Outcome.REFUTED]
     text = leaving.text.replace("nmasters >= nquorum)", "nmasters >= int(str(pfs_nmasters // 2 + 1)))")
     assert text != leaving.text
-    [fate] = MutationTester(nothing_known()).judge([replace(leaving, text=text)])
-    assert fate.outcome is Outcome.UNDECIDED
-    assert "resolve" in fate.obligation
+    [result] = MutationTester(empty_bank()).judge([replace(leaving, text=text)])
+    assert result.outcome is Outcome.UNDECIDED
+    assert "resolve" in result.obligation
 
 
 def test_too_few_mutants_fail(mutation: Mutation) -> None:
@@ -149,19 +149,19 @@ def test_too_few_mutants_fail(mutation: Mutation) -> None:
     assert status_of(Summary(few, (), Counter(refuted=20))) is Status.DIFFER
 
 
-def test_a_prover_that_finds_too_few_by_itself_fails(mutation: Mutation) -> None:
+def test_too_few_refutations_by_the_prover_fail(mutation: Mutation) -> None:
     none = mutation._replace(mutants=())
     assert status_of(Summary(none, (), Counter(refuted=9, refused=30), least=0)) is Status.DIFFER
     assert status_of(Summary(none, (), Counter(refuted=10), least=0)) is Status.AGREE
 
 
-def test_json_says_the_same(mutation: Mutation, calls: Bank, capsys: pytest.CaptureFixture[str]) -> None:
-    planted = mutation._replace(mutants=mutation.mutants[:3])
-    prove_teeth(True, planted, MutationTester(calls, GivesUp()))
+def test_json_report_has_the_same_results(mutation: Mutation, calls: Bank, capsys: pytest.CaptureFixture[str]) -> None:
+    subset = mutation._replace(mutants=mutation.mutants[:3])
+    prove_teeth(True, subset, MutationTester(calls, GivesUp()))
     printed = json.loads(capsys.readouterr().out)
     assert printed["mutants"] == printed["refuted"] == 3
     assert not printed["passed"], "three are too few"
-    assert all(fate["configuration"] for fate in printed["fates"])
+    assert all(result["configuration"] for result in printed["fates"])
 
 
 def proved(mutant: Mutant) -> bool:
@@ -178,38 +178,38 @@ def test_no_mutant_that_a_call_refutes_is_proved_equivalent(mutation: Mutation, 
     assert not [mutant.description for mutant in some if proved(mutant)]
 
 
-def test_a_mutant_that_is_wrong_for_one_slot_only_is_not_proved_equivalent(mutation: Mutation) -> None:
+def test_mutant_that_is_wrong_for_one_slot_only_is_not_proved_equivalent(mutation: Mutation) -> None:
     [wrong] = [m for m in mutation.mutants if "len(slots) > 1" in m.text]
     assert not mutant_proof.absent_slots_at_the_end_change_nothing("resolve", load(wrong))
     assert not proved(wrong)
 
 
 @pytest.mark.slow
-def test_a_mutant_that_calls_with_another_argument_is_not_proved_equivalent(mutation: Mutation) -> None:
+def test_mutant_that_calls_with_another_argument_is_not_proved_equivalent(mutation: Mutation) -> None:
     wrong = [m for m in mutation.mutants if "votes_for(slot.error," in m.text or "outranks(slot, error, " in m.text]
     assert len(wrong) >= 4
     assert not [mutant.description for mutant in wrong if proved(mutant)]
 
 
-def test_the_lemmas_of_the_proofs_are_proved() -> None:
+def test_lemmas_of_the_proofs_are_proved() -> None:
     assert mutant_proof.unproved_lemmas() == ()
 
 
 @pytest.mark.slow
-def test_a_false_lemma_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_false_lemma_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mutant_proof, "LEMMAS", {"votes_for": two_at_the_most})
     assert mutant_proof.unproved_lemmas.__wrapped__() == ("two_at_the_most",)
 
 
 def two_at_the_most(result: int) -> bool:
-    """False where three masters vote."""
+    """A lemma that is false if three masters vote."""
     return result <= 2
 
 
 # ---------------------------------------------------------------- the properties
 
 
-def judged(wanted: AnyProperty, semantics: Semantics, calls: Bank) -> Iterator[tuple[bool, bool]]:
+def evaluations(wanted: AnyProperty, semantics: Semantics, calls: Bank) -> Iterator[tuple[bool, bool]]:
     """Evaluate a property's hypothesis and conclusion on the known configurations."""
     configurations = dict.fromkeys(call.configuration for call in calls.calls)
     seen = [(c, resolve.resolve(*c, semantics)) for c in configurations]
@@ -231,42 +231,42 @@ def judged(wanted: AnyProperty, semantics: Semantics, calls: Bank) -> Iterator[t
             yield wanted.given(first, verdict, second, then), wanted.holds(first, verdict, second, then)
 
 
-def saying(wanted: AnyProperty, sentence: Callable[..., bool]) -> AnyProperty:
+def with_conclusion(wanted: AnyProperty, conclusion: Callable[..., bool]) -> AnyProperty:
     """Return the property with another conclusion."""
     if isinstance(wanted, Property):
-        return replace(wanted, holds=sentence)
-    return replace(wanted, holds=sentence)
+        return replace(wanted, holds=conclusion)
+    return replace(wanted, holds=conclusion)
 
 
 def refuted(wanted: AnyProperty, semantics: Semantics, calls: Bank) -> bool:
-    return any(given and not holds for given, holds in judged(wanted, semantics, calls))
+    return any(given and not holds for given, holds in evaluations(wanted, semantics, calls))
 
 
 @pytest.mark.parametrize("wanted", PROPERTIES, ids=lambda p: p.name)
-def test_the_hypothesis_of_each_property_is_true_somewhere(wanted: AnyProperty, calls: Bank) -> None:
+def test_hypothesis_of_each_property_is_satisfiable(wanted: AnyProperty, calls: Bank) -> None:
     for semantics in (SEED, REPAIRED):
-        assert any(given for given, _ in judged(wanted, semantics, calls))
+        assert any(given for given, _ in evaluations(wanted, semantics, calls))
 
 
 @pytest.mark.parametrize("wanted", PROPERTIES, ids=lambda p: p.name)
-def test_a_property_turned_round_is_refuted_in_the_repaired(wanted: AnyProperty, calls: Bank) -> None:
-    turned = saying(wanted, lambda *case: not wanted.holds(*case))
-    assert refuted(turned, REPAIRED, calls)
+def test_negated_property_is_refuted_when_repaired(wanted: AnyProperty, calls: Bank) -> None:
+    negated = with_conclusion(wanted, lambda *case: not wanted.holds(*case))
+    assert refuted(negated, REPAIRED, calls)
 
 
 @pytest.mark.parametrize("wanted", PROPERTIES, ids=lambda p: p.name)
-def test_no_property_is_refuted_in_the_repaired(wanted: AnyProperty, calls: Bank) -> None:
+def test_no_property_is_refuted_when_repaired(wanted: AnyProperty, calls: Bank) -> None:
     assert not refuted(wanted, REPAIRED, calls)
 
 
-def test_the_prover_is_asked_about_a_sample_of_what_calls_refute(
+def test_prover_cross_checks_a_sample_of_killed_mutants(
     monkeypatch: pytest.MonkeyPatch, mutation: Mutation, calls: Bank
 ) -> None:
     monkeypatch.setattr(mutation_module, "SAMPLE", 1)
     [wrong] = chosen(mutation, "`nmasters >= nquorum` became `nmasters > nquorum`")
     judge = MutationTester(calls)
-    assert [fate.outcome for fate in judge.judge([wrong])] == [Outcome.REFUTED]
+    assert [result.outcome for result in judge.judge([wrong])] == [Outcome.REFUTED]
     assert judge.asked_too == {"refuted": 1}
-    [fate] = MutationTester(calls, GivesUp()).judge([wrong])
-    assert fate.outcome is Outcome.UNDECIDED
-    assert fate.obligation.endswith("the prover does not")
+    [result] = MutationTester(calls, GivesUp()).judge([wrong])
+    assert result.outcome is Outcome.UNDECIDED
+    assert result.obligation.endswith("the prover does not")

@@ -29,30 +29,30 @@ BROKEN = MASTER._replace(error=1)
 
 
 @pytest.mark.parametrize("law", list(counting.laws()), ids=lambda law: law.name)
-def test_a_law_of_counting_holds_of_all_sets(law: Obligation) -> None:
+def test_counting_law_holds_for_all_sets(law: Obligation) -> None:
     assert discharge(law).status is Status.PROVED
 
 
-def test_a_law_that_is_none_is_refuted() -> None:
+def test_false_counting_law_is_refuted() -> None:
     a, b = z3.Bools("a b")
     wrong = Obligation("any part is no larger", (), count([a]) <= count([b]))
     assert discharge(wrong).status is Status.REFUTED
 
 
 @pytest.mark.parametrize("semantics", ["repaired", "+ranked_roots,+ranked_soft"])
-def test_neighbours_may_change_places(semantics: str) -> None:
+def test_adjacent_slots_commute(semantics: str) -> None:
     asked = list(symmetry.obligations(parse(semantics)))
     assert len(asked) > 10
     assert {discharge(obligation).status for obligation in asked} == {Status.PROVED}
 
 
-def test_where_the_order_decides_an_exchange_is_refuted() -> None:
+def test_slots_do_not_commute_if_their_order_decides() -> None:
     asked = symmetry.obligations(parse("repaired,-ranked_roots"))
     refuted = [o.name for o in asked if discharge(o).status is Status.REFUTED]
     assert refuted == ["choose, loop 1: neighbours may change places"]
 
 
-def test_a_loop_that_may_end_in_an_assertion_is_no_fold() -> None:
+def test_loop_that_can_assert_is_not_a_fold() -> None:
     with pytest.raises(symmetry.NotAFold, match="choose returns from loop 2"):
         list(symmetry.obligations(SEED))
 
@@ -67,7 +67,7 @@ def test_a_loop_that_may_end_in_an_assertion_is_no_fold() -> None:
         ("what_cannot_be_read_is_an_error", ""),
     ],
 )
-def test_the_original_is_refuted_by_the_smallest_example(name: str, smallest: str) -> None:
+def test_original_is_refuted_by_the_smallest_example(name: str, smallest: str) -> None:
     from hammer2_spec.notation import format_slot
 
     example = Search(NAMED[name], SEED).smallest()
@@ -77,15 +77,15 @@ def test_the_original_is_refuted_by_the_smallest_example(name: str, smallest: st
     assert Search(NAMED[name], SEED).smallest() == example
 
 
-def test_an_example_of_two_configurations_is_run_by_the_original() -> None:
+def test_pair_counterexample_reproduces_in_the_original() -> None:
     prop = NAMED["two_views_that_may_both_write_share_a_sound_master"]
     example = Search(prop, SEED).smallest()
     assert example is not None
-    judged = judge(prop, example, SEED)
+    evaluation = judge(prop, example, SEED)
     assert example.first.slots == (MASTER, BROKEN)
-    assert judged.second is not None
-    assert judged.second.slots == (BROKEN, MASTER)
-    assert not judged.holds
+    assert evaluation.second is not None
+    assert evaluation.second.slots == (BROKEN, MASTER)
+    assert not evaluation.holds
 
 
 @pytest.mark.slow
@@ -98,18 +98,18 @@ def test_an_example_of_two_configurations_is_run_by_the_original() -> None:
         "the_past_plays_no_part",
     ],
 )
-def test_a_property_is_proved_for_all_configurations(name: str) -> None:
+def test_property_is_proved_for_all_configurations(name: str) -> None:
     assert proved(NAMED[name], REPAIRED).standing is PropertyStatus.HOLDS
 
 
-def test_a_property_that_does_not_hold_is_not_proved() -> None:
+def test_property_that_does_not_hold_is_not_proved() -> None:
     prop = NAMED["hard_access_needs_a_majority_of_sound_masters_at_one_tid"]
     assert proved(prop, parse("repaired,-sound_votes"), timeout=2).standing is PropertyStatus.UNDECIDED
     assert judgement(prop, parse("repaired,-sound_votes")).standing is PropertyStatus.REFUTED
 
 
 @pytest.mark.slow
-def test_what_is_assumed_of_counting_does_not_contradict_itself() -> None:
+def test_counting_assumptions_are_consistent() -> None:
     for prop in PROPERTIES:
         asked = question(prop, REPAIRED, 2, 0, counting.Counts())
         solver = z3.SimpleSolver()
@@ -117,7 +117,7 @@ def test_what_is_assumed_of_counting_does_not_contradict_itself() -> None:
         assert solver.check() == z3.sat, prop.name
 
 
-def test_a_proof_without_the_laws_of_counting_fails() -> None:
+def test_proof_without_the_laws_of_counting_fails() -> None:
     prop = NAMED["a_majority_of_sound_masters_at_one_tid_is_enough"]
     [*_, asked] = obligations(prop, REPAIRED)
     bare = question(prop, REPAIRED, 8, 0)
@@ -125,15 +125,15 @@ def test_a_proof_without_the_laws_of_counting_fails() -> None:
     assert discharge(unaided, timeout=2).status is not Status.PROVED
 
 
-# ---------------------------------------------------------------- what is stored
+# ---------------------------------------------------------------- the stored matrix
 
 
-def test_the_stored_matrix_has_every_property() -> None:
+def test_stored_matrix_has_every_property() -> None:
     stored = stored_matrix.load()
     assert [row["property"] for row in stored["rows"]] == [prop.name for prop in PROPERTIES]
 
 
-def test_every_stored_example_refutes_its_property_still() -> None:
+def test_every_stored_example_still_refutes_its_property() -> None:
     seen = 0
     for row in stored_matrix.load()["rows"]:
         prop = NAMED[row["property"]]
@@ -145,7 +145,7 @@ def test_every_stored_example_refutes_its_property_still() -> None:
     assert seen > 40
 
 
-def test_every_repair_of_the_decision_is_needed_and_all_together_are_enough() -> None:
+def test_every_repair_is_necessary_and_together_they_suffice() -> None:
     rows = stored_matrix.load()["rows"]
     assert {repair for row in rows for repair in row["refuted_without"]} == set(RESOLVE_REPAIRS)
     assert {row["repaired"]["standing"] for row in rows} == {"holds"}
@@ -159,7 +159,7 @@ FOCUS_AT_QUORUM = NAMED["a_focused_master_or_slave_is_at_the_tid_of_the_quorum"]
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("prop", "tampered", "said"),
+    ("prop", "tampered", "message"),
     [
         (NO_ACCESS, lambda row: row, None),
         (NO_ACCESS, lambda row: row["seed"]["example"]["first"]["slots"][0].__setitem__(2, 7), "seed: found"),
@@ -171,18 +171,18 @@ FOCUS_AT_QUORUM = NAMED["a_focused_master_or_slave_is_at_the_tid_of_the_quorum"]
         (NO_ACCESS, lambda row: row.update(undecided=[["fresh_focus"]]), "stored as undecided"),
     ],
 )
-def test_a_matrix_that_differs_from_what_is_found_is_noticed(
-    monkeypatch: pytest.MonkeyPatch, prop: AnyProperty, tampered: Callable[[Any], object], said: str | None
+def test_tampered_matrix_is_detected(
+    monkeypatch: pytest.MonkeyPatch, prop: AnyProperty, tampered: Callable[[Any], object], message: str | None
 ) -> None:
     monkeypatch.setattr(matrix, "PROPERTIES", [prop])
     stored = json.loads(json.dumps(stored_matrix.load()))
     rows = [row for row in stored["rows"] if row["property"] == prop.name]
     tampered(rows[0])
     found = [it.text for it in matrix.differences({**stored, "rows": rows}, lambda _: None)]
-    assert (found == []) if said is None else any(said in text for text in found), found
+    assert (found == []) if message is None else any(message in text for text in found), found
 
 
-def test_a_matrix_of_other_sources_or_properties_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_matrix_with_other_sources_or_properties_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(matrix, "PROPERTIES", [])
     printed = []
     assert not [*matrix.differences({**stored_matrix.load(), "sources": "0", "rows": []}, printed.append)]
@@ -191,7 +191,7 @@ def test_a_matrix_of_other_sources_or_properties_is_noticed(monkeypatch: pytest.
     assert difference.text.startswith("the stored matrix has other properties")
 
 
-def test_where_a_solver_gives_up_the_matrix_is_undecided_and_no_failure(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_solver_timeout_makes_the_matrix_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(matrix, "PROPERTIES", [NO_ACCESS])
     monkeypatch.setattr(matrix, "holds_with", lambda *_: False)
     stored = stored_matrix.load()
@@ -202,7 +202,7 @@ def test_where_a_solver_gives_up_the_matrix_is_undecided_and_no_failure(monkeypa
     assert "with at least honest_access: is undecided" in result.stderr
 
 
-def test_more_repairs_never_break_what_is_enough() -> None:
+def test_supersets_of_sufficient_repairs_are_never_refuted() -> None:
     for row in stored_matrix.load()["rows"]:
         refuted = matrix.refuted_choices(NAMED[row["property"]], stored_matrix.examples_of(row))
         assert matrix.smallest_enough(refuted) == row["enough"]
@@ -210,7 +210,7 @@ def test_more_repairs_never_break_what_is_enough() -> None:
             assert not any(set(repairs) <= choice for choice in refuted)
 
 
-# ---------------------------------------------------------------- no choice is left
+# ---------------------------------------------------------------- completeness
 
 
 NEEDED_TO_LEAVE_NO_CHOICE = {
@@ -241,12 +241,12 @@ def test_without_one_of_these_properties_two_verdicts_are_possible(left_out: str
     assert len([line for line in refuted[0].detail.splitlines() if ": " in line]) == 2
 
 
-def test_all_properties_together_leave_no_choice() -> None:
+def test_all_properties_together_determine_the_verdict() -> None:
     assert {discharge(it).status for it in itertools.islice(completeness.obligations(), 4)} == {Status.PROVED}
 
 
 @pytest.mark.parametrize("pfs", [True, False])
-def test_that_no_choice_is_left_is_said_of_clusters_with_a_pfs_and_without(pfs: bool) -> None:
+def test_completeness_covers_clusters_with_and_without_a_pfs(pfs: bool) -> None:
     [*_, two_slots] = itertools.islice(completeness.obligations(), 3)
     slots, pfs_nmasters, _, _ = any_configuration(2).configuration
     solver = z3.Solver()
@@ -289,9 +289,7 @@ def the_first_of_three(first: Configuration, _: Verdict, __: Configuration, ___:
         PairProperty("odd", "Odd.", ("C42",), "1", (0,), the_first_of_three, any_two, any_two),
     ],
 )
-def test_a_property_that_looks_at_the_number_of_slots_is_noticed(
-    monkeypatch: pytest.MonkeyPatch, odd: AnyProperty
-) -> None:
+def test_property_that_depends_on_the_slot_count_is_detected(monkeypatch: pytest.MonkeyPatch, odd: AnyProperty) -> None:
     monkeypatch.setattr(sizes, "PROPERTIES", [odd])
     wrong = [it.name for it in sizes.obligations() if discharge(it).status is not Status.PROVED]
     assert wrong == ["odd: 2 slots and an absent one", "odd: 3 slots and an absent one"]
@@ -320,33 +318,33 @@ SERVED = Verdict(Outcome.OK, 0, 0, 4)
         ),
     ],
 )
-def test_two_verdicts_are_the_same_if_they_are_but_for_which_of_equals_is_the_focus(
+def test_verdicts_are_equivalent_up_to_the_choice_among_equal_members(
     configuration: Configuration, other: Verdict, same: bool
 ) -> None:
     inputs = any_configuration(2)
     one, two = any_verdict("one_"), any_verdict("other_")
     fixed = [equal(*pair) for pair in [(inputs.configuration, configuration), (one, SERVED), (two, other)]]
-    said = completeness.same(inputs.configuration, one, two)
-    asked = Obligation("the same", tuple(fixed), said if same else negation(said))
+    message = completeness.same(inputs.configuration, one, two)
+    asked = Obligation("the same", tuple(fixed), message if same else negation(message))
     assert discharge(asked).status is Status.PROVED
 
 
-def test_an_example_comes_back_from_json_as_it_was() -> None:
+def test_example_round_trips_through_json() -> None:
     example = Example(Configuration((MASTER, ABSENT), None, 0, 4), Configuration((), 3, -1, 0), 5)
     assert stored_matrix.example_from_json(json.loads(json.dumps(stored_matrix.example_as_json(example)))) == example
 
 
-def test_the_page_of_properties_is_current() -> None:
+def test_properties_page_is_current() -> None:
     text = properties.PAGE.read_text()
     assert properties.page() == text, "python tools/properties.py"
     assert text.count("**refuted**") > 10
 
 
-# ---------------------------------------------------------------- no sentence is always true
+# ---------------------------------------------------------------- no property is a tautology
 
 
 @pytest.mark.parametrize("prop", PROPERTIES, ids=lambda prop: prop.name)
-def test_a_wrong_verdict_violates_the_property(prop: AnyProperty) -> None:
+def test_wrong_verdict_violates_the_property(prop: AnyProperty) -> None:
     lifter = Lifter()
     inputs, other = any_configuration(2), any_configuration(2, "other_")
     verdict, then = any_verdict("one_"), any_verdict("then_")

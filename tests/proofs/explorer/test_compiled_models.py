@@ -40,7 +40,7 @@ from hammer2_spec.protocol.state import (
     without_replies,
 )
 from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced, stable_name
-from tests.proofs.protocol.test_tree_resync import end_pass_without_a_flush, lose_what_was_written_since
+from tests.proofs.protocol.test_tree_resync import end_pass_without_a_flush, lose_source_after_a_later_write
 
 MEMORY = 2**28
 WALKS, WALK = 20, 30
@@ -60,14 +60,14 @@ def agreed(
     found = search(
         model, symmetry=symmetry, workers=workers, depth=depth, kernels=kernels, keep_going=True, memory=MEMORY, few=0
     )
-    twin = reference.explore(model, symmetry=symmetry, depth=depth)
-    assert (found.states, found.transitions, found.depth) == (twin.states, twin.transitions, twin.depth)
-    assert (found.hash, found.outside, found.actions) == (twin.hash, twin.outside, twin.actions)
-    assert {name: len(trace.steps) for name, trace in traces(found).items()} == twin.broken
+    expected = reference.explore(model, symmetry=symmetry, depth=depth)
+    assert (found.states, found.transitions, found.depth) == (expected.states, expected.transitions, expected.depth)
+    assert (found.hash, found.outside, found.actions) == (expected.hash, expected.outside, expected.actions)
+    assert {name: len(trace.steps) for name, trace in traces(found).items()} == expected.broken
     assert {
         name: None if state is None else len(trace_to(found, state).steps) for name, state in found.reached.items()
-    } == twin.reached
-    return twin
+    } == expected.reached
+    return expected
 
 
 # ---------------------------------------------------------------- the protocol's invariants
@@ -143,14 +143,14 @@ def read_start_uncounted(_m: Setup, s: State) -> State | None:
     return s._replace(reading=True, read_since=0)
 
 
-def give_up_for_nothing(_m: Setup, s: State, c: int) -> State | None:
+def give_up_without_cause(_m: Setup, s: State, c: int) -> State | None:
     """End a session in the middle of a write."""
     if s.clients[c].phase != Phase.WRITE:
         return None
     return s._replace(clients=replaced(s.clients, c, Client()))
 
 
-def planted(model: Model[Any, Any], name: str, step: Callable[..., Any]) -> Model[Any, Any]:
+def with_action(model: Model[Any, Any], name: str, step: Callable[..., Any]) -> Model[Any, Any]:
     """Return the model with one action's function replaced."""
     actions = tuple(replace(action, step=step) if action.name == name else action for action in model.actions)
     assert actions != model.actions
@@ -176,25 +176,25 @@ def two_front_ends() -> Model[Any, Any]:
     )  # fmt: skip
     switches = {"split-views", "reader", "strengthened"}
     bounds = {"masters": 2, "clients": 2, "losses": 0, "faults": 2}
-    model = planted(build("protocol", bounds, missing | switches), "ReadEnd", read_end_uncounted)
-    model = planted(model, "ReadStart", read_start_uncounted)
-    model = planted(model, "GiveUp", give_up_for_nothing)
-    return planted(model, "Read", read_uncounted)
+    model = with_action(build("protocol", bounds, missing | switches), "ReadEnd", read_end_uncounted)
+    model = with_action(model, "ReadStart", read_start_uncounted)
+    model = with_action(model, "GiveUp", give_up_without_cause)
+    return with_action(model, "Read", read_uncounted)
 
 
 def tampered() -> Model[Any, Any]:
     """Build a model with actions that violate the invariants which no ablation violates."""
     switches = frozenset({"strengthened", "space", "late-finish", "partitions", "history", "rank"})
     model = build("protocol", {"faults": 5, "soft_masters": 1}, switches)
-    model = planted(model, "Acknowledge", acknowledge_forgetfully)
+    model = with_action(model, "Acknowledge", acknowledge_forgetfully)
     return replace(model, sizes={**model.sizes, "places": 6}, actions=(*model.actions, *TAMPERING))
 
 
 def tree() -> Model[Any, Any]:
     """Build a tree model in which a resync may end without a flush, and lose what it does not copy."""
     model = build("tree", {}, without("stamp_last", "flush_between_writes"))
-    model = planted(model, "LoseSource", lose_what_was_written_since)
-    return planted(model, "EndPass", end_pass_without_a_flush)
+    model = with_action(model, "LoseSource", lose_source_after_a_later_write)
+    return with_action(model, "EndPass", end_pass_without_a_flush)
 
 
 def calibration() -> Model[Any, Any]:
@@ -233,7 +233,7 @@ def disturbed(layout: Layout, state: Any, rng: random.Random) -> Any:  # a state
 
 
 @cache
-def judged(name: str) -> tuple[frozenset[str], frozenset[str]]:
+def compare_random_states(name: str) -> tuple[frozenset[str], frozenset[str]]:
     """Compare both searches on random states, and return the violated invariants and the reached witnesses."""
     model, kernels = prepared(name)
     rng = random.Random(SEEDS.get(name, 1))
@@ -243,15 +243,15 @@ def judged(name: str) -> tuple[frozenset[str], frozenset[str]]:
         state = disturbed(kernels.layout, walk, rng)
         one = replace(model, initial=(state,))
         try:
-            twin = agreed(one, depth=1, kernels=kernels)
+            expected = agreed(one, depth=1, kernels=kernels)
         except FieldOverflow:
             with pytest.raises(FieldOverflow):
                 search(one, depth=1, kernels=kernels, memory=MEMORY)
             with pytest.raises(FieldOverflow):
                 reference.explore(one, depth=1)
             continue
-        broken.update(twin.broken)
-        reached.update(witness for witness, depth in twin.reached.items() if depth is not None)
+        broken.update(expected.broken)
+        reached.update(witness for witness, depth in expected.reached.items() if depth is not None)
     return frozenset(broken), frozenset(reached)
 
 
@@ -267,41 +267,41 @@ def judged(name: str) -> tuple[frozenset[str], frozenset[str]]:
         ("calibration", 7, 1, True),
     ],
 )
-def test_sentences_break_and_witnesses_show_as_early_as_in_plain_python(
+def test_violations_and_witnesses_have_the_same_depth_as_in_plain_python(
     name: str, depth: int, workers: int, symmetry: bool
 ) -> None:
     model, kernels = prepared(name)
-    twin = agreed(model, depth=depth, workers=workers, symmetry=symmetry, kernels=kernels)
-    assert twin.broken
+    expected = agreed(model, depth=depth, workers=workers, symmetry=symmetry, kernels=kernels)
+    assert expected.broken
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", EXPLORED)
-def test_every_state_is_judged_as_in_plain_python(name: str) -> None:
-    broken, reached = judged(name)
+def test_random_states_evaluate_as_in_plain_python(name: str) -> None:
+    broken, reached = compare_random_states(name)
     assert broken
     assert reached
 
 
-def sentences(models: Sequence[Model[Any, Any]]) -> set[str]:
+def invariant_names(models: Sequence[Model[Any, Any]]) -> set[str]:
     return {stable_name(one) for model in models for one in model.invariants} | {
         stable_name(step.holds) for model in models for step in model.step_invariants
     }
 
 
-def test_each_sentence_that_the_models_check_is_broken_somewhere() -> None:
-    checked = sentences([prepared(name)[0] for name in EXPLORED])
+def test_every_checked_invariant_is_violated_in_some_state() -> None:
+    checked = invariant_names([prepared(name)[0] for name in EXPLORED])
     switches = {name: frozenset[str]() for name in MODELS} | {"protocol": frozenset({"reader", "strengthened"})}
     bounds = {name: dict[str, int]() for name in MODELS} | {"protocol": {"clients": 2, "losses": 0, "soft_masters": 1}}
-    assert sentences([build(name, bounds[name], switches[name]) for name in MODELS]) <= checked
-    # No state with a negative number is ever packed: the step to it is refused, see below.
+    assert invariant_names([build(name, bounds[name], switches[name]) for name in MODELS]) <= checked
+    # A state with a negative number cannot be packed, so the step to it is refused (tested below).
     never = {stable_name(no_number_is_negative)}
-    assert checked - never == set().union(*(judged(name)[0] for name in EXPLORED))
+    assert checked - never == set().union(*(compare_random_states(name)[0] for name in EXPLORED))
 
 
 def test_each_witness_of_the_models_is_reached_somewhere() -> None:
     witnesses = {stable_name(witness) for name in EXPLORED for witness in prepared(name)[0].witnesses}
-    assert witnesses == frozenset().union(*(judged(name)[1] for name in EXPLORED))
+    assert witnesses == frozenset().union(*(compare_random_states(name)[1] for name in EXPLORED))
 
 
 # ---------------------------------------------------------------- a walk along a line
@@ -377,7 +377,7 @@ def line(last: int, **changes: object) -> Model[Bounds, Place]:
 
 
 @pytest.mark.parametrize("start", range(6))
-def test_of_two_workers_the_one_that_was_nearer_tells_the_way(start: int) -> None:
+def test_two_workers_report_the_shortest_trace(start: int) -> None:
     # States are partitioned by hash, so another start puts the nearest state on the other worker.
     ways = {"seven": 7, "sixteen": 16, "thirty": 30}
     found = agreed(line(40, initial=(Place(start),)), workers=2)
@@ -387,15 +387,15 @@ def test_of_two_workers_the_one_that_was_nearer_tells_the_way(start: int) -> Non
 
 
 @pytest.mark.parametrize("workers", [1, 2])
-def test_successors_beyond_the_bounds_are_counted_and_a_step_to_one_can_break_a_sentence(workers: int) -> None:
-    # From the last three places lead one, two and three steps beyond the end.
+def test_out_of_bounds_successors_are_counted_and_checked(workers: int) -> None:
+    # The last three positions have one, two and three steps that pass the end.
     model = line(20, step_invariants=(StepInvariant(no_step_leads_out),))
-    twin = agreed(model, workers=workers)
-    assert (twin.states, twin.outside, twin.transitions) == (21, 6, 3 * 21 - 6)
-    assert twin.broken["no step leads out"] == 7
+    expected = agreed(model, workers=workers)
+    assert (expected.states, expected.outside, expected.transitions) == (21, 6, 3 * 21 - 6)
+    assert expected.broken["no step leads out"] == 7
 
 
-def test_a_number_below_zero_is_refused_and_so_no_state_has_one() -> None:
+def test_negative_field_value_is_refused() -> None:
     back: Action[Bounds, Place] = Action("GoBack", go_back_too_far)
     with pytest.raises(FieldOverflow, match=r"GoBack: at = -2 is outside 0\.\.5"):
         search(line(5, actions=(back,), normalize=None), memory=MEMORY)
@@ -410,14 +410,14 @@ def test_a_number_below_zero_is_refused_and_so_no_state_has_one() -> None:
 
 
 @pytest.mark.parametrize("workers", [1, 2])
-def test_a_search_goes_on_where_a_full_buffer_stopped_it(workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_search_resumes_after_a_full_buffer(workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
     model, kernels = prepared("two_front_ends")
     monkeypatch.setattr(searching, "BUFFER", kernels.instances)
     agreed(model, depth=4, workers=workers, kernels=kernels)
 
 
 @pytest.mark.parametrize("edges_per_state", [0, progress.EDGES_PER_STATE])
-def test_no_edge_is_lost_when_there_is_no_room_for_more(edges_per_state: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_edge_is_lost_when_the_edge_array_grows(edges_per_state: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(progress, "EDGES_PER_STATE", edges_per_state)
     last = 60
     found = search(line(last), keep_going=True, memory=MEMORY)
@@ -443,7 +443,7 @@ def packed(s: words, out: words) -> int:
 
 
 @pytest.mark.parametrize("others", ["at their least", "at their most"])
-def test_machine_code_packs_as_python_does_and_sees_each_field_that_is_out_of_range(others: str) -> None:
+def test_machine_code_packs_like_python_and_detects_out_of_range_fields(others: str) -> None:
     layout = prepared("two_front_ends")[1].layout
     packed = machine.Machine(pack_text(layout, ()) + TO_PYTHON, keep=False).packed
     fields = [field for key in layout.keys for field in key.fields]
@@ -465,7 +465,7 @@ class Pair(NamedTuple):
 
 
 class Word(NamedTuple):
-    """Exactly one word: every word is a state."""
+    """A state of exactly one word, in which every word is valid."""
 
     pairs: tuple[Pair, ...]
 
@@ -498,7 +498,7 @@ def state_of(word: int) -> Word:
 
 
 @pytest.mark.parametrize("h", [0x0123_4567_89AB_CDEF, 0xFEDC_BA98_7654_3210])
-def test_two_states_with_one_tag_in_one_place_of_the_table_are_told_apart(h: int) -> None:
+def test_states_with_equal_tag_and_table_position_are_distinguished(h: int) -> None:
     words = [word_of(h), word_of(h ^ FIRST_TABLE)]
     assert [mix((word,)) for word in words] == [h, h ^ FIRST_TABLE]
     first, second = map(state_of, words)
@@ -535,37 +535,37 @@ def compiled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[s
 
     monkeypatch.setenv("HAMMER2_CACHE", str(tmp_path / "cache"))
     monkeypatch.setattr(machine, "made", made)
-    machine._stamp.cache_clear()  # noqa: SLF001 - what a new start does
+    machine._stamp.cache_clear()  # noqa: SLF001 - simulates a new process
     yield texts
     monkeypatch.undo()
-    machine._stamp.cache_clear()  # noqa: SLF001 - what a new start does
+    machine._stamp.cache_clear()  # noqa: SLF001 - simulates a new process
 
 
-def compiled_anew(compiled: list[str]) -> bool:
+def recompiles(compiled: list[str]) -> bool:
     """Return whether a new start recompiles cached code."""
     before = len(compiled)
-    machine._stamp.cache_clear()  # noqa: SLF001 - what a new start does
+    machine._stamp.cache_clear()  # noqa: SLF001 - simulates a new process
     machine.kept(TEXT)
     return len(compiled) > before
 
 
 @pytest.mark.parametrize("module", [language, emitting, expressions, statements, compiler, machine])
-def test_another_compiler_compiles_anew(
+def test_compiler_change_invalidates_the_cache(
     module: ModuleType, compiled: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert compiled_anew(compiled)
-    assert not compiled_anew(compiled)
+    assert recompiles(compiled)
+    assert not recompiles(compiled)
     changed = tmp_path / "changed.py"
     changed.write_text(Path(str(module.__file__)).read_text(encoding="utf-8") + "\n", encoding="utf-8")
     monkeypatch.setattr(module, "__file__", str(changed))
-    assert compiled_anew(compiled)
-    assert not compiled_anew(compiled)
+    assert recompiles(compiled)
+    assert not recompiles(compiled)
 
 
-def test_another_processor_or_another_llvm_compiles_anew(compiled: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    assert compiled_anew(compiled)
+def test_processor_or_llvm_change_invalidates_the_cache(compiled: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    assert recompiles(compiled)
     monkeypatch.setattr(llvm, "get_host_cpu_name", lambda: "another")
-    assert compiled_anew(compiled)
+    assert recompiles(compiled)
     monkeypatch.setattr(llvmlite, "__version__", "another")
-    assert compiled_anew(compiled)
-    assert not compiled_anew(compiled)
+    assert recompiles(compiled)
+    assert not recompiles(compiled)

@@ -46,7 +46,7 @@ def counts(found: Found) -> tuple[object, ...]:
         (5, True, 1_187_716, 8_998_032, 50),
     ],
 )
-def test_the_calibration_model_has_the_counts_that_other_model_checkers_agree_on(
+def test_calibration_counts_match_other_model_checkers(
     tids: int, symmetry: bool, states: int, transitions: int, depth: int
 ) -> None:
     found = search(calibration.model(3, 1, tids), symmetry=symmetry)
@@ -58,7 +58,7 @@ def test_the_calibration_model_has_the_counts_that_other_model_checkers_agree_on
 
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("workers", [2, 3, 17])
-def test_any_number_of_workers_finds_the_same_as_one(symmetry: bool, workers: int) -> None:
+def test_result_is_independent_of_the_number_of_workers(symmetry: bool, workers: int) -> None:
     model = calibration.model(3, 1, 2)
     assert counts(search(model, symmetry=symmetry)) == counts(search(model, symmetry=symmetry, workers=workers))
 
@@ -71,7 +71,7 @@ def test_workers_overwrite_no_batch_in_levels_of_many_rounds(workers: int) -> No
 
 @pytest.mark.parametrize("workers", [1, 2, 5, 1000])
 @pytest.mark.parametrize("symmetry", [False, True])
-def test_the_planted_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> None:
+def test_injected_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> None:
     broken = traces(search(calibration.model(3, 1, 3, bug=True), symmetry=symmetry, workers=workers))
     assert list(broken) == ["a quorum of an unlocked cluster has what is committed"]
     titles = [step.title for step in next(iter(broken.values())).steps]
@@ -83,25 +83,25 @@ def test_the_planted_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> 
 
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("bounds", [(1, 1, 2, False), (2, 1, 1, False), (3, 0, 1, False), (2, 0, 2, True)])
-def test_the_compiled_search_agrees_with_its_dumb_twin(bounds: tuple[int, int, int, bool], symmetry: bool) -> None:
+def test_compiled_search_agrees_with_the_reference(bounds: tuple[int, int, int, bool], symmetry: bool) -> None:
     masters, slaves, tids, bug = bounds
     model = calibration.model(masters, slaves, tids, bug=bug)
-    found, twin = search(model, symmetry=symmetry, keep_going=True), reference.explore(model, symmetry=symmetry)
-    assert (found.states, found.transitions, found.depth) == (twin.states, twin.transitions, twin.depth)
-    assert (found.hash, found.actions) == (twin.hash, twin.actions)
-    assert {name: len(trace.steps) for name, trace in traces(found).items()} == twin.broken
+    found, expected = search(model, symmetry=symmetry, keep_going=True), reference.explore(model, symmetry=symmetry)
+    assert (found.states, found.transitions, found.depth) == (expected.states, expected.transitions, expected.depth)
+    assert (found.hash, found.actions) == (expected.hash, expected.actions)
+    assert {name: len(trace.steps) for name, trace in traces(found).items()} == expected.broken
     assert {name for name, state in found.reached.items() if state is None} == {
-        name for name, depth in twin.reached.items() if depth is None
+        name for name, depth in expected.reached.items() if depth is None
     }
 
 
-def test_a_kernel_never_answers_for_another_bound() -> None:
+def test_kernel_is_not_reused_for_another_bound() -> None:
     assert Kernels(calibration.model(3, 1, 2)).text != Kernels(calibration.model(3, 1, 3)).text
     for tids, states in ((2, 295_334), (3, 1_079_016), (2, 295_334)):
         assert search(calibration.model(3, 1, tids)).states == states
 
 
-def test_a_second_start_compiles_nothing(tmp_path: Path) -> None:
+def test_second_start_compiles_nothing(tmp_path: Path) -> None:
     program = """
 from hammer2_proofs.explorer import calibration, machine
 from hammer2_proofs.explorer.search import search
@@ -118,9 +118,7 @@ print(search(calibration.model(2, 1, 1)).states, len(compiled))
 
 
 @pytest.mark.parametrize("damage", [0, 100, 5000])
-def test_damaged_machine_code_in_the_cache_is_made_anew(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, damage: int
-) -> None:
+def test_corrupt_cached_machine_code_is_rebuilt(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, damage: int) -> None:
     monkeypatch.setenv("HAMMER2_CACHE", str(tmp_path))
     text = "def entry_three() -> int:\n    return 3\n"
     code = machine.kept(text)
@@ -193,33 +191,33 @@ def counter(high: int, largest: int, **changes: object) -> Model[Bounds, Counter
     return Model(**arguments)  # type: ignore[arg-type]  # the arguments of a test
 
 
-def test_a_small_model_is_counted_by_hand() -> None:
+def test_small_model_has_the_expected_counts() -> None:
     # All pairs (a, b) with a + b <= 3; up to exchange: (0,0) (0,1) (0,2) (1,1) (0,3) (1,2).
     found = search(counter(3, 3))
     assert (found.states, found.transitions, found.depth) == (10, 12, 3)
     assert search(counter(3, 3), symmetry=True).states == 6
 
 
-def test_a_field_that_overflows_is_refused_and_never_wrapped() -> None:
+def test_field_that_overflows_is_refused_and_never_wrapped() -> None:
     with pytest.raises(FieldOverflow, match=r"Bump: items\[0\]\.value = 3 is outside 0\.\.2"):
         search(counter(3, 2))
     with pytest.raises(FieldOverflow, match="is outside"):
         Layout(counter(3, 2)).pack(Counter((Item(value=-1), Item())))
 
 
-def test_a_field_too_large_for_the_machine_is_refused_before_anything_runs() -> None:
+def test_field_too_large_for_the_machine_is_refused_before_anything_runs() -> None:
     with pytest.raises(TypeError, match=r"items\.value goes up to 32767"):
         Layout(counter(3, 2**15 - 1))
 
 
-def test_what_is_packed_is_unpacked_again() -> None:
+def test_state_round_trips_through_packing() -> None:
     layout = Layout(counter(3, 5))
     state = Counter((Item(5, on=True), Item(2)), total=3)
     assert layout.unpack(layout.pack(state)) == state
     assert layout.build(layout.flatten(state)) == state
 
 
-def test_an_action_never_enabled_and_a_witness_never_reached_are_reported() -> None:
+def test_action_never_enabled_and_a_witness_never_reached_are_reported() -> None:
     never: Action[Bounds, Counter] = Action("NeverEnabled", never_enabled)
     actions = (BUMP, never)
     found = search(counter(3, 3, actions=actions, witnesses=(an_item_is_at_nine, all_items_are_on)))
@@ -227,7 +225,7 @@ def test_an_action_never_enabled_and_a_witness_never_reached_are_reported() -> N
     assert found.reached["all items are on"] is not None
 
 
-def test_an_invariant_of_states_and_one_of_steps_break_at_their_shortest() -> None:
+def test_state_and_step_invariants_get_shortest_counterexamples() -> None:
     model = counter(
         5,
         5,
@@ -239,18 +237,18 @@ def test_an_invariant_of_states_and_one_of_steps_break_at_their_shortest() -> No
         "the total is at most two": 3,
         "the total rises to three at most": 4,
     }
-    # A search that stops does so at the end of the level on which the first state breaks an invariant.
+    # A search stops at the end of the first level that violates an invariant.
     assert search(model).depth == 4
 
 
-def test_memory_used_up_ends_undecided() -> None:
+def test_memory_exhaustion_is_undecided() -> None:
     found = search(calibration.model(3, 1, 3), memory=2**20)
     assert found.stopped == "out of memory"
     assert not found.complete
     assert 0 < found.states < 1_079_016
 
 
-def test_an_interrupt_ends_undecided_with_what_was_found() -> None:
+def test_interrupt_is_undecided_and_keeps_partial_results() -> None:
     def interrupt(progress: Progress) -> None:
         assert progress.states > 0
         raise KeyboardInterrupt
@@ -260,7 +258,7 @@ def test_an_interrupt_ends_undecided_with_what_was_found() -> None:
     assert 0 < found.states < 6_449_116
 
 
-def test_a_depth_limit_ends_undecided() -> None:
+def test_depth_limit_ends_undecided() -> None:
     found = search(counter(3, 3), depth=2)
     assert (found.depth, found.complete, found.states) == (2, False, 6)
 
@@ -270,7 +268,7 @@ def goes_both_ways(_m: Bounds, s: Counter, i: int) -> Counter | None:
     return s._replace(items=replaced(s.items, i, item._replace(on=not item.on)))
 
 
-def test_progress_is_refused_where_a_cycle_avoids_the_goal_and_holds_where_none_does() -> None:
+def test_liveness_check_reports_unreachable_goals_cycles_and_deadlocks() -> None:
     held = search(counter(3, 3, goal=an_item_is_at_nine))
     assert [failure.what for failure in check(held)] == [
         "unreachable: an item is at nine",
@@ -297,7 +295,7 @@ def nothing_is_left(_m: Bounds, s: Counter) -> bool:
 
 
 @pytest.mark.parametrize("fair", [True, False])
-def test_a_way_out_of_a_cycle_is_taken_at_last_only_if_it_is_fair(fair: bool) -> None:
+def test_exit_from_a_cycle_ensures_progress_only_if_it_is_fair(fair: bool) -> None:
     toggle: Action[Bounds, Counter] = Action("Toggle", goes_both_ways, ("items",))
     leave: Action[Bounds, Counter] = Action("Leave", leaves, fair=fair)
     found = search(counter(1, 0, actions=(toggle, leave), goal=nothing_is_left))
@@ -308,7 +306,7 @@ def test_a_way_out_of_a_cycle_is_taken_at_last_only_if_it_is_fair(fair: bool) ->
 
 @pytest.mark.parametrize("symmetry", [False, True])
 @pytest.mark.parametrize("fair", [True, False])
-def test_a_state_that_only_a_choice_leaves_is_an_end(fair: bool, symmetry: bool) -> None:
+def test_state_with_only_unfair_actions_is_a_deadlock(fair: bool, symmetry: bool) -> None:
     """The goal is reachable and there is no cycle, but no fair action leads there."""
     leave: Action[Bounds, Counter] = Action("Leave", leaves, fair=fair)
     found = search(counter(1, 0, actions=(leave,), goal=nothing_is_left), symmetry=symmetry)
@@ -318,7 +316,7 @@ def test_a_state_that_only_a_choice_leaves_is_an_end(fair: bool, symmetry: bool)
     )
 
 
-def test_a_way_that_only_a_fault_opens_leads_nowhere() -> None:
+def test_goal_reachable_only_through_a_fault_is_unreachable() -> None:
     leave: Action[Bounds, Counter] = Action("Leave", leaves, fault=True)
     stuck = check(search(counter(1, 0, actions=(leave,), goal=nothing_is_left)))
     assert [failure.what.partition(":")[0] for failure in stuck] == [
@@ -399,13 +397,13 @@ def reads_beyond_the_end(_m: Bounds, s: Counter) -> Counter | None:
         reads_beyond_the_end,
     ],
 )
-def test_what_is_outside_the_dialect_is_refused_with_its_line(function: object) -> None:
+def test_code_outside_the_dialect_is_refused_with_its_line(function: object) -> None:
     action: Action[Bounds, Counter] = Action("Refused", function)  # type: ignore[arg-type]  # refused for this
     with pytest.raises(NotInDialect, match=r"test_explorer\.py:\d+: "):
         Kernels(counter(3, 3, actions=(action,)))
 
 
-def test_a_model_that_does_not_exist_or_a_bound_out_of_range_is_one_clear_line() -> None:
+def test_invalid_model_bound_or_switch_has_a_clear_error() -> None:
     for name, given, switches, message in (
         ("nothing", {}, set(), "there is no model 'nothing'"),
         ("calibration", {"tids": 16}, set(), "tids is 16: expected 1 to 15"),
@@ -419,7 +417,7 @@ def test_a_model_that_does_not_exist_or_a_bound_out_of_range_is_one_clear_line()
             build(name, given, frozenset(switches))
 
 
-def test_the_command_prints_one_object_and_exits_by_what_it_found(tmp_path: Path) -> None:
+def test_command_prints_json_and_exit_status_reflects_the_result(tmp_path: Path) -> None:
     small = ["calibration", "--masters", "2", "--slaves", "1", "--tids", "1"]
     held = CliRunner().invoke(explore, [*small, "--json"])
     assert held.exit_code == 0
@@ -443,19 +441,19 @@ def test_the_command_prints_one_object_and_exits_by_what_it_found(tmp_path: Path
     assert "tids is 99: expected 1 to 15" in wrong.stderr
 
 
-def test_a_counterexample_that_could_not_be_written_is_refused_before_the_search(tmp_path: Path) -> None:
+def test_unwritable_itf_path_is_refused_before_the_search(tmp_path: Path) -> None:
     nowhere = tmp_path / "missing" / "trace.itf.json"
     refused = CliRunner().invoke(explore, ["calibration", "--bug", "--itf", str(nowhere)])
     assert (refused.exit_code, refused.stdout) == (2, "")
     assert f"{nowhere}: there is no such directory" in refused.stderr
 
 
-def test_what_never_happens_is_no_success_and_is_explained() -> None:
+def test_unreached_action_fails_with_an_explanation() -> None:
     nothing_fails = ["protocol", "--writes", "1", "--elections", "0", "--faults", "0", "--losses", "0"]
-    told = CliRunner().invoke(explore, nothing_fails)
-    assert told.exit_code == 1
-    assert "NEVER: Disconnect" in told.stdout
-    assert "the bounds are too small, or the model is wrong" in told.stdout
+    output = CliRunner().invoke(explore, nothing_fails)
+    assert output.exit_code == 1
+    assert "NEVER: Disconnect" in output.stdout
+    assert "the bounds are too small, or the model is wrong" in output.stdout
 
 
 @pytest.mark.parametrize(
@@ -469,7 +467,7 @@ def test_what_never_happens_is_no_success_and_is_explained() -> None:
         ),
     ],
 )
-def test_progress_is_refused_where_it_would_say_nothing(arguments: list[str], complaint: str) -> None:
+def test_meaningless_liveness_check_is_refused(arguments: list[str], complaint: str) -> None:
     refused = CliRunner().invoke(explore, [*arguments, "--progress-property"])
     assert refused.exit_code == 2
     assert complaint in refused.stderr
@@ -478,7 +476,7 @@ def test_progress_is_refused_where_it_would_say_nothing(arguments: list[str], co
 AWAY = ["protocol", "--writes", "1", "--elections", "15", "--faults", "1", "--with", "stay-away", "--progress-property"]
 
 
-def test_progress_that_holds_is_said_and_what_is_not_checked_too(tmp_path: Path) -> None:
+def test_liveness_report_says_what_holds_and_what_is_unchecked(tmp_path: Path) -> None:
     itf = tmp_path / "none.itf.json"
     held = CliRunner().invoke(explore, [*AWAY, "--itf", str(itf)])
     assert "holds: once faults stop, this is reachable: " in held.stdout
@@ -488,8 +486,8 @@ def test_progress_that_holds_is_said_and_what_is_not_checked_too(tmp_path: Path)
     assert "not checked, with --symmetry: fair cycles" in CliRunner().invoke(explore, [*AWAY, "--symmetry"]).stdout
 
 
-def test_progress_is_not_judged_where_successors_were_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    def leaving_some_out(model: Model[Any, Any], **options: Any) -> Found:  # those of a search
+def test_liveness_is_undecided_if_successors_were_omitted(monkeypatch: pytest.MonkeyPatch) -> None:
+    def leaving_some_out(model: Model[Any, Any], **options: Any) -> Found:  # the options of search
         return replace(search(model, **options), outside=3)
 
     with pytest.raises(ValueError, match="progress needs all successors: 3 are beyond the bounds"):
@@ -501,7 +499,7 @@ def test_progress_is_not_judged_where_successors_were_left_out(monkeypatch: pyte
     assert "once faults stop" not in result.stdout
 
 
-def test_ctrl_c_while_progress_is_judged_ends_undecided_with_what_was_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ctrl_c_during_the_liveness_check_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(_: Found) -> None:
         raise KeyboardInterrupt
 
@@ -512,12 +510,12 @@ def test_ctrl_c_while_progress_is_judged_ends_undecided_with_what_was_found(monk
     assert "undecided: interrupted while progress was judged" in result.stdout
     assert "once faults stop" not in result.stdout
     result = CliRunner().invoke(explore, [*AWAY, "--json"])
-    told = json.loads(result.stdout)
-    assert (told["complete"], told["stopped"]) == (False, "interrupted while progress was judged")
-    assert told["states"] == 14_912
+    output = json.loads(result.stdout)
+    assert (output["complete"], output["stopped"]) == (False, "interrupted while progress was judged")
+    assert output["states"] == 14_912
 
 
-def test_where_progress_ends_is_drawn_and_written(tmp_path: Path) -> None:
+def test_liveness_violation_is_drawn_and_exported(tmp_path: Path) -> None:
     itf = tmp_path / "stuck.itf.json"
     stuck = CliRunner().invoke(explore, [*AWAY, "--without", "disabled_is_evidence", "--itf", str(itf)])
     assert stuck.exit_code == 1
@@ -529,7 +527,7 @@ def test_where_progress_ends_is_drawn_and_written(tmp_path: Path) -> None:
     assert len(json.loads(itf.read_text())["states"]) > 1
 
 
-def test_with_keep_going_every_broken_sentence_is_found_at_its_shortest() -> None:
+def test_keep_going_finds_more_violated_invariants() -> None:
     options = ["--writes", "2", "--elections", "2", "--faults", "15", "--semantics", "seed", "--symmetry"]
     first, all_ = (
         json.loads(CliRunner().invoke(explore, ["protocol", *options, *more, "--json"]).stdout)["violations"]
@@ -556,7 +554,7 @@ def test_every_model_prints_the_same_object_and_writes_its_counterexample(tmp_pa
     assert {"model", "states", "transitions", "depth", "hash", "complete", "violations", "witnesses"} <= objects[0][0]
 
 
-def test_the_command_ends_undecided_when_memory_is_used_up_and_says_what_was_covered() -> None:
+def test_out_of_memory_reports_the_covered_depth() -> None:
     stopped = CliRunner().invoke(explore, ["calibration", "--memory", "1"])
     assert stopped.exit_code == 3
     covered = re.search(r"undecided: out of memory; all states within (\d+) steps are found", stopped.stdout)
@@ -567,7 +565,7 @@ def test_the_command_ends_undecided_when_memory_is_used_up_and_says_what_was_cov
     assert 0 < as_object["frontier"] < as_object["states"]
 
 
-def test_more_memory_than_there_is_is_bad_usage() -> None:
+def test_unallocatable_memory_limit_is_a_usage_error() -> None:
     program = """
 import resource
 resource.setrlimit(resource.RLIMIT_AS, (2**31, 2**31))
@@ -581,7 +579,7 @@ explore()
 
 
 @pytest.mark.slow
-def test_ctrl_c_ends_the_command_undecided_with_what_was_found() -> None:
+def test_ctrl_c_is_undecided_and_reports_partial_results() -> None:
     command = [sys.executable, "-m", "hammer2_oracle.commands.explore", "protocol", "--clients", "2", "--writes", "3"]
     ours, terminal = pty.openpty()
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=terminal, text=True)
@@ -595,14 +593,14 @@ def test_ctrl_c_ends_the_command_undecided_with_what_was_found() -> None:
     assert "undecided: interrupted; all states within" in printed
 
 
-def test_a_refuted_model_prints_how_to_reproduce_it() -> None:
+def test_refuted_model_prints_how_to_reproduce_it() -> None:
     printed = CliRunner().invoke(explore, ["calibration", "--tids", "3", "--bug"])
     assert printed.exit_code == 1
     assert "violated after 6 steps" in printed.stdout
     assert f"Reproduce with: {program()} explore calibration --tids 3 --bug" in printed.stdout
 
 
-def test_an_exported_trace_names_its_variables_and_numbers_its_states() -> None:
+def test_exported_trace_names_its_variables_and_numbers_its_states() -> None:
     model = calibration.model(3, 1, 3, bug=True)
     name, trace = next(iter(traces(search(model)).items()))
     itf = export(model, name, trace)

@@ -52,9 +52,7 @@ def expressions() -> tuple[Machine, dict[str, Any]]:
 
 @given(SMALL, SMALL, SMALL)
 @settings(max_examples=300, deadline=None)
-def test_expressions_have_the_values_that_python_gives_them(
-    expressions: tuple[Machine, dict[str, Any]], a: int, b: int, c: int
-) -> None:
+def test_expressions_match_python(expressions: tuple[Machine, dict[str, Any]], a: int, b: int, c: int) -> None:
     made, plain = expressions
     for number in range(len(EXPRESSIONS)):
         assert getattr(made, f"f{number}")(a, b, c) == plain[f"f{number}"](a, b, c), EXPRESSIONS[number]
@@ -100,7 +98,7 @@ def walk() -> Machine:
 
 @given(st.lists(st.integers(-12, 12), min_size=1, max_size=20))
 @settings(max_examples=300, deadline=None)
-def test_loops_branches_and_vectors_do_what_python_does(walk: Machine, numbers: list[int]) -> None:
+def test_loops_branches_and_vectors_match_python(walk: Machine, numbers: list[int]) -> None:
     kept = [numbers[:], [0] * 4, [0] * 20, [1]]
     given_back = in_python(WALK)["walk"](kept[0], len(numbers), *kept[1:])
     types = (np.int16, np.int64, np.uint8, np.uint64)
@@ -112,7 +110,7 @@ def test_loops_branches_and_vectors_do_what_python_does(walk: Machine, numbers: 
     assert int(vectors[3][0]) == kept[3][0] % WORD
 
 
-def test_a_number_too_large_for_a_vector_stays_out_of_any_range_instead_of_wrapping() -> None:
+def test_oversized_vector_element_saturates() -> None:
     made = Machine("@entry\ndef put(v: values, x: int):\n    v[0] = x\n", keep=False)
     v = np.zeros(1, dtype=np.int16)
     for number, kept in ((2**16, 2**15 - 1), (-(2**16), -(2**15)), (2**40 + 5, 2**15 - 1), (17, 17)):
@@ -120,7 +118,7 @@ def test_a_number_too_large_for_a_vector_stays_out_of_any_range_instead_of_wrapp
         assert v[0] == kept
 
 
-def test_a_shift_by_more_than_a_word_gives_nothing() -> None:
+def test_shift_beyond_the_word_size_discards_all_bits() -> None:
     made = Machine(
         "@entry\ndef left(a: int, b: int) -> int:\n    return a << b\n"
         "@entry\ndef right(a: int, b: int) -> int:\n    return a >> b\n",
@@ -133,9 +131,7 @@ def test_a_shift_by_more_than_a_word_gives_nothing() -> None:
 
 @pytest.mark.parametrize("instructions", sorted({False, language.MOVES_BITS}))
 @pytest.mark.parametrize("mask", [0, 1, 1 << 63, 0x003F_003F_0001_0003, 2**64 - 1])
-def test_the_bits_in_a_mask_are_gathered_and_spread(
-    mask: int, instructions: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_bits_in_a_mask_are_gathered_and_spread(mask: int, instructions: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(language, "MOVES_BITS", instructions)
     compiler.compiled.cache_clear()
     made = Machine(
@@ -164,18 +160,18 @@ def test_the_bits_in_a_mask_are_gathered_and_spread(
         ("del x\n    return 1", "a statement outside the language"),
     ],
 )
-def test_what_is_outside_the_language_is_refused(body: str, why: str) -> None:
+def test_code_outside_the_language_is_refused(body: str, why: str) -> None:
     text = "def both(v: values, w: values) -> int:\n    return v[0] + w[0]\n"
     with pytest.raises(NotCompiled, match=why):
         compiler.compiled(text + f"def f(x: int, v: values) -> int:\n    {body}\n")
 
 
-def test_what_python_calls_takes_and_gives_whole_words() -> None:
+def test_entry_point_with_a_bool_parameter_is_refused() -> None:
     with pytest.raises(NotCompiled, match="no bools"):
         compiler.compiled("@entry\ndef f(x: bool) -> int:\n    return 1\n")
 
 
-def test_machine_code_is_kept_under_what_it_depends_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cache_key_covers_the_source_and_the_compiler(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HAMMER2_CACHE", str(tmp_path))
     text = "@entry\ndef f(x: int) -> int:\n    return x + 1\n"
     assert Machine(text).f(1) == 2

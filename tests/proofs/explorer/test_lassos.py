@@ -56,7 +56,7 @@ def forgotten(model: Model[Any, Any], cycle: Trace) -> set[tuple[str, int | None
 
 
 @pytest.mark.parametrize("rule", ["exclusive_pass", "replacement_first"])
-def test_what_recurs_for_ever_comes_back_to_where_it_began_and_forgets_no_fair_action(rule: str) -> None:
+def test_reported_cycle_is_closed_fair_and_avoids_the_goal(rule: str) -> None:
     bounds = {"writes": 1, "elections": UNLIMITED, "faults": 1}
     found = search(build("protocol", bounds, frozenset({"endless", f"without-{rule}"})))
     [stuck] = check(found)
@@ -66,7 +66,7 @@ def test_what_recurs_for_ever_comes_back_to_where_it_began_and_forgets_no_fair_a
     assert all(not found.model.goal(found.model.setup, step.state) for step in stuck.cycle.steps if found.model.goal)
 
 
-def test_what_recurs_for_ever_is_drawn_and_written(tmp_path: Path) -> None:
+def test_cycle_is_drawn_and_exported(tmp_path: Path) -> None:
     itf = tmp_path / "starved.itf.json"
     starved = CliRunner().invoke(explore, [*STARVED, "--without", "exclusive_pass", "--itf", str(itf)])
     assert starved.exit_code == 1
@@ -101,8 +101,8 @@ def all_lamps_are_lit(_m: Nothing, s: Lamps) -> bool:
 
 
 @pytest.mark.parametrize(("fair_over", "steps"), [("lamps", 6), (None, 2)])
-def test_a_cycle_is_as_long_as_fairness_to_each_index_makes_it(fair_over: str | None, steps: int) -> None:
-    """Three lamps: each must be switched, or any; never all lit."""
+def test_per_index_fairness_lengthens_the_cycle(fair_over: str | None, steps: int) -> None:
+    """Of three lamps, either each or any one must be switched, and they are never all lit."""
     action: Action[Nothing, Lamps] = Action("Switch", switch, ("lamps",), fair_over=fair_over)
     start = Lamps((Lamp(),) * 3)
     model = Model("lamps", Nothing(), (start,), {"lamps": 3}, {}, (action,), goal=all_lamps_are_lit)

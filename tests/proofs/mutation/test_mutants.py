@@ -47,7 +47,7 @@ def described(mutation: Mutation, change: str) -> Mutant:
 
 
 def bodies(mutation: Mutation) -> set[str]:
-    """The last line of each mutant."""
+    """Return the last line of each mutant."""
     return {mutant.text.splitlines()[-1].strip() for mutant in mutation.mutants}
 
 
@@ -71,16 +71,18 @@ def bodies(mutation: Mutation) -> set[str]:
         ("return [x for x in a if b]", {"return [x for x in a if False]", "return [x for x in a if True]"}),
     ],
 )
-def test_each_operator_does_what_it_says(mutated: Callable[[str], Mutation], line: str, expected: set[str]) -> None:
+def test_each_operator_produces_its_expected_mutants(
+    mutated: Callable[[str], Mutation], line: str, expected: set[str]
+) -> None:
     assert expected <= bodies(mutated(f"def f(a, b):\n    {line}\n"))
 
 
-def test_members_of_one_enumeration_are_confused(mutated: Callable[[str], Mutation]) -> None:
+def test_enum_members_are_substituted_for_each_other(mutated: Callable[[str], Mutation]) -> None:
     text = "from hammer2_spec.vocabulary import PfsType\ndef f(a):\n    return PfsType.MASTER\n"
     assert {"return PfsType.SOFT_MASTER", "return PfsType.UNUSED07"} <= bodies(mutated(text))
 
 
-def test_fields_and_arguments_of_one_type_change_places(mutated: Callable[[str], Mutation]) -> None:
+def test_fields_and_arguments_of_the_same_type_are_swapped(mutated: Callable[[str], Mutation]) -> None:
     text = (
         "from hammer2_spec.configuration import Quorum\n"
         "def f(agreed: Quorum, n: int):\n"
@@ -122,7 +124,7 @@ def test_docstrings_and_annotations_are_left_alone(mutated: Callable[[str], Muta
     assert any("a: int = 2" in m.text for m in mutation.mutants), "a default is code"
 
 
-def test_changes_that_make_no_new_program_are_counted_and_dropped(mutated: Callable[[str], Mutation]) -> None:
+def test_mutants_with_identical_bytecode_are_counted_and_dropped(mutated: Callable[[str], Mutation]) -> None:
     mutation = mutated("def f():\n    return 2 * 3 + 0\n")
     assert "return (2 * 3)" not in bodies(mutation), "Python folds both to 6"
     assert mutation.same_code > 0
@@ -130,7 +132,7 @@ def test_changes_that_make_no_new_program_are_counted_and_dropped(mutated: Calla
     assert len(set(texts)) == len(texts)
 
 
-def test_text_that_is_no_program_is_counted_and_dropped(mutated: Callable[[str], Mutation]) -> None:
+def test_mutants_that_do_not_compile_are_counted_and_dropped(mutated: Callable[[str], Mutation]) -> None:
     mutation = mutated(
         "def f(a):\n    match a:\n        case 1:\n            return 2\n        case _:\n            return 3\n"
     )
@@ -145,7 +147,7 @@ def test_positions_count_bytes_where_a_line_is_not_ascii(mutated: Callable[[str]
 
 
 @pytest.mark.parametrize("module", [resolve, accessors, data])
-def test_a_mutant_differs_from_the_original_in_one_place(module: ModuleType) -> None:
+def test_mutant_differs_from_the_original_in_one_place(module: ModuleType) -> None:
     original = Path(str(module.__file__)).read_text(encoding="utf-8").splitlines()
     for mutant in mutate(module).mutants:
         lines = mutant.text.splitlines()
@@ -154,20 +156,20 @@ def test_a_mutant_differs_from_the_original_in_one_place(module: ModuleType) -> 
 
 
 @pytest.mark.slow
-def test_two_runs_give_the_same_mutants_in_the_order_of_the_text(of_resolve: Mutation) -> None:
+def test_mutants_are_deterministic_and_in_source_order(of_resolve: Mutation) -> None:
     one, other = of_resolve.mutants, mutate(resolve).mutants
     assert one == other
     assert [mutant.line for mutant in one] == sorted(mutant.line for mutant in one)
     assert len({mutant.name for mutant in one}) == len(one)
 
 
-def test_a_mutant_is_loaded_beside_the_original(of_resolve: Mutation) -> None:
+def test_mutant_is_loaded_beside_the_original(of_resolve: Mutation) -> None:
     module = load(described(of_resolve, "`nmasters >= nquorum` became `nmasters < nquorum`"))
     assert module.resolve(*ONE_MASTER, REPAIRED).focus is None
     assert resolve.resolve(*ONE_MASTER, REPAIRED).focus == 0
 
 
-def test_the_text_of_a_mutant_is_what_inspect_and_the_lifter_read(of_resolve: Mutation) -> None:
+def test_inspect_and_the_lifter_see_the_mutants_source(of_resolve: Mutation) -> None:
     module = load(described(of_resolve, "`slot.tid > tid` became `slot.tid < tid`"))
     assert "slot.tid < tid" in inspect.getsource(module.outranks)
     linecache.checkcache()
@@ -177,7 +179,7 @@ def test_the_text_of_a_mutant_is_what_inspect_and_the_lifter_read(of_resolve: Mu
     assert Lifter().lift(resolve.outranks, slot, 7, 0) is False
 
 
-def test_a_traceback_through_a_mutant_shows_its_line(of_resolve: Mutation) -> None:
+def test_traceback_through_a_mutant_shows_its_line(of_resolve: Mutation) -> None:
     module = load(described(of_resolve, "`nquorum = 0` deleted"))
     with pytest.raises(UnboundLocalError) as raised:
         module.resolve((), None, None, 0, REPAIRED)

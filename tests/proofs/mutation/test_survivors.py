@@ -33,14 +33,12 @@ def change(file: Path, **values: str) -> None:
 
 
 def hunted(file: Path) -> tuple[int, str]:
-    """Return the exit status and the output."""
+    """Run the survivor hunt, and return its exit status and output."""
     result = CliRunner().invoke(hunt_survivors.main, ["--file", str(file)])
     return result.exit_code, result.output
 
 
-def test_each_mutant_is_known_by_its_lines_and_what_is_known_of_it_is_kept(
-    mutants: tuple[Mutant, ...], file: Path
-) -> None:
+def test_mutants_have_unique_locations_and_keep_their_stored_reasons(mutants: tuple[Mutant, ...], file: Path) -> None:
     places = {place_of(mutant): mutant for mutant in mutants}
     assert len(places) == len(mutants)
     assert made_again(places) == places
@@ -49,7 +47,7 @@ def test_each_mutant_is_known_by_its_lines_and_what_is_known_of_it_is_kept(
     assert sorted(kept(file).values()) == ["", "", "unobservable"]
 
 
-def test_a_survivor_is_recognized_after_its_comments_change(tmp_path, monkeypatch):
+def test_survivor_is_recognized_after_its_comments_change(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
     source = tmp_path / "commented.py"
     source.write_text('def f(a):\n    """Old."""\n    return a < 1  # old\n')
@@ -58,9 +56,7 @@ def test_a_survivor_is_recognized_after_its_comments_change(tmp_path, monkeypatc
     assert list(made_again(places)) == places != []
 
 
-def test_what_the_tests_do_not_notice_is_kept_if_that_is_asked_for(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_survivors_are_stored_only_with_the_keep_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def judge(mutant: Mutant, *_: object, measured: Path | None = None) -> str:
         if measured is not None:
             measured.write_text("{}")
@@ -74,15 +70,15 @@ def test_what_the_tests_do_not_notice_is_kept_if_that_is_asked_for(
     assert {mutant.line % 2 for mutant in made_again([*kept(tmp_path / "kept")]).values()} == {1}
 
 
-def test_a_survivor_is_injected_again_and_found_and_one_whose_text_has_changed_is_gone(
+def test_survivor_is_killed_on_rerun_or_reported_gone_if_its_source_changed(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(hunt_survivors, "SCENARIOS", [EVERY["a-new-medium"]])
-    status, said = hunted(file)
-    assert (status, said.startswith("found"), "by exploration of a-new-medium: " in said) == (0, True, True), said
+    status, output = hunted(file)
+    assert (status, output.startswith("found"), "by exploration of a-new-medium: " in output) == (0, True, True), output
     change(file, before="what stood there once")
-    status, said = hunted(file)
-    assert (status, said.startswith("gone")) == (1, True), "it says nothing any more"
+    status, output = hunted(file)
+    assert (status, output.startswith("gone")) == (1, True), "a stale entry fails the hunt"
 
 
 @pytest.mark.slow
@@ -94,22 +90,22 @@ def test_a_survivor_is_injected_again_and_found_and_one_whose_text_has_changed_i
         ("life_cycle.copy", ["one-write"], "the beginning or end of a run"),
     ],
 )
-def test_code_that_loops_is_found(
+def test_infinite_loop_is_detected(
     function: str, scenarios: list[str], by: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def for_ever(*_: object) -> None:
+    def loop_forever(*_: object) -> None:
         while True:
             pass
 
-    monkeypatch.setattr(f"hammer2_cluster.{function}", for_ever)
+    monkeypatch.setattr(f"hammer2_cluster.{function}", loop_forever)
     monkeypatch.setattr(hunt_survivors, "SCENARIOS", [EVERY[name] for name in scenarios])
     monkeypatch.setattr(hunt_survivors, "bad_walk", lambda *_: ("", 0))
     monkeypatch.setattr(hunt_survivors, "LOOP_SECONDS", 2)
-    status, said = hunted(file)
-    assert (status, f"by {by}: " in said, "a loop without an end" in said) == (0, True, True), said
+    status, output = hunted(file)
+    assert (status, f"by {by}: " in output, "a loop without an end" in output) == (0, True, True), output
 
 
-def test_code_that_goes_on_is_not_taken_to_loop_in_any_part_of_the_hunt(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_phase_of_the_hunt_reports_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     signs: list[object] = []
     monkeypatch.setattr(hunt_survivors, "still_going", lambda *told: signs.append(told))
     monkeypatch.setattr(hunt_survivors, "SCENARIOS", [EVERY["one-write"]])
@@ -122,10 +118,10 @@ def test_code_that_goes_on_is_not_taken_to_loop_in_any_part_of_the_hunt(monkeypa
     ("what", "reason", "status", "verdict"),
     [("", "", 1, "open"), ("", "a reason", 0, "explained"), ("it breaks", "a reason", 1, "refuted")],
 )
-def test_what_is_neither_found_nor_explained_or_both_is_wrong(
+def test_survivor_must_be_either_killed_or_explained(
     what: str, reason: str, status: int, verdict: str, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(hunt_survivors, "attempts", lambda *_: [("days", what, 7)])
     change(file, reason=reason)
-    ended, said = hunted(file)
-    assert (ended, said.startswith(verdict), "7 schedules" in said) == (status, True, True), said
+    ended, output = hunted(file)
+    assert (ended, output.startswith(verdict), "7 schedules" in output) == (status, True, True), output

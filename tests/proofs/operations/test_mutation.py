@@ -25,7 +25,7 @@ from hammer2_proofs.operations.mutation import (
 )
 from hammer2_proofs.operations.probes import modules, run_instead
 from hammer2_proofs.operations.specialised import Code
-from hammer2_proofs.support.isolation import apart
+from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_spec.semantics import REPAIRED, SEED
 from tests.support.paths import ROOT
 
@@ -33,7 +33,7 @@ GOLDEN = ROOT / "data" / "golden" / "traces-public.jsonl.xz"
 
 
 @pytest.fixture(scope="module")
-def seed_code() -> Code:
+def original_code() -> Code:
     return code_of(SEED, list(OPERATIONS))
 
 
@@ -42,16 +42,16 @@ def few_traces() -> Replayed:
         return Replayed([decode(line) for line in file.read().splitlines()[::8]], SEED)
 
 
-def test_what_is_left_under_the_original_replays_as_the_whole_does(seed_code: Code) -> None:
+def test_code_specialised_for_the_original_replays_the_recordings(original_code: Code) -> None:
     judge = few_traces()
 
     def work() -> list[int]:
         for name, module in modules().items():
-            body = [f for n, f in seed_code.functions[name].items() if "." not in n]
+            body = [f for n, f in original_code.functions[name].items() if "." not in n]
             run_instead(module, ast.Module([*body], []))
         return [case for case in range(judge.count()) if judge.wrong_in(case) is not None]
 
-    assert apart(work) == []
+    assert in_subprocess(work) == []
 
 
 @cache
@@ -60,18 +60,18 @@ def every_mutant() -> list[Mutant]:
 
 
 @pytest.mark.slow
-def test_code_that_only_a_repair_selects_is_not_left_under_the_original(seed_code: Code) -> None:
+def test_repair_only_code_is_absent_under_the_original(original_code: Code) -> None:
     repaired = code_of(REPAIRED, list(OPERATIONS))
     assert "believed" in repaired.functions["membership"]
-    assert "believed" not in seed_code.functions["membership"]
-    assert ways_through(seed_code) - ways_through(repaired)
+    assert "believed" not in original_code.functions["membership"]
+    assert ways_through(original_code) - ways_through(repaired)
     of_believed = [mutant for mutant in every_mutant() if mutant.function == "believed"]
     assert of_believed
-    assert not any(belongs_to(mutant, seed_code) for mutant in of_believed)
+    assert not any(belongs_to(mutant, original_code) for mutant in of_believed)
     assert sum(belongs_to(mutant, repaired) for mutant in of_believed) > len(of_believed) * 0.9
 
 
-def test_what_the_text_of_the_original_says_of_unrecorded_calls_holds() -> None:
+def test_scripted_traces_of_unrecorded_calls_replay() -> None:
     traces = traces_by_reading.traces()
     assert len(traces) > 25
     assert [trace.id for trace in traces if check_trace(trace) is not None] == []
@@ -81,7 +81,7 @@ def mutant(description: str) -> Mutant:
     return next(mutant for mutant in every_mutant() if mutant.description.endswith(description))
 
 
-def test_a_wrong_version_is_killed_by_a_case_that_comes_by_and_the_original_stays() -> None:
+def test_mutant_is_killed_by_a_covering_case_and_the_original_is_intact() -> None:
     judge = few_traces()
     coverage = coverage_of(judge)
     wrong = mutant("`cluster.refs += 1` became `cluster.refs -= 1`")
@@ -94,6 +94,6 @@ def test_a_wrong_version_is_killed_by_a_case_that_comes_by_and_the_original_stay
 
 
 @pytest.mark.parametrize("misused", MISUSES, ids=lambda misused: str(misused.sentence))
-def test_a_call_that_breaks_a_contract_ends_as_the_original_does(misused: Misused) -> None:
+def test_contract_violation_ends_as_in_the_original(misused: Misused) -> None:
     assert misused.wrong_in() is None
     assert misused._replace(outcome="something else").wrong_in() is not None

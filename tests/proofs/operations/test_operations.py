@@ -40,7 +40,7 @@ OPERATION_REPAIRS = [name for name in Semantics._fields if name not in RESOLVE_R
 
 
 @pytest.mark.slow
-def test_repaired_operations_keep_every_rule_whatever_the_layer_below_answers() -> None:
+def test_repaired_operations_obey_all_rules_under_faults() -> None:
     """Run every seventh case. `make verify` runs all, with more faults."""
     coverage = Coverage()
     assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED_2, 1, coverage)]
@@ -49,7 +49,7 @@ def test_repaired_operations_keep_every_rule_whatever_the_layer_below_answers() 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("program", sorted(PROGRAMS.keys() - MOST_QUESTIONS))
-def test_on_one_node_and_on_two_masters_every_single_run_of_a_program_keeps_the_rules(program: str) -> None:
+def test_all_runs_on_one_or_two_masters_obey_the_rules(program: str) -> None:
     worlds = {name: WORLDS[name] for name in ("a master", "two masters")}
     coverage = Coverage()
     small = [case for case in cases({program: PROGRAMS[program]}, worlds) if is_small(case)]
@@ -58,14 +58,14 @@ def test_on_one_node_and_on_two_masters_every_single_run_of_a_program_keeps_the_
 
 
 @pytest.mark.slow
-def test_they_keep_every_rule_with_any_late_node() -> None:
+def test_operations_obey_all_rules_with_any_late_node() -> None:
     coverage = Coverage()
     assert not [str(broken) for broken in search(late_cases(PROGRAMS, WORLDS)[::3], REPAIRED_2, 0, coverage)]
     assert coverage.runs > 1000
 
 
 @pytest.mark.slow
-def test_a_search_that_goes_up_without_its_focus_keeps_every_rule_whatever_else_is_bad() -> None:
+def test_ascending_search_with_a_late_focus_obeys_all_rules_under_faults() -> None:
     went_up = {
         "scan": "three masters, indirect blocks on two",
         "create during a scan": "three masters, the last with older elements",
@@ -75,7 +75,7 @@ def test_a_search_that_goes_up_without_its_focus_keeps_every_rule_whatever_else_
         assert not [str(broken) for broken in search(late, REPAIRED, 1, Coverage())]
 
 
-def test_what_a_late_member_creates_is_taken_back_when_the_creation_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_rollback_of_a_late_members_creation_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     async def skip_late_members(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int) -> None:
         await detach(on, cluster, [i for i in slots if i not in cluster.late()], flags)
 
@@ -85,29 +85,29 @@ def test_what_a_late_member_creates_is_taken_back_when_the_creation_fails(monkey
     assert rules_broken == {"A creation that fails leaves nothing behind"}
 
 
-def test_a_snapshot_that_one_node_has_twice_is_on_no_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_snapshot_taken_twice_on_one_node_is_not_a_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
     async def at_the_first_node(on: Runner, ocluster: Cluster, _: Chain, name: str, ids: Ids | None = None) -> Any:
         return await at_a_node(on, ocluster, deref(ocluster.array[0].chain), name, ids)
 
-    at_a_node = snapshots._snapshot_at  # noqa: SLF001 - what goes wrong is planted below the operation
+    at_a_node = snapshots._snapshot_at  # noqa: SLF001 - injects a bug below the operation
     monkeypatch.setattr(snapshots, "_snapshot_at", at_the_first_node)
     every = cases({"snapshot": PROGRAMS["snapshot"]}, {"two masters": WORLDS["two masters"]})
     assert [broken.rule for broken in search(every, REPAIRED, 0, Coverage())] == ["A snapshot is on a quorum"]
 
 
-@pytest.mark.parametrize("planted", [False, True])
-def test_an_answer_that_is_permitted_and_never_given_fails_the_run(
-    planted: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize("injected", [False, True])
+def test_unexercised_chain_layer_answer_fails_the_run(
+    injected: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     asked = {question: QUESTIONS[question] for question in ("load", "wait for a lock", "block on the way")}
-    more = {"eclipse": ("none", "total")} if planted else {}
+    more = {"eclipse": ("none", "total")} if injected else {}
     monkeypatch.setattr(search_module, "QUESTIONS", asked | more)
     monkeypatch.setattr(run_all, "PROGRAMS", {name: PROGRAMS[name] for name in ("climb", "find and lock")})
     monkeypatch.setattr(run_all, "WORLDS", {name: WORLDS[name] for name in ("a master", "two masters")})
-    assert run_all.main() == planted
-    said = capsys.readouterr().out.splitlines()
-    assert [line for line in said if line.startswith("never")] == [
-        f"never answered: eclipse: {answer}" for answer in ("none", "total") if planted
+    assert run_all.main() == injected
+    lines = capsys.readouterr().out.splitlines()
+    assert [line for line in lines if line.startswith("never")] == [
+        f"never answered: eclipse: {answer}" for answer in ("none", "total") if injected
     ]
 
 
@@ -118,7 +118,7 @@ def stored() -> dict[str, Trace]:
 
 
 @pytest.mark.parametrize("repair", OPERATION_REPAIRS)
-def test_the_stored_counterexample_replays_without_its_repair_and_diverges_with_it(repair: str) -> None:
+def test_stored_counterexample_replays_without_its_repair_and_diverges_with_it(repair: str) -> None:
     trace = stored()[repair]
     assert trace.id.startswith(next(f"{n} {repair}:" for n, finding in FINDINGS.items() if finding.repair == repair))
     assert check_trace(trace, all_but(repair)) is None
@@ -132,7 +132,7 @@ def locked_top(semantics: Semantics) -> tuple[Client, Cluster]:
     return client, top
 
 
-def test_block_tables_that_a_record_says_are_below_each_other_are_climbed_to_an_end() -> None:
+def test_tid_lookup_terminates_on_cyclic_block_tables() -> None:
     client = Client(WORLDS["a master"].specs, 1, REPAIRED, Script())
     ring = [Chain(n, Blockref(BrefType.INDIRECT, mirror_tid=7)) for n in range(2)]
     ring[0].parent, ring[1].parent = ring[1], ring[0]
@@ -140,7 +140,7 @@ def test_block_tables_that_a_record_says_are_below_each_other_are_climbed_to_an_
 
 
 @pytest.mark.parametrize(("field", "kind"), [("refs", "reference"), ("locks", "lock")])
-def test_a_reference_or_a_lock_too_many_is_noticed(field: str, kind: str) -> None:
+def test_leaked_reference_or_lock_is_detected(field: str, kind: str) -> None:
     client, top = locked_top(REPAIRED)
     client.judge()
     chain = deref(top.array[0].chain)
@@ -149,7 +149,7 @@ def test_a_reference_or_a_lock_too_many_is_noticed(field: str, kind: str) -> Non
         client.judge()
 
 
-def test_a_broken_contract_prints_the_rule_of_the_specification() -> None:
+def test_broken_contract_prints_the_rule_of_the_specification() -> None:
     client, top = locked_top(REPAIRED)
     with pytest.raises(icontract.ViolationError, match="The cluster is not flagged LOCKED"):
         client.run(locking.lock(client.on, top, Resolve.ALWAYS))
@@ -172,7 +172,7 @@ def test_modsync_needs_a_modified_focus_and_a_scan_a_locked_parent() -> None:
         client.run(lookups.lookup(client.on, top, 0, 0, 9, 0))
 
 
-def test_the_original_is_not_held_to_the_contracts() -> None:
+def test_original_is_not_held_to_the_contracts() -> None:
     client, top = locked_top(SEED)
     client.run(locking.lock(client.on, top, Resolve.ALWAYS))
     assert top.refs == 3
@@ -197,7 +197,7 @@ PERFORMED: Counter[str] = Counter()
 class Counting:
     """An observer that counts which operations begin."""
 
-    def begins(self, operation: str, args: dict[str, object]) -> None:  # noqa: ARG002 - an Observer's
+    def begins(self, operation: str, args: dict[str, object]) -> None:  # noqa: ARG002 - required by Observer
         PERFORMED[operation] += 1
 
     def ends(self, result: object) -> None:
@@ -218,7 +218,7 @@ class Clients(OperationsMachine):
 
 @pytest.mark.slow
 @pytest.mark.hypothesis
-def test_any_sequence_of_operations_on_clusters_that_share_chains_keeps_the_rules() -> None:
+def test_random_operations_on_clusters_with_shared_chains_obey_the_rules() -> None:
     from hypothesis.stateful import run_state_machine_as_test
 
     GIVEN.clear()
@@ -230,7 +230,7 @@ def test_any_sequence_of_operations_on_clusters_that_share_chains_keeps_the_rule
     assert len(PERFORMED) > len(OPERATIONS) - 5, "hardly any operation"
 
 
-def test_between_them_the_rules_of_the_state_machine_perform_every_operation() -> None:
+def test_state_machine_rules_cover_every_operation() -> None:
     PERFORMED.clear()
     machine = Clients()
     machine.begin(0, "two masters", 0)
@@ -307,7 +307,7 @@ def test_another_client_may_delete_the_next_element_while_a_scan_waits_for_a_loc
     state.teardown()
 
 
-def test_a_modified_member_is_loaded_although_the_focus_missed_the_write():
+def test_modified_member_is_loaded_although_the_focus_missed_the_write():
     state = OperationsMachine()
     state.begin(seed=5106, world="two soft masters", bad=3)
     state.edit_or_freeze_the_root(snapshot=False)

@@ -1,4 +1,4 @@
-"""Each exploration checks the properties that are named here, so that none is dropped unnoticed."""
+"""Each exploration checks the properties listed here by their stable names, so none is dropped or renamed unnoticed."""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -8,11 +8,11 @@ import pytest
 from hammer2_proofs.protocol.models import build
 from hammer2_proofs.protocol.verification import DEEP, STANDARD, Run
 from hammer2_spec.protocol.inductive import INDUCTIVE
-from hammer2_spec.protocol.model import STEPS_IN_PARTS, STEPS_OF_SOFT_MASTERS, STRENGTHENING_STEPS
+from hammer2_spec.protocol.model import STEPS_OF_NONATOMIC_READS, STEPS_OF_SOFT_MASTERS, STRENGTHENING_STEPS
 from hammer2_spec.transition_system import Model, StepInvariant, stable_name
 
 
-class Sentences(NamedTuple):
+class Properties(NamedTuple):
     """An exploration's state invariants, step invariants, witnesses and goal."""
 
     states: set[str]
@@ -20,7 +20,7 @@ class Sentences(NamedTuple):
     witnesses: set[str]
     goal: str | None = None
 
-    def told(self) -> set[str]:
+    def names(self) -> set[str]:
         """Return all names, for a readable diff."""
         return {
             *(f"in every state: {name}" for name in self.states),
@@ -55,8 +55,8 @@ WITNESSES = {
     "an unacknowledged write survives a recovery",
 }
 SHARED = "two views that may both write share a master"
-IN_PARTS = "a read in parts returns what was acknowledged before it began"
-JUDGED_BY = "a read in parts is judged by what was known when it began"
+NONATOMIC_READ = "a read in parts returns what was acknowledged before it began"
+READ_START = "a read in parts is judged by what was known when it began"
 RETURNED = "what a read in parts returned is known"
 LOST = "only what a pass copies is lost with its source"
 SOFT = "what a soft master wrote is changed by nobody else"
@@ -98,18 +98,18 @@ SYNCHRONIZED = "all nodes are synchronized"
 COMPLETE = "no write is under way"
 
 
-def one_client(*witnesses: str, steps: frozenset[str] = frozenset(), goal: str | None = None) -> Sentences:
+def one_client(*witnesses: str, steps: frozenset[str] = frozenset(), goal: str | None = None) -> Properties:
     """Return the properties of every protocol exploration, with further witnesses."""
-    return Sentences(STATES, STEPS | steps, {*WITNESSES, *witnesses}, goal)
+    return Properties(STATES, STEPS | steps, {*WITNESSES, *witnesses}, goal)
 
 
-def two_clients(*witnesses: str, states: frozenset[str] = frozenset(), goal: str | None = None) -> Sentences:
+def two_clients(*witnesses: str, states: frozenset[str] = frozenset(), goal: str | None = None) -> Properties:
     """Return the properties for two clients with simultaneous sessions."""
     checked = one_client(*witnesses, TWO_SESSIONS, goal=goal)
     return checked._replace(states=STATES | {SHARED} | states)
 
 
-CALIBRATION = Sentences(
+CALIBRATION = Properties(
     {"a quorum of an unlocked cluster has what is committed"},
     set(),
     {"everything is committed", "two resynchronizations at once", "no master is left"},
@@ -124,13 +124,13 @@ CHECKED = {
     "five masters": one_client(REPLACED, OVERTAKEN, STALLED),
     "two clients": two_clients(REPLACED, OVERTAKEN, STALLED, OUTAGE),
     "two clients, a partition": two_clients(REPLACED, OVERTAKEN, OUTAGE),
-    "two clients, a read in parts": two_clients(REPLACED, STALLED, states=frozenset({IN_PARTS}))._replace(
-        steps=STEPS | {JUDGED_BY, RETURNED}
+    "two clients, a read in parts": two_clients(REPLACED, STALLED, states=frozenset({NONATOMIC_READ}))._replace(
+        steps=STEPS | {READ_START, RETURNED}
     ),
     "a soft master, the quorum lost and regained": one_client(
         REPLACED, STALLED, OUTAGE, REGAINED, DIVERGED, steps=frozenset({SOFT})
     ),
-    "below the root": Sentences(
+    "below the root": Properties(
         {
             "an unmarked root shows one whole version",
             "an element that looks certified is",
@@ -185,7 +185,7 @@ ONLY_AND_EXEMPT: dict[str, tuple[set[str], set[str]]] = {
     "what is known is never forgotten": (set(), set()),
     "what is acknowledged is known": ({"Acknowledge"}, set()),
     "what a read returned is known": ({"Read"}, set()),
-    JUDGED_BY: (set(), set()),
+    READ_START: (set(), set()),
     RETURNED: ({"ReadEnd"}, set()),
     SOFT: (set(), {"SoftWrite"}),
     "what a pass ends with is on the media": ({"EndPass"}, set()),
@@ -211,9 +211,9 @@ def model_of(run: Run) -> Model[Any, Any]:
     return build(run.model, run.bounds, run.switches)
 
 
-def checked_by(run: Run) -> Sentences:
+def checked_by(run: Run) -> Properties:
     model = model_of(run)
-    return Sentences(
+    return Properties(
         {stable_name(one) for one in model.invariants},
         {stable_name(step.holds) for step in model.step_invariants},
         {stable_name(one) for one in model.witnesses},
@@ -222,30 +222,30 @@ def checked_by(run: Run) -> Sentences:
 
 
 @pytest.mark.parametrize("run", [*STANDARD, *DEEP], ids=lambda run: run.name)
-def test_an_exploration_checks_what_stands_here(run: Run) -> None:
-    assert checked_by(run).told() == CHECKED[run.name].told()
+def test_exploration_checks_the_listed_properties(run: Run) -> None:
+    assert checked_by(run).names() == CHECKED[run.name].names()
 
 
 @pytest.mark.parametrize("model", FAULTS)
-def test_progress_counts_on_no_fault(model: str) -> None:
+def test_fault_actions_are_the_listed_ones(model: str) -> None:
     actions = {action for run in (*STANDARD, *DEEP) if run.model == model for action in model_of(run).actions}
     assert {action.name for action in actions if action.fault} == FAULTS[model]
 
 
-def test_no_exploration_is_missing_and_none_has_the_name_of_another() -> None:
+def test_explorations_are_complete_and_uniquely_named() -> None:
     assert [run.name for run in (*STANDARD, *DEEP)] == [*CHECKED]
 
 
-def test_a_sentence_of_steps_speaks_of_the_actions_that_stand_here() -> None:
+def test_step_invariants_cover_the_listed_actions() -> None:
     steps: set[StepInvariant[Any, Any]] = {
         *(step for run in (*STANDARD, *DEEP) for step in model_of(run).step_invariants),
-        *(*STEPS_IN_PARTS, *STEPS_OF_SOFT_MASTERS, *STRENGTHENING_STEPS),
+        *(*STEPS_OF_NONATOMIC_READS, *STEPS_OF_SOFT_MASTERS, *STRENGTHENING_STEPS),
     }
     assert {stable_name(step.holds): ({*step.only}, {*step.exempt}) for step in steps} == ONLY_AND_EXEMPT
     assert len(steps) == len(ONLY_AND_EXEMPT)
 
 
-def test_what_strengthens_where_media_is_lost_is_all_but_what_only_speaks_of_kept_promises() -> None:
+def test_only_invariants_that_need_intact_media_are_omitted_with_media_loss() -> None:
     """Of the twenty inductive invariants, one is always checked, and four do not apply with lost media."""
     left_out = {stable_name(one) for one in INDUCTIVE} - STRENGTHENED - STATES
     assert left_out == {
@@ -256,13 +256,13 @@ def test_what_strengthens_where_media_is_lost_is_all_but_what_only_speaks_of_kep
     }
 
 
-def test_what_each_sentence_says_at_more_length_needs_no_other_sentence() -> None:
+def test_invariant_docstrings_are_self_contained() -> None:
     """The docstring is printed below a counterexample, as the expected behaviour."""
     models = [model_of(run) for run in (*STANDARD, *DEEP)]
-    judged: set[Callable[..., object]] = {one for model in models for one in model.invariants}
-    judged |= {step.holds for model in models for step in model.step_invariants}
-    judged |= {model.goal for model in models if model.goal}
-    for one in judged:
+    predicates: set[Callable[..., object]] = {one for model in models for one in model.invariants}
+    predicates |= {step.holds for model in models for step in model.step_invariants}
+    predicates |= {model.goal for model in models if model.goal}
+    for one in predicates:
         first = (one.__doc__ or "").partition("\n")[0]
         assert first.endswith("."), one.__name__
         assert not first.startswith(("The same", "And ", "It ", "They ")), one.__name__

@@ -32,7 +32,7 @@ def compared(model: Model[Setup, State], states: list[State]) -> decisions.Compa
 
 
 @pytest.fixture
-def decided_anew() -> Iterator[None]:
+def cleared_caches() -> Iterator[None]:
     """Keep the results under an injected bug out of the caches."""
     for when in ("before", "after"):
         decisions.agreed.cache_clear()
@@ -42,7 +42,7 @@ def decided_anew() -> Iterator[None]:
 
 
 @pytest.mark.slow
-def test_the_decision_agrees_with_the_protocol_in_every_state_of_a_small_cluster(
+def test_decision_agrees_with_the_protocol_in_every_state_of_a_small_cluster(
     model: Model[Setup, State], states: list[State]
 ) -> None:
     result = compared(model, states)
@@ -63,7 +63,7 @@ def always(flag: ClusterFlag) -> Changed:
 @pytest.mark.slow
 @pytest.mark.usefixtures("decided_anew")
 @pytest.mark.parametrize(
-    ("changed", "noticed"),
+    ("changed", "detected"),
     [
         (through_the_last, decisions.the_focus_agrees_with_resolve),
         (always(ClusterFlag.MSYNCED), decisions.synced_flags_agree_with_resolve),
@@ -76,30 +76,30 @@ def always(flag: ClusterFlag) -> Changed:
     ],
     ids=["another focus", "MSYNCED", "SSYNCED", "writing for all", "reading for all"],
 )
-def test_a_mistake_in_the_verdict_is_noticed(
+def test_injected_verdict_bug_is_detected(
     model: Model[Setup, State],
     states: list[State],
     monkeypatch: pytest.MonkeyPatch,
     changed: Changed,
-    noticed: Callable[..., bool],
+    detected: Callable[..., bool],
 ) -> None:
     sound = implemented.choose
     monkeypatch.setattr(implemented, "choose", lambda *given: changed(sound(*given)))
-    assert stable_name(noticed) in compared(model, states).refuted
+    assert stable_name(detected) in compared(model, states).refuted
 
 
 @pytest.mark.usefixtures("decided_anew")
-def test_a_mistake_in_counting_votes_is_noticed(
+def test_injected_vote_counting_bug_is_detected(
     model: Model[Setup, State], states: list[State], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def everybody(slots: tuple[Slot, ...], *_: object) -> Quorum:
+    def count_all_slots(slots: tuple[Slot, ...], *_: object) -> Quorum:
         return Quorum(max(slot.tid for slot in slots), len(slots), len(slots), True)
 
-    monkeypatch.setattr(implemented, "quorum", everybody)
+    monkeypatch.setattr(implemented, "quorum", count_all_slots)
     refuted = compared(model, states).refuted
     assert stable_name(decisions.hard_reads_agree_with_resolve) in refuted
     assert stable_name(decisions.hard_reads_agree_with_the_original_resolve) in refuted
 
 
-def test_a_situation_that_is_never_met_is_a_problem() -> None:
+def test_unreached_situation_is_reported() -> None:
     assert decisions.Comparison().problems == [f"never met: {name}" for name in decisions.SITUATIONS]

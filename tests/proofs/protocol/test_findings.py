@@ -29,11 +29,11 @@ NOT_NEEDED = {
 }
 
 
-def test_every_stored_counterexample_breaks_its_sentence_with_its_last_step() -> None:
+def test_every_stored_counterexample_violates_its_invariant_in_the_last_step() -> None:
     assert list(all_problems(ROWS)) == []
 
 
-def test_each_ingredient_is_a_finding_or_is_not_needed_at_this_level() -> None:
+def test_each_mechanism_has_a_finding_or_is_listed_as_redundant() -> None:
     needed = {finding.repair for finding in PROTOCOL_FINDINGS.values()}
     assert needed | NOT_NEEDED == {*MECHANISMS, *TREE_MECHANISMS}
     assert not needed & NOT_NEEDED
@@ -41,28 +41,30 @@ def test_each_ingredient_is_a_finding_or_is_not_needed_at_this_level() -> None:
         assert {row["standing"] for row in ROWS if row["without"] == [name]} - {BROKEN} == {HOLDS}
 
 
-def told_in(rows: list[dict[str, Any]], situation: str) -> str:
+def expected_cell(rows: list[dict[str, Any]], situation: str) -> str:
     """Return the expected cell of the page's table; empty if that situation was not explored."""
     its = [row for row in rows if row["situation"] == situation]
     return "".join("holds" if row["standing"] == HOLDS else str(len(row["steps"])) for row in its)
 
 
-def test_the_page_tells_the_matrix_as_it_is_stored() -> None:
+def test_protocol_page_matches_the_stored_matrix() -> None:
     page = PAGE.read_text(encoding="utf-8")
     table = [[cell.strip() for cell in line.split("|")[1:-1]] for line in page.splitlines() if line.startswith("|")]
-    told = [cells for cells in table if len(cells) == 5 and {*re.split(r", ", cells[1].replace("-", "_"))} <= NAMED]
+    matrix_rows = [
+        cells for cells in table if len(cells) == 5 and {*re.split(r", ", cells[1].replace("-", "_"))} <= NAMED
+    ]
     seen = set()
-    for first, names, one, two, _ in told:
+    for first, names, one, two, _ in matrix_rows:
         listed = tuple(names.replace("-", "_").split(", "))
         is_other = listed[0] in ALTERNATIVES
         without = [first.replace("-", "_")] if is_other and first else [] if is_other else list(listed)
         instead = list(listed) if is_other else []
         rows = [row for row in ROWS if row["without"] == without and row["instead"] == instead]
         if without == ["spare_kept_version"]:
-            assert one == told_in(rows, "nodes run out of space")
+            assert one == expected_cell(rows, "nodes run out of space")
             continue
-        assert one == told_in(rows, "one client"), names
-        assert two.partition(";")[0] == told_in(rows, "two clients"), names
+        assert one == expected_cell(rows, "one client"), names
+        assert two.partition(";")[0] == expected_cell(rows, "two clients"), names
         seen.add((*without, *instead))
     two_clients = (row for row in ROWS if row["situation"] == "two clients" and len(row["without"]) < 2)
     wanted = {(*row["without"], *row["instead"]) for row in two_clients}
@@ -72,11 +74,11 @@ def test_the_page_tells_the_matrix_as_it_is_stored() -> None:
             assert f"| {row['states']:,} |" in page, row["without"]
 
 
-def test_every_other_answer_is_explained_and_tried() -> None:
+def test_every_alternative_is_described_and_explored() -> None:
     assert {*ALTERNATIVE_DESCRIPTIONS} == {*ALTERNATIVES} == {name for row in ROWS for name in row["instead"]}
 
 
-def test_what_the_seed_has_are_ingredients() -> None:
+def test_original_mechanisms_are_known_mechanisms() -> None:
     assert {*MECHANISMS, *TREE_MECHANISMS} >= ORIGINAL_MECHANISMS
 
 
@@ -85,30 +87,30 @@ def test_with_one_front_end_promises_and_refusals_are_not_needed_even_together()
     assert (row["situation"], row["standing"]) == ("one client", HOLDS)
 
 
-def example(ingredient: str) -> dict[str, Any]:
-    row = shortest(ROWS, ingredient)
+def example(mechanism: str) -> dict[str, Any]:
+    row = shortest(ROWS, mechanism)
     assert row is not None
     return row
 
 
 @pytest.mark.parametrize(
-    ("changed", "objection"),
+    ("changed", "problem"),
     [
         ({"sentence": "a tid has one content"}, "the last step breaks"),
         ({"switches": []}, "cannot happen after 3 steps"),
         ({"steps": [["Acknowledge", [0]]]}, "cannot happen after 0 steps"),
     ],
 )
-def test_a_stored_counterexample_that_proves_nothing_is_noticed(changed: dict[str, Any], objection: str) -> None:
-    assert objection in next(problems_of(example("read_flushed") | changed))
+def test_invalid_stored_counterexample_is_detected(changed: dict[str, Any], problem: str) -> None:
+    assert problem in next(problems_of(example("read_flushed") | changed))
 
 
-def test_the_matrix_is_all_that_is_taken_away_and_nothing_else() -> None:
+def test_matrix_has_exactly_one_row_per_ablation() -> None:
     assert list(gaps(ROWS)) == []
 
 
 @pytest.mark.parametrize(
-    ("spoil", "complaint"),
+    ("spoil", "message"),
     [
         (lambda rows, at: rows.pop(at), "stored 0 times: without promise, one client"),
         (lambda rows, at: rows.append(rows[at]), "stored 2 times: without promise, one client"),
@@ -120,17 +122,17 @@ def test_the_matrix_is_all_that_is_taken_away_and_nothing_else() -> None:
     ],
     ids=["a row is missing", "a row is there twice", "a row too many", "a row of other bounds"],
 )
-def test_a_matrix_with_a_row_missing_or_too_many_is_noticed(
-    spoil: Callable[[list[dict[str, Any]], int], object], complaint: str
+def test_missing_or_extra_matrix_row_is_detected(
+    spoil: Callable[[list[dict[str, Any]], int], object], message: str
 ) -> None:
     rows = [dict(row) for row in ROWS]
     spoil(
         rows, next(i for i, row in enumerate(rows) if (row["situation"], row["without"]) == ("one client", ["promise"]))
     )
-    assert complaint in list(gaps(rows))
+    assert message in list(gaps(rows))
 
 
-def test_what_is_explored_anew_must_be_what_is_stored() -> None:
+def test_differences_from_the_stored_results_are_reported() -> None:
     held = next(row for row in ROWS if row["standing"] == HOLDS)
     other = held | {"states": held["states"] + 1}
     assert list(differences([held], [held])) == []
@@ -141,17 +143,15 @@ def test_what_is_explored_anew_must_be_what_is_stored() -> None:
 
 
 @pytest.mark.parametrize(("states", "status"), [(0, 0), (1, 1)])
-def test_exploring_again_is_red_where_it_finds_something_else(
-    monkeypatch: pytest.MonkeyPatch, states: int, status: int
-) -> None:
-    anew = [row | {"states": row["states"] + states} if row["standing"] == HOLDS else row for row in ROWS]
-    monkeypatch.setattr(protocol_ablations, "rows", lambda: anew)
+def test_again_flag_fails_on_a_different_result(monkeypatch: pytest.MonkeyPatch, states: int, status: int) -> None:
+    explored = [row | {"states": row["states"] + states} if row["standing"] == HOLDS else row for row in ROWS]
+    monkeypatch.setattr(protocol_ablations, "rows", lambda: explored)
     result = CliRunner().invoke(protocol_ablations.main, ["--again"])
     assert result.exit_code == status
     assert ("stored, but not found again: without promise, one client: holds" in result.stderr) == bool(status)
 
 
-def test_fair_cycles_are_stored_with_what_recurs() -> None:
+def test_fair_cycles_are_stored_with_their_steps() -> None:
     stuck = [(row["without"][0], way) for row in ROWS if row["standing"] == STUCK for way in ways(row)]
     assert {name for name, way in stuck if way["cycle"]} == {"exclusive_pass", "replacement_first", "lower_tids"}
 
@@ -159,7 +159,7 @@ def test_fair_cycles_are_stored_with_what_recurs() -> None:
 KINDS = {"unreachable": "no way", "may stop before": "an end"}
 
 
-def test_each_kind_of_missing_progress_is_stored_with_the_shortest_way_to_it() -> None:
+def test_each_liveness_violation_is_stored_with_its_shortest_trace() -> None:
     found = {
         (*row["without"], *row["instead"]): [
             (KINDS.get(way["sentence"].partition(":")[0], "a cycle"), len(way["steps"])) for way in ways(row)
@@ -177,27 +177,27 @@ def test_each_kind_of_missing_progress_is_stored_with_the_shortest_way_to_it() -
 
 
 @pytest.mark.parametrize(
-    ("change", "objection"),
+    ("change", "problem"),
     [
         ({"steps": [["CrashClient", [0]]]}, "something has to happen: Elect"),
         ({"steps": []}, "does not end at the goal"),
         ({"steps": [["Acknowledge", [0]]]}, "cannot happen after 0 steps"),
     ],
 )
-def test_another_way_that_proves_nothing_is_noticed(change: dict[str, Any], objection: str) -> None:
+def test_invalid_alternative_trace_is_detected(change: dict[str, Any], problem: str) -> None:
     row = example("disabled_is_evidence")
     spoilt = row | {"also": [row["also"][0] | change]}
-    assert any(objection in line for line in problems_of(spoilt))
+    assert any(problem in line for line in problems_of(spoilt))
 
 
 @pytest.mark.parametrize(
-    ("change", "objection"),
+    ("change", "problem"),
     [
         (lambda cycle: cycle[:-1], "the cycle does not return to its start"),
         (lambda cycle: [*cycle, cycle[0], cycle[0]], "what recurs: "),
         (lambda _: [["LoseMedia", [0]]], "the cycle contains faults: LoseMedia"),
     ],
 )
-def test_what_does_not_recur_for_ever_is_noticed(change: Callable[[list[Any]], list[Any]], objection: str) -> None:
+def test_invalid_cycle_is_detected(change: Callable[[list[Any]], list[Any]], problem: str) -> None:
     row = example("exclusive_pass")
-    assert any(objection in line for line in problems_of(row | {"cycle": change(row["cycle"])}))
+    assert any(problem in line for line in problems_of(row | {"cycle": change(row["cycle"])}))

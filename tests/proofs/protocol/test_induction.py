@@ -18,14 +18,14 @@ SMALL = SETUP._replace(masters=2, views=(0b11, 0b11), writes=1, elections=2, fau
 
 
 @pytest.mark.slow
-def test_the_sentences_hold_in_every_reachable_state_of_a_small_cluster() -> None:
+def test_inductive_invariants_hold_in_every_reachable_state_of_a_small_cluster() -> None:
     model = protocol(SMALL)
     seen = {*model.initial}
     fresh = list(seen)
     while fresh:
         state = fresh.pop()
-        for sentence in (*INDUCTIVE, *CONSEQUENCES):
-            assert sentence(SMALL, state), sentence.__name__
+        for invariant in (*INDUCTIVE, *CONSEQUENCES):
+            assert invariant(SMALL, state), invariant.__name__
         for action in model.actions:
             for index in indices(model, action.over):
                 after = action.step(SMALL, state, *index)
@@ -39,7 +39,7 @@ def test_the_sentences_hold_in_every_reachable_state_of_a_small_cluster() -> Non
     assert len(seen) > 1_000
 
 
-def test_what_is_not_proved_is_said() -> None:
+def test_unproved_invariants_are_listed() -> None:
     assert ONLY_EXPLORED == (
         "every majority of intact media yields what was acknowledged",
         "a hard read returns everything acknowledged",
@@ -61,7 +61,7 @@ def selected(text: str, **without: bool) -> list[Obligation]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("text", ["Win keeps: ", "SyncFinish: ", "Heal keeps: a tid has one content", "so that "])
-def test_what_the_actions_keep_is_proved(text: str) -> None:
+def test_actions_preserve_the_invariants(text: str) -> None:
     asked = selected(text)
     assert asked
     assert {discharge(it).status for it in asked} == {Status.PROVED}
@@ -69,7 +69,7 @@ def test_what_the_actions_keep_is_proved(text: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("ingredient", "text"),
+    ("mechanism", "text"),
     [
         ("promise", "Promise keeps: a promise in a pocket was given"),
         ("never_lower", "SyncBegin keeps: a pass never goes back"),
@@ -78,10 +78,8 @@ def test_what_the_actions_keep_is_proved(text: str) -> None:
         ("keep_old_version", "SyncBegin keeps: no media is blank or torn"),
     ],
 )
-def test_without_an_ingredient_a_sentence_is_refuted_by_a_step_that_plain_python_takes(
-    ingredient: str, text: str
-) -> None:
-    (asked,) = selected(text, **{ingredient: False})
+def test_disabled_mechanism_refutes_an_invariant_with_a_reproducible_step(mechanism: str, text: str) -> None:
+    (asked,) = selected(text, **{mechanism: False})
     result = discharge(asked)
     assert result.status is Status.REFUTED
     assert result.detail.startswith(text.partition(" ")[0].rstrip(":"))
@@ -97,9 +95,7 @@ def follow_over_its_own_writes(_m: Setup, s: State, c: int, k: int) -> State | N
 @pytest.mark.parametrize(
     ("step", "status"), [(soft_follow, Status.PROVED), (follow_over_its_own_writes, Status.REFUTED)]
 )
-def test_that_nobody_changes_what_a_soft_master_wrote_rests_on_what_it_asks_before_it_follows(
-    step: Callable[..., State | None], status: Status
-) -> None:
+def test_soft_master_invariant_depends_on_the_follow_guard(step: Callable[..., State | None], status: Status) -> None:
     [action] = [replace(action, step=step) for action in ACTIONS if action.name == "SoftFollow"]
     name = "SoftFollow: what a soft master wrote is changed by nobody else"
     asked = {it.name: it for it in Induction(SETUP).of_action(action, name.__eq__)}
@@ -108,7 +104,7 @@ def test_that_nobody_changes_what_a_soft_master_wrote_rests_on_what_it_asks_befo
     assert ("written=True" in result.detail) == (status is Status.REFUTED)
 
 
-def test_no_obligation_has_the_name_of_another() -> None:
+def test_obligation_names_are_unique() -> None:
     def nothing(_: str) -> bool:
         return False
 

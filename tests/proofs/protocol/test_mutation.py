@@ -24,7 +24,7 @@ def changed(function: object, old: str, new: str) -> ast.FunctionDef:
 
 
 @pytest.mark.slow
-def test_what_is_chosen_runs_and_nothing_else() -> None:
+def test_only_the_selected_mutant_runs() -> None:
     model = mutation.EXPLORATIONS[0].model
     early = changed(writing.acknowledge, "replies(m, s, c) < needed(m, s, c)", "replies(m, s, c) < 0")
     never = changed(writing.acknowledge, "client.phase != Phase.WRITE", "client.phase >= 0")
@@ -42,7 +42,7 @@ def test_what_is_chosen_runs_and_nothing_else() -> None:
 
 
 @pytest.mark.slow
-def test_a_mutant_of_what_sentences_use_too_does_not_change_the_sentences() -> None:
+def test_mutating_a_shared_helper_does_not_mutate_the_invariants() -> None:
     model = mutation.EXPLORATIONS[0].model
     minority = changed(state.majority, "m.masters // 2 + 1", "1")
     kernels = Kernels(model, {state.majority: {1: minority}})
@@ -53,7 +53,7 @@ def test_a_mutant_of_what_sentences_use_too_does_not_change_the_sentences() -> N
 
 
 @pytest.mark.slow
-def test_a_mutant_of_the_tree_is_noticed_where_there_are_tids_enough_for_a_write_after_a_snapshot() -> None:
+def test_lose_source_mutant_is_killed_only_with_three_tids() -> None:
     careless = changed(tree.lose_source, "s.snapshot != s.tids or ", "")
     verdicts = {}
     for bounds in mutation.TREES[:3:2]:
@@ -66,7 +66,7 @@ def test_a_mutant_of_the_tree_is_noticed_where_there_are_tids_enough_for_a_write
     assert verdicts == {2: "", 3: "invariant: only what a pass copies is lost with its source"}
 
 
-def test_what_only_the_lack_of_an_ingredient_runs_is_left_out() -> None:
+def test_code_for_disabled_mechanisms_is_folded_away() -> None:
     whole = ast.unparse(folding.folded(inspect.getsource(resynchronization.sync_begin)))
     for absent in ("torn", "m.promise", "m.never_lower", "m.keep_old_version"):
         assert absent not in whole
@@ -84,14 +84,14 @@ def test_what_only_the_lack_of_an_ingredient_runs_is_left_out() -> None:
         (writing.can_begin, "client.phase != Phase.READY", "False", False),
     ],
 )
-def test_bounds_and_absent_ingredients_make_no_mutant(function: object, old: str, new: str, same: bool) -> None:
+def test_changes_to_bounds_or_ablation_code_yield_no_mutant(function: object, old: str, new: str, same: bool) -> None:
     text = inspect.getsource(function)  # type: ignore[arg-type]  # a function
     assert text.count(old) == 1
     assert (folding.shape(text) == folding.shape(text.replace(old, new))) == same
 
 
 @pytest.mark.slow
-def test_a_variant_that_reaches_its_end_does_not_go_on_in_another() -> None:
+def test_variant_does_not_fall_through_into_another() -> None:
     model = mutation.EXPLORATIONS[0].model
     endless = changed(writing.acknowledge, "return s._replace(known=s.known | client.content)", "pass")
     with pytest.raises(NotInDialect, match="a guard after a change"):
@@ -115,19 +115,19 @@ def mutants() -> tuple[Mutant, ...]:
         ("`node.cut >> c & 1 == 0` became `node.cut >> c & 1 != 0`", False),
     ],
 )
-def test_a_mutant_is_equivalent_only_if_that_is_proved(mutants: tuple[Mutant, ...], became: str, proved: bool) -> None:
+def test_mutant_is_equivalent_only_if_that_is_proved(mutants: tuple[Mutant, ...], became: str, proved: bool) -> None:
     [found] = [mutant for mutant in mutants if mutant.function == "heal" and mutant.description.endswith(became)]
     assert equivalents.proved_equivalent(found, failures.heal) == proved
 
 
-def fate(mutants: tuple[Mutant, ...], verdict: str) -> mutation.MutantResult:
+def result_with(mutants: tuple[Mutant, ...], verdict: str) -> mutation.MutantResult:
     return mutation.MutantResult(mutants[0], failures.crash, changed(failures.crash, "i: int", "i: int"), verdict)
 
 
-def test_only_what_a_sentence_notices_raises_the_score(mutants: tuple[Mutant, ...]) -> None:
+def test_only_kills_by_a_property_raise_the_score(mutants: tuple[Mutant, ...]) -> None:
     tally = mutation.Tally()
     for verdict in ("invariant: x", "never: x", "counts: x", "", "equivalent: proved", "refused: x"):
-        tally.add(fate(mutants, verdict))
+        tally.add(result_with(mutants, verdict))
     assert (tally.noticed, tally.judged, tally.percent) == (2, 5, 40.0)
     assert mutation.LEAST_PERCENT >= 65
 
@@ -140,10 +140,8 @@ def test_only_what_a_sentence_notices_raises_the_score(mutants: tuple[Mutant, ..
         ("", "overflow: a field left its range", "overflow: a field left its range"),
     ],
 )
-def test_a_mutant_keeps_the_best_that_was_said_of_it(
-    mutants: tuple[Mutant, ...], first: str, second: str, kept: str
-) -> None:
-    one = fate(mutants, "")
+def test_mutant_keeps_its_strongest_verdict(mutants: tuple[Mutant, ...], first: str, second: str, kept: str) -> None:
+    one = result_with(mutants, "")
     one.learn(first)
     one.learn(second)
     assert one.verdict == kept

@@ -1,4 +1,4 @@
-"""Resynchronization below the root: a tid that moved above an old leaf cannot hide it, because of the mark."""
+"""Resynchronization below the root: the mark prevents a current tid from hiding a stale leaf."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -30,7 +30,7 @@ def with_step(
 
 
 @pytest.mark.slow
-def test_the_tree_is_copied_soundly_and_at_last() -> None:
+def test_tree_resync_is_safe_and_live() -> None:
     found = search(tree(2))
     assert (found.states, found.transitions, found.depth) == (265_883, 1_001_940, 31)
     assert not traces(found)
@@ -42,18 +42,18 @@ def without_action(model: Model[TreeSetup, Tree], name: str) -> Model[TreeSetup,
     return replace(model, actions=tuple(action for action in model.actions if action.name != name))
 
 
-def test_half_of_a_copy_is_left_behind_only_where_its_source_is_lost() -> None:
+def test_partly_copied_abandoned_write_requires_a_lost_source() -> None:
     assert search(without_action(tree(2), "LoseSource")).never == ["half of a copy was left behind with its source"]
 
 
-def lose_what_was_written_since(m: TreeSetup, s: Tree) -> Tree | None:
+def lose_source_after_a_later_write(m: TreeSetup, s: Tree) -> Tree | None:
     if not s.syncing or s.snapshot == 0 or s.astray != 0 or s.tids >= m.most_tids:
         return None
     return s._replace(tids=s.tids + 1, astray=s.tids, syncing=False, snapshot=0, copying=0)
 
 
-def test_with_three_tids_there_may_be_a_write_after_the_snapshot_which_no_pass_copies() -> None:
-    found = search(with_step(tree(3), "LoseSource", lose_what_was_written_since))
+def test_losing_a_write_after_the_snapshot_is_detected_with_three_tids() -> None:
+    found = search(with_step(tree(3), "LoseSource", lose_source_after_a_later_write))
     assert {name: [step.action for step in trace.steps] for name, trace in traces(found).items()} == {
         "only what a pass copies is lost with its source": ["Write", "Crash", "BeginPass", "Write", "LoseSource"]
     }
@@ -61,8 +61,8 @@ def test_with_three_tids_there_may_be_a_write_after_the_snapshot_which_no_pass_c
 
 @pytest.mark.slow
 def test_compiled_and_plain_tree_agree() -> None:
-    found, twin = search(tree(1), few=0), reference.explore(tree(1))
-    assert (found.states, found.hash, found.actions) == (twin.states, twin.hash, twin.actions)
+    found, expected = search(tree(1), few=0), reference.explore(tree(1))
+    assert (found.states, found.hash, found.actions) == (expected.states, expected.hash, expected.actions)
     assert (found.states, found.depth) == (4_333, 23)
 
 
@@ -78,9 +78,7 @@ def test_compiled_and_plain_tree_agree() -> None:
         (("mark_leaf",), {CERTIFIED: 8}),
     ],
 )
-def test_without_an_ingredient_the_media_shows_what_it_has_not(
-    without: tuple[str, ...], broken: dict[str, int]
-) -> None:
+def test_disabled_mechanism_violates_the_expected_invariants(without: tuple[str, ...], broken: dict[str, int]) -> None:
     found = search(tree(2, *without))
     assert {name: len(trace.steps) for name, trace in traces(found).items()} == broken
 
@@ -92,23 +90,23 @@ def end_pass_without_a_flush(m: TreeSetup, s: Tree) -> Tree | None:
     return s._replace(syncing=False, snapshot=0)
 
 
-def test_a_pass_that_ends_without_a_flush_is_found() -> None:
+def test_pass_that_ends_without_a_flush_is_found() -> None:
     found = search(with_step(tree(1), "EndPass", end_pass_without_a_flush))
     assert traces(found)[ENDED].steps[-1].action == "EndPass"
 
 
-def test_a_leaf_that_has_a_mark_may_get_its_tid_first() -> None:
+def test_marked_leaf_may_get_its_tid_first() -> None:
     found = search(tree(2, "stamp_last"))
     assert found.complete
     assert not found.broken
 
 
 @pytest.mark.slow
-def test_a_tid_that_went_astray_must_be_taken_back() -> None:
+def test_liveness_requires_lowering_an_abandoned_tid() -> None:
     found = search(tree(2, "lower_tids"))
     assert not found.broken
     assert check(found)[0].what.startswith("unreachable")
 
 
-def test_every_ingredient_is_explained() -> None:
+def test_every_mechanism_is_described() -> None:
     assert set(DESCRIPTIONS) == set(MECHANISMS)

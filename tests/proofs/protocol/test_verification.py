@@ -24,12 +24,12 @@ def verified(monkeypatch: pytest.MonkeyPatch, run: Run, *options: str) -> Result
 
 
 @pytest.mark.slow
-def test_what_holds_and_is_counted_as_before_passes(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_run_with_the_recorded_counts_passes(monkeypatch: pytest.MonkeyPatch) -> None:
     assert key(SMALL) in recorded()
     assert verified(monkeypatch, SMALL).exit_code == verification.HOLDS
 
 
-def test_a_count_that_is_not_as_recorded_is_red(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_changed_count_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     record = recorded()
     record[key(SMALL)]["transitions"] += 1
     monkeypatch.setattr(verification, "recorded", lambda: record)
@@ -38,7 +38,7 @@ def test_a_count_that_is_not_as_recorded_is_red(monkeypatch: pytest.MonkeyPatch)
     assert ": transitions 212696, recorded 212697" in result.stdout
 
 
-def test_a_run_that_was_never_recorded_is_no_success(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unrecorded_run_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(verification, "recorded", dict)
     result = verified(monkeypatch, SMALL)
     assert result.exit_code == verification.UNDECIDED
@@ -46,7 +46,7 @@ def test_a_run_that_was_never_recorded_is_no_success(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.slow
-def test_a_witness_that_is_not_reached_or_an_action_never_taken_is_red_unless_it_is_listed(
+def test_unreached_witness_or_action_fails_unless_listed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     result = verified(monkeypatch, protocol("no faults", (3, 0, 1), (1, 2, 0)))
@@ -58,7 +58,7 @@ def test_a_witness_that_is_not_reached_or_an_action_never_taken_is_red_unless_it
     assert "occurs unexpectedly: no quorum is connected" in result.stdout
 
 
-def test_progress_is_checked_where_it_is_promised(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_liveness_violation_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     starved = replace(
         progress("starved", (3, 0, 1), 1, "endless"),
         switches=frozenset({"endless", "without-exclusive_pass"}),
@@ -69,8 +69,8 @@ def test_progress_is_checked_where_it_is_promised(monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
-def test_progress_that_leaves_successors_out_is_no_success(monkeypatch: pytest.MonkeyPatch) -> None:
-    def leaving_one_out(model: Model[Any, Any], **options: Any) -> Found:  # those of a search
+def test_liveness_check_with_omitted_successors_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    def leaving_one_out(model: Model[Any, Any], **options: Any) -> Found:  # the options of search
         return replace(search(model, **options), outside=1)
 
     monkeypatch.setattr(verification, "search", leaving_one_out)
@@ -80,7 +80,7 @@ def test_progress_that_leaves_successors_out_is_no_success(monkeypatch: pytest.M
 
 
 @pytest.mark.slow
-def test_only_what_never_came_to_its_end_may_go_as_far_as_memory_carries(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_unrecorded_runs_may_stop_at_the_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(verification, "DEEP_MEMORY", 2**20)
     assert key(RECORDED) in recorded()
     assert verified(monkeypatch, RECORDED, "--deep").exit_code == verification.UNDECIDED

@@ -1,8 +1,8 @@
 """Each lifted construct of the dialect gives CPython's values, and raises where CPython does."""
 
-# The samples take what each construct needs, and some raise on purpose: they have no types to check.
+# The samples are untyped, and some raise on purpose.
 # mypy: disallow-untyped-defs=False, check-untyped-defs=False, disallow-untyped-calls=False
-# The samples are the constructs themselves, as odd as they come.
+# The samples exercise unusual constructs on purpose.
 # ruff: noqa: RET504, RUF005, SIM300, PIE790, C416, B007, F821, E711
 
 from collections.abc import Callable, Iterator, Sequence
@@ -42,7 +42,7 @@ CORNERS = (Point(0, 0), Point(3, 1))
 
 @dataclass
 class Input:
-    """A symbolic argument, the values to try it with, and how a value is given to its z3 variables."""
+    """A symbolic argument, its test values, and a function that assigns a value to its z3 variables."""
 
     symbolic: Value
     values: Sequence[Value]
@@ -250,7 +250,7 @@ def short_circuits(m, p):
 
 
 @case(MAYBE, P)
-def what_is_not_protected(m, p):
+def unguarded_none(m, p):
     return p and m > 0
 
 
@@ -385,7 +385,7 @@ def sets(slots):
 
 
 @case(FOUR, N)
-def what_is_in_a_set(slots, n):
+def set_membership(slots, n):
     here = {i for i, (present, v) in enumerate(slots) if present}
     return (n in here, n not in here, 1 in here, 1 if here else 2, not here, {2, 3} & here, here != set())
 
@@ -667,7 +667,7 @@ def statements_that_do_nothing(n):
 
 
 def same(lifted: Value, expected: object) -> bool:
-    """Whether a lifted value, made concrete, is the Python value, type included (bool is not int)."""
+    """Return whether a concretized lifted value equals the Python value, distinguishing bool from int."""
     if isinstance(lifted, Members):
         return isinstance(expected, set | frozenset) and {k for k, there in lifted.holds.items() if there} == expected
     if isinstance(lifted, tuple):
@@ -685,7 +685,7 @@ def points(inputs: Sequence[Input]) -> Iterator[tuple[Value, ...]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
-def test_a_construct_means_what_it_means_to_python(name: str) -> None:
+def test_lifted_construct_matches_cpython(name: str) -> None:
     function, inputs = CASES[name]
     lifter = Lifter()
     try:
@@ -718,7 +718,7 @@ def test_a_construct_means_what_it_means_to_python(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_lifted_with_concrete_arguments_a_construct_is_computed_outright(name: str) -> None:
+def test_concrete_arguments_lift_to_a_concrete_result(name: str) -> None:
     function, inputs = CASES[name]
     for point in list(points(inputs))[::7]:
         lifter = Lifter()
@@ -743,6 +743,6 @@ def test_some_of_the_constructs_raise_and_most_do_not() -> None:
 def raises(function: Callable[..., object], point: tuple[Value, ...]) -> bool:
     try:
         function(*point)
-    except Exception:  # noqa: BLE001 - whatever it is, it raises
+    except Exception:  # noqa: BLE001 - any exception counts
         return True
     return False

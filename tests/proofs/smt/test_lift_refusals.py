@@ -47,7 +47,7 @@ MAYBE = Optional(z3.Bool("maybe is None"), z3.Int("maybe"))
 
 
 def refusal(body: str, **arguments: Value) -> tuple[Refused, str]:
-    """The refusal of a function with this body, and the file that it must name."""
+    """Return the refusal of a function with this body, and the file that it must name."""
     file = f"<dialect {next(NUMBER)}>"
     text = PRELUDE + f"def f({', '.join(arguments)}):\n" + textwrap.indent(textwrap.dedent(body), "    ")
     function = load(text, file)["f"]
@@ -57,8 +57,8 @@ def refusal(body: str, **arguments: Value) -> tuple[Refused, str]:
     return caught.value, file
 
 
-# Each: the body of a function, its arguments, the line of the body and the column that are named, the construct, and
-# a word of the reason.
+# Each case has a function body, its arguments, the expected line within the body, column and construct, and part of
+# the reason.
 REFUSED: dict[str, tuple[str, dict[str, Value], int, int, str, str]] = {
     "or for a value": ("x = n or 0\nreturn x", {"n": N}, 1, 9, "Name", "and/or used for the value of an int"),
     "and for a value": ("return p and n", {"p": P, "n": N}, 1, 18, "Name", "and/or used for the value of an int"),
@@ -209,7 +209,7 @@ REFUSED: dict[str, tuple[str, dict[str, Value], int, int, str, str]] = {
 
 
 @pytest.mark.parametrize("case", REFUSED)
-def test_a_construct_outside_the_dialect_is_refused_by_place_and_name(case: str) -> None:
+def test_unsupported_construct_is_refused_with_its_location_and_name(case: str) -> None:
     body, arguments, line, column, construct, reason = REFUSED[case]
     refused, file = refusal(body, **arguments)
     at = PRELUDE_LINES + 1 + line
@@ -253,18 +253,18 @@ WRAPPER = "import functools\ndef d(g):\n    @functools.wraps(g)\n    def h(n): r
         ("def d(g):\n    def h(n): return g(n)\n    return h\n@d\ndef f(n): return n", "a closure"),
     ],
 )
-def test_a_function_that_is_more_than_its_text_is_refused(text: str, reason: str) -> None:
+def test_unsupported_function_definition_is_refused(text: str, reason: str) -> None:
     with pytest.raises(Refused, match="<dialect ") as caught:
         lifted(text, N)
     assert reason in str(caught.value)
 
 
-def test_contracts_of_icontract_are_taken_off() -> None:
+def test_icontract_decorators_are_stripped() -> None:
     text = "@icontract.require(lambda n: n > 0)\n@icontract.ensure(lambda result: result > 1)\ndef f(n): return n + 1"
     assert str(lifted(text, N)) == "n + 1"
 
 
-def test_something_else_named_icontract_is_not_taken_off() -> None:
+def test_lookalike_of_an_icontract_decorator_is_refused() -> None:
     text = (
         "import functools\nclass Fake:\n    @staticmethod\n    def require(g):\n"
         "        return functools.wraps(g)(lambda n: g(n) + 1)\nfake = Fake\n@fake.require\ndef f(n): return n"
@@ -273,7 +273,7 @@ def test_something_else_named_icontract_is_not_taken_off() -> None:
         lifted(text, N)
 
 
-def test_a_text_that_is_not_what_runs_is_refused() -> None:
+def test_source_that_differs_from_the_running_code_is_refused() -> None:
     text = "def f(n): return n + 1\n"
     function = load(text, "<changed later>")["f"]
     load(text.replace("1", "2"), "<changed later>")
@@ -282,24 +282,24 @@ def test_a_text_that_is_not_what_runs_is_refused() -> None:
         Lifter().lift(function, N)
 
 
-def test_a_function_without_text_is_refused() -> None:
+def test_function_without_source_is_refused() -> None:
     module: dict[str, Callable[..., object]] = {}
-    exec("def f(n): return n", module)  # noqa: S102 - the point: no source
+    exec("def f(n): return n", module)  # noqa: S102 - makes a function without source
     with pytest.raises(Refused, match="no source text for f"):
         Lifter().lift(module["f"], N)
 
 
-def test_what_is_no_function_is_refused() -> None:
+def test_other_callable_is_refused() -> None:
     with pytest.raises(Refused, match="is not a plain function"):
         Lifter().lift(functools.partial(max, 1), N)
 
 
-def test_a_wrong_number_of_arguments_is_refused() -> None:
+def test_wrong_number_of_arguments_is_refused() -> None:
     with pytest.raises(Refused, match=r"2 arguments, not just \(n\)"):
         lifted("def f(n): return n", N, N)
 
 
-def test_code_that_no_path_reaches_is_held_to_the_dialect_too() -> None:
+def test_unreachable_code_must_also_be_in_the_dialect() -> None:
     text = "def f(n):\n    if False:\n        while n:\n            pass\n    return n"
     with pytest.raises(Refused, match="While: not in the dialect"):
         lifted(text, N)

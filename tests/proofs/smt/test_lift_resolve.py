@@ -24,7 +24,7 @@ TYPES = (PfsType.MASTER, PfsType.SLAVE, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE,
 
 
 def symbolic(n: int) -> tuple[tuple[Value, ...], Value]:
-    """A configuration of n slots and a Semantics, all of it symbolic."""
+    """Return a symbolic configuration of n slots and symbolic semantics."""
     slots = tuple(
         Slot(z3.Bool(f"present{i}"), z3.Int(f"type{i}"), z3.Int(f"tid{i}"), z3.Int(f"error{i}")) for i in range(n)
     )
@@ -59,12 +59,12 @@ def variables_in(term: z3.ExprRef) -> list[z3.ExprRef]:
 
 @cache
 def literal(value: bool | int, truth: bool) -> z3.ExprRef:
-    """A value as a term."""
+    """Convert a value to a term."""
     return z3.BoolVal(value) if truth else z3.IntVal(int(value))
 
 
 def configurations(n: int) -> Iterator[tuple[Configuration, Semantics]]:
-    """Configurations of n slots: few tids beside the extreme ones, so that quorums form; each under some Semantics."""
+    """Yield random configurations of n slots with random semantics, and few distinct tids so that quorums form."""
     draw = random.Random(SEED + n)
     for _ in range(POINTS[n]):
         tids = [*draw.sample(EXTREME_TIDS, 2), draw.randrange(TID_MAX)]
@@ -85,7 +85,7 @@ def configurations(n: int) -> Iterator[tuple[Configuration, Semantics]]:
 
 
 def leaves(x: Value) -> list[z3.ExprRef]:
-    """The z3 terms that a value is made of."""
+    """Return the z3 terms in a value."""
     found: list[z3.ExprRef] = []
 
     def note(term: z3.ExprRef) -> z3.ExprRef:
@@ -125,7 +125,7 @@ def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
         assert not concrete_truth(undefined, evaluate)
 
 
-def test_the_points_cover_all_outcomes_and_all_extreme_tids() -> None:
+def test_points_cover_all_outcomes_and_all_extreme_tids() -> None:
     points = [point for n in range(MAXCLUSTER + 1) for point in configurations(n)]
     assert len(set(points)) >= 5_000
     decided = [hammer2_cluster.decision.resolve.resolve(*configuration, chosen) for configuration, chosen in points]

@@ -21,7 +21,7 @@ def asked(goal: Truth, *hypotheses: Truth) -> Obligation:
     return Obligation("named", hypotheses, goal, lambda read: f"x is {read(X)}")
 
 
-def a_hard_question() -> Obligation:
+def hard_obligation() -> Obligation:
     """Return a pigeonhole problem that the solvers cannot finish."""
     holes, pigeons = 11, 12
     sits = [[z3.Bool(f"sits {i} {j}") for j in range(holes)] for i in range(pigeons)]
@@ -33,21 +33,21 @@ def a_hard_question() -> Obligation:
 
 
 @pytest.mark.parametrize("solver", SOLVERS)
-def test_what_follows_is_proved(solver: Solver) -> None:
+def test_valid_goal_is_proved(solver: Solver) -> None:
     result = discharge(asked(X * 2 < 20, *BETWEEN), solver)
     assert (result.name, result.solver, result.status, result.detail) == ("named", solver, Status.PROVED, "")
     assert result.seconds >= 0
 
 
 @pytest.mark.parametrize("solver", SOLVERS)
-def test_what_does_not_follow_is_refuted_with_a_counterexample(solver: Solver) -> None:
+def test_invalid_goal_is_refuted_with_a_counterexample(solver: Solver) -> None:
     result = discharge(asked(X != 7, *BETWEEN), solver)
     assert (result.status, result.detail) == (Status.REFUTED, "x is 7")
 
 
 @pytest.mark.parametrize("solver", SOLVERS)
 @pytest.mark.parametrize("goal", [True, False, X > 0, P])
-def test_hypotheses_that_contradict_each_other_prove_nothing(solver: Solver, goal: Truth) -> None:
+def test_contradictory_hypotheses_are_vacuous(solver: Solver, goal: Truth) -> None:
     assert discharge(asked(goal, X > 3, X < 3), solver).status is Status.VACUOUS
     assert discharge(asked(goal, False), solver).status is Status.VACUOUS
 
@@ -59,15 +59,15 @@ def test_constants_are_goals_and_hypotheses_too(solver: Solver) -> None:
 
 
 @pytest.mark.parametrize("solver", SOLVERS)
-def test_a_solver_that_gives_up_is_undecided(solver: Solver) -> None:
-    result = discharge(a_hard_question(), solver, timeout=0.3)
+def test_solver_that_gives_up_is_undecided(solver: Solver) -> None:
+    result = discharge(hard_obligation(), solver, timeout=0.3)
     assert result.status is Status.UNDECIDED
     assert result.detail
 
 
 @pytest.mark.parametrize("solver", SOLVERS)
 def test_hypotheses_that_the_solver_cannot_decide_are_undecided(solver: Solver) -> None:
-    hard = a_hard_question()
+    hard = hard_obligation()
     assert isinstance(hard.goal, z3.BoolRef)
     result = discharge(Obligation("named", (z3.Not(hard.goal),), True), solver, timeout=0.3)
     assert result.status is Status.UNDECIDED
@@ -75,7 +75,7 @@ def test_hypotheses_that_the_solver_cannot_decide_are_undecided(solver: Solver) 
 
 
 @pytest.mark.parametrize("solver", SOLVERS)
-def test_a_counterexample_that_python_does_not_confirm_is_no_result(solver: Solver) -> None:
+def test_counterexample_that_python_cannot_reproduce_raises(solver: Solver) -> None:
     def deny(read: Read) -> str:
         raise NotReproduced(f"x = {read(X)} is fine")
 
@@ -94,14 +94,14 @@ def test_counterexamples_give_every_kind_of_value(solver: Solver) -> None:
 
 
 @pytest.mark.parametrize("solver", SOLVERS)
-def test_what_the_question_does_not_mention_has_some_value(solver: Solver) -> None:
+def test_unconstrained_variable_gets_a_default_value(solver: Solver) -> None:
     result = discharge(Obligation("named", (), P, lambda read: repr(read((P, Y)))), solver)
     assert result.detail == "(False, 0)"
 
 
 @pytest.mark.parametrize("seconds", [0.01, 0.5])
 def test_ctrl_c_ends_a_proof(seconds: float) -> None:
-    question = a_hard_question()
+    question = hard_obligation()
     timer = threading.Timer(seconds, os.kill, (os.getpid(), signal.SIGINT))
     timer.start()
     started = time.monotonic()
@@ -110,7 +110,7 @@ def test_ctrl_c_ends_a_proof(seconds: float) -> None:
     assert time.monotonic() - started < 30
 
 
-def test_a_script_is_read_by_another_solver_and_always_the_same() -> None:
+def test_script_is_deterministic_and_accepted_by_cvc5() -> None:
     text = script([X > 0, z3.Not(P), z3.Int("a b") == X, True])
     assert text == script([X > 0, z3.Not(P), z3.Int("a b") == X, True])
     assert text.startswith("(set-logic ALL)\n")
@@ -118,13 +118,13 @@ def test_a_script_is_read_by_another_solver_and_always_the_same() -> None:
     solver = cvc5.Solver(cvc5.TermManager())
     parser = cvc5.InputParser(solver)
     parser.setStringInput(cvc5.InputLanguage.SMT_LIB_2_6, text, "script")
-    said = ""
+    output = ""
     while not (command := parser.nextCommand()).isNull():
-        said += command.invoke(solver, parser.getSymbolManager())
-    assert said.strip() == "sat"
+        output += command.invoke(solver, parser.getSymbolManager())
+    assert output.strip() == "sat"
 
 
-def test_a_spurious_model_of_an_abstraction_is_not_a_counterexample():
+def test_spurious_model_of_an_abstraction_is_not_a_counterexample():
     x, twice = z3.Ints("x twice")
     exact = (twice == 2 * x,)
     assert discharge(Obligation("even", (), twice != 1, refinement=exact)).status is Status.PROVED

@@ -23,7 +23,7 @@ def test_every_rule_is_drawn_and_enumerated():
     assert rules == {*RULES} == {rule for rule, _ in SMALL}
 
 
-def test_a_failure_carries_a_program_that_reproduces_it():
+def test_failure_carries_a_program_that_reproduces_it():
     with without_the_last_sync():
         with pytest.raises(Violation) as caught:
             run_state_machine_as_test(
@@ -35,14 +35,14 @@ def test_a_failure_carries_a_program_that_reproduces_it():
     exec(program, {})  # noqa: S102 - passes without the bug
 
 
-def test_the_exhaustive_search_reports_a_failure():
+def test_exhaustive_search_reports_a_failure():
     with without_the_last_sync():
         result = CliRunner().invoke(main)
     assert (result.exit_code, result.output.startswith("Reproduce with:")) == (1, True)
 
 
 @pytest.mark.parametrize("outcome", ["refused", "superseded", "lost"])
-def test_the_model_rejects_impossible_reads(outcome):
+def test_model_rejects_impossible_reads(outcome):
     model, first, second = Model({}), Change(1, "put", "a", b"1"), Change(2, "put", "a", b"2")
     model.begin(first)
     (model.refused if outcome == "refused" else model.unknown)(first)
@@ -54,7 +54,7 @@ def test_the_model_rejects_impossible_reads(outcome):
 
 
 @pytest.mark.slow
-def test_the_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
+def test_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
     assert hunt_survivors.bad_day(2, 0) == ("", 2)
     monkeypatch.setattr(hunt_survivors, "STEPS", 2)
     monkeypatch.setattr(System, "finish", lambda _: 1 // 0)
@@ -62,6 +62,6 @@ def test_the_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
 
 
 @pytest.mark.parametrize("bug", BUGS)
-def test_the_edits_of_an_injected_bug_apply(bug):
+def test_edits_of_an_injected_bug_apply(bug):
     with injected(bug):
         pass

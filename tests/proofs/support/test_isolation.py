@@ -10,12 +10,12 @@ import pytest
 from hammer2_proofs.support.isolation import AT_A_TIME, Died, ahead
 
 
-def test_what_is_yielded_comes_in_order() -> None:
+def test_items_arrive_in_order() -> None:
     assert list(ahead(lambda: range(3 * AT_A_TIME + 1))) == list(range(3 * AT_A_TIME + 1))
     assert list(ahead(list)) == []
 
 
-def test_what_is_raised_is_raised_here() -> None:
+def test_exception_is_reraised_in_the_parent() -> None:
     def work() -> Iterator[int]:
         yield 1
         raise ValueError("no more")
@@ -24,7 +24,7 @@ def test_what_is_raised_is_raised_here() -> None:
         list(ahead(work))
 
 
-def test_a_process_that_ends_before_its_work_is_no_end_of_the_work() -> None:
+def test_early_process_death_raises() -> None:
     def work() -> Iterator[int]:
         yield from range(AT_A_TIME)
         os.kill(os.getpid(), signal.SIGKILL)
@@ -35,7 +35,7 @@ def test_a_process_that_ends_before_its_work_is_no_end_of_the_work() -> None:
         next(found)
 
 
-def test_whoever_wants_no_more_leaves_no_process_behind() -> None:
+def test_closing_the_iterator_ends_the_process() -> None:
     found = ahead(lambda: (os.getpid() for _ in count()))
     other = next(found)
     assert other != os.getpid()

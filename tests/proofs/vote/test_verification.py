@@ -37,14 +37,14 @@ def test_every_property_can_fail(decision):
 
 
 @pytest.mark.parametrize(("decision", "read"), [("check", parse_call), ("collect", parse_run)])
-def test_the_notation_round_trips(decision, read):
+def test_notation_round_trips(decision, read):
     for case in cases(decision, 1, 200, 1):
         assert read(words_of(case), case.nmasters) == case
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [k for k, it in FINDINGS.items() if Call in map(type, it.examples.values())])
-def test_the_solver_finds_each_defect_of_check(number):
+def test_solver_finds_each_defect_of_check(number):
     finding = FINDINGS[number]
     name, call = next((name, it) for name, it in finding.examples.items() if isinstance(it, Call))
     wanted = [f"{name}, {len(call.slots)} slots"]
