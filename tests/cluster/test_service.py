@@ -22,7 +22,8 @@ from hammer2_cluster.replication import reclaim
 from hammer2_cluster.replication.control import STEPS
 from hammer2_cluster.replication.failures import Cause
 from hammer2_cluster.replication.resync import Resync
-from hammer2_cluster.replication.sessions import LOST
+from hammer2_cluster.replication.sessions import LOST, RECOVERIES
+from hammer2_cluster.runners.threaded import TICK_SECONDS
 from hammer2_cluster.service import Service
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.promises import write_promise
@@ -32,9 +33,13 @@ from hammer2_spec.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_kit import Ids, flush_half_way, reopen, tree_of
 from tests.support.stress import StressTest, nothing, read_all
+from tests.support.waiting import DEADLINE_SECONDS, wait_until
 
 NIGHTLY = settings.get_current_profile_name() == "nightly"
-GRACE = 20
+GRACE = 1000
+"""Ten seconds, so that a busy machine gets no healthy node evicted."""
+SHORT_GRACE = 50
+"""For tests that wait for a timeout or a retry."""
 BIG = b"0123456789" * 9000
 
 
@@ -117,7 +122,7 @@ def test_slave_is_written_only_by_resync() -> None:
 @pytest.mark.claims("C02", "C90", "C93")
 @pytest.mark.parametrize(("kind", "why"), [(Kind.HANG, "does not answer"), (Kind.READ_ERROR, "cannot be read")])
 def test_node_that_cannot_be_opened_is_excluded_and_rejoins_later(kind: Kind, why: str) -> None:
-    with serving(new_devices(), n1=Fault(kind)) as service:
+    with serving(new_devices(), SHORT_GRACE, n1=Fault(kind)) as service:
         assert why in service.trouble[1]
         put(service, b"c", BIG)
         assert get(service, b"c") == BIG
@@ -153,15 +158,12 @@ def test_write_held_only_by_a_late_mounted_node_is_not_lost() -> None:
     filesystem = store.mount()
     store.run(filesystem.put(b"c", [BIG], len(BIG)))
     store.run(filesystem.flush())  # acknowledged by nodes 0 and 1
-    with serving(devices, n1=Fault(Kind.HANG)) as service:
+    with serving(devices, SHORT_GRACE, n1=Fault(Kind.HANG)) as service:
         device = service.devices[1]
         assert device is not None
         device.faults.clear()
         service.failures.returned(1)
-        deadline = time.monotonic() + 30
-        while not service.failures.is_mounted(1):
-            assert time.monotonic() < deadline
-            time.sleep(0.01)
+        wait_until(lambda: service.failures.is_mounted(1))
         service.failures.disconnected(0)
         put(service, b"d", BIG)
         assert get(service, b"c") == BIG, "node 2 never had this file"
@@ -169,7 +171,7 @@ def test_write_held_only_by_a_late_mounted_node_is_not_lost() -> None:
 
 @pytest.mark.claims("C02", "C06", "C85")
 def test_node_that_hangs_during_a_write_affects_only_itself() -> None:
-    with serving(new_devices()) as service:
+    with serving(new_devices(), SHORT_GRACE) as service:
         put(service, b"c", BIG)
         device = service.devices[2]
         assert device is not None
@@ -189,10 +191,7 @@ def test_full_node_waits_for_space_and_is_brought_into_sync_when_there_is_some()
         assert device is not None
         device.faults.append(Fault(Kind.FULL))
         put(service, b"d", BIG)
-        deadline = time.monotonic() + 30
-        while not service.watchers[2].has_given_up:
-            assert time.monotonic() < deadline
-            time.sleep(0.01)
+        wait_until(lambda: service.watchers[2].has_given_up)
         assert "full" in service.watchers[2].trouble
         assert not service.in_step(2)
         device.faults.clear()
@@ -203,16 +202,13 @@ def test_full_node_waits_for_space_and_is_brought_into_sync_when_there_is_some()
 
 @pytest.mark.claims("C90")
 def test_evicted_node_is_retried_while_the_service_is_idle() -> None:
-    service = Service(new_devices(), grace=GRACE)
+    service = Service(new_devices(), grace=SHORT_GRACE)
     put(service, b"c", BIG)
     device = service.devices[1]
     assert device is not None
     device.connected = False
     service.failures.disconnected(1, Cause.STALL)
-    deadline = time.monotonic() + 30
-    while not service.watchers[1].has_given_up:
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    wait_until(lambda: service.watchers[1].has_given_up)
     assert "disconnected" in service.why(1)
     device.connected = True
     assert service.wait_for_nodes(20) == []
@@ -241,7 +237,7 @@ def test_as_of_read_works_before_the_first_write_of_a_service() -> None:
 
 
 def test_hung_node_and_disconnected_node_do_not_block_a_client_forever() -> None:
-    service = Service(new_devices(), grace=GRACE)
+    service = Service(new_devices(), grace=SHORT_GRACE)
     put(service, b"c", BIG)
     assert service.wait_for_nodes(20) == []
     hung = service.devices[0]
@@ -261,11 +257,11 @@ def test_hung_node_and_disconnected_node_do_not_block_a_client_forever() -> None
 def test_slow_large_flush_evicts_no_node() -> None:
     devices: list[Device] = [MemoryDevice(1 << 24) for _ in range(3)]
     Store.make(devices, [PfsType.MASTER] * 3, Ids())
-    service = Service(devices, grace=GRACE)
+    service = Service(devices, grace=SHORT_GRACE)
     put(service, b"c", b"little")
     for device in service.devices:
         assert device is not None
-        device.faults.append(Fault(Kind.SLOW, ticks=1))
+        device.faults.append(Fault(Kind.SLOW, ticks=3))
     service.write(0, lambda: service.clients[0].filesystem.put(b"d", [bytes(6 << 20)], 6 << 20), FAIL)
     assert service.control.taken["Disconnect"] == 0
     service.close()
@@ -289,10 +285,7 @@ def test_unformatted_medium_does_not_vote_and_is_not_filled() -> None:
     with serving(devices) as service:
         put(service, b"c", BIG)
         service.failures.returned(1)
-        deadline = time.monotonic() + 30
-        while not service.watchers[1].has_given_up:
-            assert time.monotonic() < deadline
-            time.sleep(0.01)
+        wait_until(lambda: service.watchers[1].has_given_up)
         put(service, b"d", BIG)
         assert get(service, b"c", 1) == BIG
         assert not service.in_step(1)
@@ -340,7 +333,7 @@ def test_concurrent_control_actions_are_not_lost(monkeypatch: pytest.MonkeyPatch
 
 def test_store_without_any_node_that_can_be_opened_is_refused() -> None:
     with pytest.raises(UnavailableError, match="all nodes: not there"):
-        Service([None, None], grace=GRACE)
+        Service([None, None], grace=SHORT_GRACE)
 
 
 @pytest.mark.claims("C05")
@@ -372,6 +365,7 @@ def test_continuous_writers_take_turns_without_failing() -> None:
         for thread in threads:
             thread.start()
         time.sleep(2)
+        wait_until(lambda: min(written) > 0)
         is_over.set()
         for thread in threads:
             thread.join(20)
@@ -388,7 +382,7 @@ def test_node_that_times_out_at_the_end_of_its_mount_is_excluded(
     with serving(devices) as service:
         assert service.clients[0].root.array[2].chain is not None
         reads = device_of(service, 2).count.reads
-    with serving(devices, n2=Fault(Kind.SLOW, ticks=2 * GRACE, after=reads - 1)) as service:
+    with serving(devices, SHORT_GRACE, n2=Fault(Kind.SLOW, ticks=2 * SHORT_GRACE, after=reads - 1)) as service:
         assert service.trouble[2] == "does not answer"
         assert service.clients[0].root.array[2].chain is None, "otherwise it would be mounted twice"
 
@@ -469,15 +463,17 @@ def test_service_that_is_closed_writes_nothing_more() -> None:
 
 @pytest.mark.slow
 def test_pass_that_times_out_while_starting_pins_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    with serving(new_devices(), grace=5) as service:
+    with serving(new_devices(), SHORT_GRACE) as service:
         put(service, b"c", BIG)
         assert service.wait_for_nodes(20) == []
-        attempt, moments = service.control.attempt, iter([0.6])  # longer than a pass waits for its source
+        pause = (RECOVERIES + 2) * SHORT_GRACE * TICK_SECONDS  # longer than a pass waits for its source
+        attempt, moments, resumed = service.control.attempt, iter([pause]), threading.Event()
 
         def slowly(action: str, *indices: int, **when: Callable[[], bool]) -> bool:
             done = attempt(action, *indices, **when)
-            if action == "SyncBegin":
-                time.sleep(next(moments, 0))
+            if action == "SyncBegin" and (seconds := next(moments, 0)):
+                time.sleep(seconds)
+                resumed.set()
             return done
 
         monkeypatch.setattr(service.control, "attempt", slowly)
@@ -485,7 +481,9 @@ def test_pass_that_times_out_while_starting_pins_nothing(monkeypatch: pytest.Mon
         put(service, b"d", BIG)
         service.failures.returned(2)
         assert service.wait_for_nodes(20) == []
-        time.sleep(0.8)
+        assert resumed.wait(DEADLINE_SECONDS)
+        wait_until(lambda: all(watcher.is_idle for watcher in service.watchers))
+        wait_until(lambda: not any(node.owes for node in service.threads.nodes))
         assert not any(volume.pins for volume in service.chains.volumes if volume is not None)
 
 
@@ -518,7 +516,7 @@ def test_failed_reclaim_lets_the_next_node_proceed(monkeypatch: pytest.MonkeyPat
             threads.append(service.threads.serve(f"room on node {n}", make_room(resync)))
             time.sleep(0.1)
         for thread in threads:
-            thread.join(5)
+            thread.join(DEADLINE_SECONDS)
         assert sorted(ended) == [1, 2]
 
 

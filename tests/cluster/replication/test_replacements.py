@@ -224,7 +224,7 @@ def test_old_medium_is_evicted_once_a_node_with_the_record_appears() -> None:
     media: list[Device] = [*memories(cluster)]
     media[1] = old
     absent = [[Fault(Kind.READ_ERROR)], [], [Fault(Kind.READ_ERROR)]]
-    service = Service(media, grace=20, faults=absent)
+    service = Service(media, grace=50, faults=absent)
     try:
         assert service.failures.is_mounted(1), "no mounted node has the replacement record"
         deref(service.devices[0]).faults.clear()
@@ -253,7 +253,7 @@ def test_old_medium_refused_at_startup_is_refused_on_retry() -> None:
     cluster, old = with_replaced_medium()
     media: list[Device] = [*memories(cluster)]
     media[1] = old
-    service = Service(media, grace=20)
+    service = Service(media, grace=50)
     try:
         assert service.trouble[1] == OLD_MEDIUM
         service.failures.returned(1)
@@ -297,6 +297,7 @@ def test_unreadable_replacement_record_is_ignored() -> None:
     assert cluster.locked() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_replacement_resumes_after_a_crash_at_any_point(seed: int) -> None:
     for moment in range(0, 180, 45):
@@ -308,7 +309,7 @@ def test_replacement_resumes_after_a_crash_at_any_point(seed: int) -> None:
             if cluster.sim.events():
                 cluster.sim.happen(pick)
         after = memories(cluster)
-        service = Service(after, grace=20)
+        service = Service(after, grace=50)
         try:
             behind = [1]
             for _ in range(40):  # the first write may precede the node's mount

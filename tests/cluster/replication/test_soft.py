@@ -29,7 +29,7 @@ def put(service, name):
 
 @pytest.mark.claims("C37", "C38")
 def test_soft_members_follow_the_quorum_and_work_without_it_but_never_vote(devices):
-    with closing(Service(devices, grace=50)) as service:
+    with closing(Service(devices, grace=200)) as service:
         assert put(service, b"hard") == []
         for n in (0, 1):
             service.failures.disconnected(n)

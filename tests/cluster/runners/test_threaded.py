@@ -3,7 +3,7 @@
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, cast
 
 import pytest
@@ -22,6 +22,7 @@ from hammer2_cluster.runners.threaded import Threads
 from hammer2_spec.semantics import REPAIRED
 from tests.support.sim_kit import FILES, devices_with, open_on, read_all
 from tests.support.store_kit import problems, tree_of
+from tests.support.waiting import DEADLINE_SECONDS, wait_until
 
 CLIENTS = 2
 
@@ -37,6 +38,7 @@ class Running:
         self.chains = open_on(self.devices, self.threads.nodes)
         straight = Straight(self.chains, REPAIRED)
         root, _ = straight.run(assemble(straight, self.chains, LABEL))
+        self.rounds_done = [0] * CLIENTS
         self.ons = [self.threads.client(c, self.chains) for c in range(CLIENTS)]
         self.filesystems = [
             Filesystem(
@@ -55,6 +57,7 @@ class Running:
             name, data = b"%d-%d" % (c, n % 5), b"%d" % n * 2000
             self.threads.run(c, self.filesystems[c].put(name, [data], len(data)))
             assert self.threads.run(c, read_all(self.filesystems[c], name)) == data
+            self.rounds_done[c] += 1
 
     def load_all(self, rounds: int) -> None:
         """Run the load on all clients concurrently."""
@@ -77,10 +80,23 @@ class Running:
     def check_nodes(self, nodes: tuple[int, ...]) -> None:
         """Check that the nodes are equal and undamaged."""
         self.threads.run(0, self.filesystems[0].flush())
+        wait_until(lambda: not any(self.threads.nodes[n].owes for n in nodes))  # close would drop their queued steps
         self.threads.close()
         volumes = [self.chains.volumes[n] for n in nodes]
         assert len({tree_of(volume) for volume in volumes if volume is not None}) == 1
         assert not problems([self.devices[n] for n in nodes])
+
+
+def when(condition: Callable[[], object], action: Callable[[], None]) -> threading.Thread:
+    """Start a thread that takes an action once the condition is true."""
+
+    def work() -> None:
+        wait_until(condition)
+        action()
+
+    thread = threading.Thread(target=work, daemon=True)
+    thread.start()
+    return thread
 
 
 @pytest.fixture
@@ -96,9 +112,7 @@ def running() -> Iterator[Running]:
 @pytest.mark.claims("C07")
 def test_clients_in_threads_leave_equal_nodes(running: Running) -> None:
     running.load_all(25)
-    for node in running.threads.nodes:
-        while node.owes:
-            pass
+    wait_until(lambda: not any(node.owes for node in running.threads.nodes))
     running.check_nodes((0, 1, 2))
 
 
@@ -107,7 +121,7 @@ def test_nodes_run_a_step_concurrently_in_separate_threads(running: Running) -> 
     on, all_there = running.ons[0], threading.Barrier(3)
 
     async def meet(_: int) -> int:
-        all_there.wait(5)
+        all_there.wait(DEADLINE_SECONDS)
         return threading.get_ident()
 
     async def ask() -> set[int]:
@@ -119,8 +133,7 @@ def test_nodes_run_a_step_concurrently_in_separate_threads(running: Running) -> 
 def test_slow_node_does_not_block_clients(running: Running) -> None:
     running.devices[1].faults.append(Fault(Kind.SLOW, ticks=20, times=5))
     running.load_all(10)
-    while running.threads.nodes[1].owes:
-        pass
+    wait_until(lambda: not running.threads.nodes[1].owes)
     running.check_nodes((0, 1, 2))
 
 
@@ -134,10 +147,9 @@ def test_hung_medium_affects_only_its_node(running: Running) -> None:
 
 @pytest.mark.claims("C02", "C80", "C84")
 def test_disconnect_under_load_stops_no_client(running: Running) -> None:
-    timer = threading.Timer(0.05, running.threads.disconnect, (0,))
-    timer.start()
+    thread = when(lambda: all(running.rounds_done), lambda: running.threads.disconnect(0))
     running.load_all(15)
-    timer.join()
+    thread.join()
     assert not running.threads.nodes[0].connected
     running.check_nodes((1, 2))
 
@@ -149,15 +161,13 @@ def test_concurrent_disconnects_of_a_node_are_counted_consistently(
 
     def slowly(node: int, times_lost: int) -> Gone:
         if is_first and is_first.pop():
-            time.sleep(0.2)
+            time.sleep(0.2)  # lets the second disconnect overtake this one, unless a lock prevents it
         return Gone(node, times_lost)
 
     monkeypatch.setattr(threaded, "Gone", slowly)
-    timers = [threading.Timer(delay, running.threads.disconnect, (0,)) for delay in (0, 0.1)]
-    for timer in timers:
-        timer.start()
-    for timer in timers:
-        timer.join()
+    second = when(lambda: not is_first, lambda: running.threads.disconnect(0))
+    running.threads.disconnect(0)
+    second.join()
     running.threads.drain(0)
     assert not running.ons[0].has_news_of(0)
 
@@ -165,8 +175,8 @@ def test_concurrent_disconnects_of_a_node_are_counted_consistently(
 def test_wait_for_a_lost_quorum_can_be_cancelled(running: Running) -> None:
     for device in running.devices[1:]:
         device.faults.append(Fault(Kind.HANG))
-    timer = threading.Timer(0.2, running.threads.cancel, (0,))
-    timer.start()
+    # A cancel before the operation has begun would be ignored.
+    when(lambda: all(node.owes for node in running.threads.nodes[1:]), lambda: running.threads.cancel(0))
     with pytest.raises(Cancelled):
         running.threads.run(0, read_all(running.filesystems[0], b"a"))
     assert FILES[b"a"]

@@ -103,10 +103,14 @@ def test_unconstrained_variable_gets_a_default_value(solver: Solver) -> None:
 def test_ctrl_c_ends_a_proof(seconds: float) -> None:
     question = hard_obligation()
     timer = threading.Timer(seconds, os.kill, (os.getpid(), signal.SIGINT))
-    timer.start()
+
+    def prove() -> None:
+        timer.start()  # inside pytest.raises, or an early signal would end the whole test session
+        discharge(question, "z3", timeout=60)
+
     started = time.monotonic()
     with pytest.raises(KeyboardInterrupt):
-        discharge(question, "z3", timeout=60)
+        prove()
     assert time.monotonic() - started < 30
 
 
