@@ -21,9 +21,9 @@ def replaced(records: tuple[Record, ...], index: int, record: Record) -> tuple[R
     return (*records[:index], record, *records[index + 1 :])
 
 
-def stable_name(predicate: Callable[..., object]) -> str:
+def stable_name(function: Callable[..., object]) -> str:
     """Return the name that identifies a predicate in results and JSON: its released name, with spaces."""
-    return RELEASED_NAMES.get(predicate.__name__, predicate.__name__).replace("_", " ")
+    return RELEASED_NAMES.get(function.__name__, function.__name__).replace("_", " ")
 
 
 def for_display(text: str) -> str:

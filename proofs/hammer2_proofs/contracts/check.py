@@ -365,9 +365,5 @@ def main(functions: Sequence[str], writes: bool, package: str, file: Path) -> No
     sys.exit(check(found, listed))
 
 
-# Released names.
-NOBODY: Final = UNCHECKED
-
-
 if __name__ == "__main__":
     main()

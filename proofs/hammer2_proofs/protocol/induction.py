@@ -157,9 +157,9 @@ class Induction:
     setup: Setup
     state: State = field(default_factory=any_state)
 
-    def holds(self, predicate: Callable[..., bool], *states: Any) -> Truth:  # noqa: ANN401  # symbolic
+    def holds(self, judged: Callable[..., bool], *states: Any) -> Truth:  # noqa: ANN401  # symbolic
         """Lift an invariant to SMT."""
-        result: Any = Lifter().lift(predicate, self.setup, *states)
+        result: Any = Lifter().lift(judged, self.setup, *states)
         return result
 
     @cached_property

@@ -207,21 +207,21 @@ def mutants_of(module: ModuleType) -> Iterator[MutantResult]:
 
 def everything(models: Sequence[str] = ()) -> list[MutantResult]:
     """Return all mutants of the named models, or of all models."""
-    return [result for model in models or MODULES for module in MODULES[model] for result in mutants_of(module)]
+    return [fate for model in models or MODULES for module in MODULES[model] for fate in mutants_of(module)]
 
 
-def kernels_of(model: Model[Any, Any], results: Sequence[MutantResult]) -> tuple[Kernels, list[MutantResult]]:
+def kernels_of(model: Model[Any, Any], fates: Sequence[MutantResult]) -> tuple[Kernels, list[MutantResult]]:
     """Build kernels with these mutants, numbered from 1 in the returned order."""
     try:
         variants: dict[Function, dict[int, ast.FunctionDef]] = {}
-        for number, result in enumerate(results, start=1):
-            variants.setdefault(result.function, {})[number] = result.tree
-        return Kernels(model, variants), list(results)
+        for number, fate in enumerate(fates, start=1):
+            variants.setdefault(fate.function, {})[number] = fate.tree
+        return Kernels(model, variants), list(fates)
     except NotInDialect as reason:
-        if len(results) == 1:
-            results[0].learn(f"{REFUSED}: {reason}")
+        if len(fates) == 1:
+            fates[0].learn(f"{REFUSED}: {reason}")
             return Kernels(model), []
-    halves = [kernels_of(model, part)[1] for part in (results[: len(results) // 2], results[len(results) // 2 :])]
+    halves = [kernels_of(model, part)[1] for part in (fates[: len(fates) // 2], fates[len(fates) // 2 :])]
     return kernels_of(model, halves[0] + halves[1])
 
 
@@ -246,26 +246,26 @@ def verdict_on(bounds: Bounds, kernels: Kernels, base: Found) -> str:
     return "" if same == (base.states, base.transitions, base.hash, base.actions) else "counts: they differ"
 
 
-def judge(results: Sequence[MutantResult]) -> Iterator[MutantResult]:
+def judge(fates: Sequence[MutantResult]) -> Iterator[MutantResult]:
     """Run mutants through the explorations in turn, and yield each once its verdict is final."""
-    queue = iter(results)
+    queue = iter(fates)
     while part := list(islice(queue, BATCH)):
         alive = part
         for bounds in EXPLORATIONS:
-            kernels, numbered = kernels_of(bounds.model, [result for result in alive if result.function in bounds.used])
+            kernels, numbered = kernels_of(bounds.model, [fate for fate in alive if fate.function in bounds.used])
             if not numbered:
                 continue
             machine = kernels.load(keep=False)
             machine.choose(0)
             base = bounds.found(kernels, 1024 * MEBIBYTE)
-            for number, result in enumerate(numbered, start=1):
+            for number, fate in enumerate(numbered, start=1):
                 machine.choose(number)
-                result.learn(verdict_on(bounds, kernels, base))
-            alive = [result for result in alive if not result.settled]
-        for result in part:
-            if not result.verdict and proved_equivalent(result.mutant, result.function):
-                result.learn(f"{EQUIVALENT}: proved where no media is lost")
-            yield result
+                fate.learn(verdict_on(bounds, kernels, base))
+            alive = [fate for fate in alive if not fate.settled]
+        for fate in part:
+            if not fate.verdict and proved_equivalent(fate.mutant, fate.function):
+                fate.learn(f"{EQUIVALENT}: proved where no media is lost")
+            yield fate
 
 
 @dataclass
@@ -275,11 +275,11 @@ class Tally:
     verdicts: Counter[str] = field(default_factory=Counter)
     unnoticed: list[MutantResult] = field(default_factory=list)
 
-    def add(self, result: MutantResult) -> None:
+    def add(self, fate: MutantResult) -> None:
         """Count a mutant."""
-        self.verdicts[result.verdict.partition(":")[0] or SURVIVED] += 1
-        if not result.noticed_by:
-            self.unnoticed.append(result)
+        self.verdicts[fate.verdict.partition(":")[0] or SURVIVED] += 1
+        if not fate.noticed_by:
+            self.unnoticed.append(fate)
 
     @property
     def judged(self) -> int:
@@ -304,20 +304,20 @@ class Tally:
 @click.option("--least", type=click.FloatRange(0, 100), default=LEAST_PERCENT, show_default=True, help="Percent.")
 def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: float) -> None:
     """Run the mutants. Exit with 1 if the score is too low, and with 3 if interrupted."""
-    results = everything(models)
+    fates = everything(models)
     seed = random.SystemRandom().randrange(2**32) if seed is None else seed
-    chosen = draw_sample(results, sample, seed)
-    print(f"{len(results)} mutants, {len(chosen)} run, seed {seed}", flush=True)
+    chosen = draw_sample(fates, sample, seed)
+    print(f"{len(fates)} mutants, {len(chosen)} run, seed {seed}", flush=True)
     tally = Tally()
 
-    def report(result: MutantResult) -> None:
-        tally.add(result)
-        if result.noticed_by:
-            print_result(result.noticed_by, result.mutant.description)
+    def report(fate: MutantResult) -> None:
+        tally.add(fate)
+        if fate.noticed_by:
+            print_result(fate.noticed_by, fate.mutant.description)
 
     done = run_mutants(judge(chosen), len(chosen), report)
-    for result in sorted(tally.unnoticed, key=lambda result: result.verdict):
-        print(f"  {result.verdict or SURVIVED} <- {result.mutant.function}: {result.mutant.description}")
+    for fate in sorted(tally.unnoticed, key=lambda fate: fate.verdict):
+        print(f"  {fate.verdict or SURVIVED} <- {fate.mutant.function}: {fate.mutant.description}")
     print(", ".join(f"{count} {name}" for name, count in tally.verdicts.most_common()))
     no_other, nothing = tally.verdicts[EQUIVALENT], tally.verdicts[SURVIVED]
     weaker = tally.judged - tally.noticed - no_other - nothing
