@@ -192,7 +192,7 @@ def test_write_after_its_session_ended_is_fenced_without_evicting_nodes(has_begu
     async def late() -> None:
         if has_begun:
             await cluster.filesystems[0].put(b"c", [BIG], len(BIG))
-        await suspended(Suspended(lambda: bool(may_go_on), "somebody"))
+        await suspended(Suspended(lambda: bool(may_go_on), "the test"))
         await cluster.filesystems[0].put(b"c", [BIG], len(BIG))
 
     cluster.sim.start(0, cluster.sessions[0].write(late))

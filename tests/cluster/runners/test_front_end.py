@@ -362,7 +362,7 @@ def test_node_runs_each_clients_steps_in_order() -> None:
     def send(client: str, what: str) -> None:
         async def step(_: int) -> None:
             if what == "lock":
-                await node.until(lambda: bool(may_go_on), "somebody")
+                await node.until(lambda: bool(may_go_on), "the test")
             done.append(what)
 
         node.accept(Errand(client, 0, 0, step, Cluster(0), True, (), None))
