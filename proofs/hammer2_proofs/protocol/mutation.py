@@ -128,7 +128,7 @@ EXPLORATIONS: Final = (
 
 
 @dataclass
-class Fate:
+class MutantResult:
     """A mutant, the mutated function, and the verdict so far, which is empty if nothing has detected it."""
 
     mutant: Mutant
@@ -192,7 +192,7 @@ def run_by_actions() -> frozenset[Function]:
     return frozenset(seen)
 
 
-def mutants_of(module: ModuleType) -> Iterator[Fate]:
+def mutants_of(module: ModuleType) -> Iterator[MutantResult]:
     """Yield the mutants of a module that differ from it and from each other, with all mechanisms enabled."""
     text = Text.of(module)
     seen = {name + shape(text.function(name)) for name in text.places}
@@ -202,15 +202,15 @@ def mutants_of(module: ModuleType) -> Iterator[Fate]:
         function = getattr(module, mutant.function)
         if same not in seen and function in run_by_actions():
             seen.add(same)
-            yield Fate(mutant, function, folded(changed))
+            yield MutantResult(mutant, function, folded(changed))
 
 
-def everything(models: Sequence[str] = ()) -> list[Fate]:
+def everything(models: Sequence[str] = ()) -> list[MutantResult]:
     """Return all mutants of the named models, or of all models."""
     return [fate for model in models or MODULES for module in MODULES[model] for fate in mutants_of(module)]
 
 
-def kernels_of(model: Model[Any, Any], fates: Sequence[Fate]) -> tuple[Kernels, list[Fate]]:
+def kernels_of(model: Model[Any, Any], fates: Sequence[MutantResult]) -> tuple[Kernels, list[MutantResult]]:
     """Build kernels with these mutants, numbered from 1 in the returned order."""
     try:
         variants: dict[Function, dict[int, ast.FunctionDef]] = {}
@@ -246,7 +246,7 @@ def verdict_on(bounds: Bounds, kernels: Kernels, base: Found) -> str:
     return "" if same == (base.states, base.transitions, base.hash, base.actions) else "counts: they differ"
 
 
-def judge(fates: Sequence[Fate]) -> Iterator[Fate]:
+def judge(fates: Sequence[MutantResult]) -> Iterator[MutantResult]:
     """Run mutants through the explorations in turn, and yield each once its verdict is final."""
     queue = iter(fates)
     while part := list(islice(queue, BATCH)):
@@ -273,9 +273,9 @@ class Tally:
     """The number of mutants per verdict, and those that no property killed."""
 
     verdicts: Counter[str] = field(default_factory=Counter)
-    unnoticed: list[Fate] = field(default_factory=list)
+    unnoticed: list[MutantResult] = field(default_factory=list)
 
-    def add(self, fate: Fate) -> None:
+    def add(self, fate: MutantResult) -> None:
         """Count a mutant."""
         self.verdicts[fate.verdict.partition(":")[0] or SURVIVED] += 1
         if not fate.noticed_by:
@@ -310,7 +310,7 @@ def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: f
     print(f"{len(fates)} mutants, {len(chosen)} run, seed {seed}", flush=True)
     tally = Tally()
 
-    def report(fate: Fate) -> None:
+    def report(fate: MutantResult) -> None:
         tally.add(fate)
         if fate.noticed_by:
             print_result(fate.noticed_by, fate.mutant.description)
@@ -326,6 +326,10 @@ def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: f
         f"{weaker} more by a count or a range, {no_other} proved equivalent, {nothing} survived"
     )
     sys.exit(exit_status(len(done), len(chosen), passed=tally.percent >= least))
+
+
+# Released names.
+Fate = MutantResult
 
 
 if __name__ == "__main__":

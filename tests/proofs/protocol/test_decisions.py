@@ -8,7 +8,7 @@ from hammer2_cluster.decision import resolve as implemented
 from hammer2_proofs.protocol import decisions
 from hammer2_spec.configuration import Quorum, Slot, Verdict
 from hammer2_spec.protocol.state import Setup, State
-from hammer2_spec.transition_system import Model, sentence
+from hammer2_spec.transition_system import Model, stable_name
 from hammer2_spec.vocabulary import ClusterFlag
 
 Changed = Callable[[Verdict], Verdict]
@@ -32,7 +32,7 @@ def compared(model: Model[Setup, State], states: list[State]) -> decisions.Compa
 
 
 @pytest.fixture
-def decided_anew() -> Iterator[None]:
+def cleared_caches() -> Iterator[None]:
     """Keep the results under an injected bug out of the caches."""
     for when in ("before", "after"):
         decisions.agreed.cache_clear()
@@ -42,13 +42,13 @@ def decided_anew() -> Iterator[None]:
 
 
 @pytest.mark.slow
-def test_the_decision_agrees_with_the_protocol_in_every_state_of_a_small_cluster(
+def test_decision_agrees_with_the_protocol_in_every_state_of_a_small_cluster(
     model: Model[Setup, State], states: list[State]
 ) -> None:
     result = compared(model, states)
     assert result.refuted == {}
     assert result.states == 3_854
-    assert result.met[decisions.LETS]
+    assert result.met[decisions.ALLOWS]
     assert result.met[decisions.WRITES]
 
 
@@ -61,45 +61,45 @@ def always(flag: ClusterFlag) -> Changed:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("decided_anew")
+@pytest.mark.usefixtures("cleared_caches")
 @pytest.mark.parametrize(
-    ("changed", "noticed"),
+    ("changed", "detected"),
     [
-        (through_the_last, decisions.the_focus_is_the_one_that_is_decided),
-        (always(ClusterFlag.MSYNCED), decisions.msynced_and_ssynced_are_those_that_are_decided),
-        (always(ClusterFlag.SSYNCED), decisions.msynced_and_ssynced_are_those_that_are_decided),
-        (always(ClusterFlag.WRHARD), decisions.a_write_may_begin_where_the_decision_allows_it),
+        (through_the_last, decisions.the_focus_agrees_with_resolve),
+        (always(ClusterFlag.MSYNCED), decisions.synced_flags_agree_with_resolve),
+        (always(ClusterFlag.SSYNCED), decisions.synced_flags_agree_with_resolve),
+        (always(ClusterFlag.WRHARD), decisions.write_access_agrees_with_resolve),
         (
             lambda verdict: verdict._replace(focus=0, flags=verdict.flags | ClusterFlag.RDHARD),
-            decisions.what_the_decision_lets_be_read_has_everything_acknowledged,
+            decisions.the_read_focus_has_all_acknowledged_writes,
         ),
     ],
     ids=["another focus", "MSYNCED", "SSYNCED", "writing for all", "reading for all"],
 )
-def test_a_mistake_in_the_verdict_is_noticed(
+def test_injected_verdict_bug_is_detected(
     model: Model[Setup, State],
     states: list[State],
     monkeypatch: pytest.MonkeyPatch,
     changed: Changed,
-    noticed: Callable[..., bool],
+    detected: Callable[..., bool],
 ) -> None:
     sound = implemented.choose
     monkeypatch.setattr(implemented, "choose", lambda *given: changed(sound(*given)))
-    assert sentence(noticed) in compared(model, states).refuted
+    assert stable_name(detected) in compared(model, states).refuted
 
 
-@pytest.mark.usefixtures("decided_anew")
-def test_a_mistake_in_counting_votes_is_noticed(
+@pytest.mark.usefixtures("cleared_caches")
+def test_injected_vote_counting_bug_is_detected(
     model: Model[Setup, State], states: list[State], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def everybody(slots: tuple[Slot, ...], *_: object) -> Quorum:
+    def count_all_slots(slots: tuple[Slot, ...], *_: object) -> Quorum:
         return Quorum(max(slot.tid for slot in slots), len(slots), len(slots), True)
 
-    monkeypatch.setattr(implemented, "quorum", everybody)
+    monkeypatch.setattr(implemented, "quorum", count_all_slots)
     refuted = compared(model, states).refuted
-    assert sentence(decisions.a_quorum_answers_a_read_as_the_decision_says) in refuted
-    assert sentence(decisions.so_it_is_in_the_seed) in refuted
+    assert stable_name(decisions.hard_reads_agree_with_resolve) in refuted
+    assert stable_name(decisions.hard_reads_agree_with_the_original_resolve) in refuted
 
 
-def test_a_situation_that_is_never_met_is_a_problem() -> None:
+def test_unreached_situation_is_reported() -> None:
     assert decisions.Comparison().problems == [f"never met: {name}" for name in decisions.SITUATIONS]
