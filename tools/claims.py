@@ -12,7 +12,7 @@ import click
 
 from hammer2_oracle.claims import evidence
 from hammer2_oracle.claims.evidence import Record
-from hammer2_oracle.claims.ledger import NOT_MODELLED, Check, Means, checks, findings_of, mutants
+from hammer2_oracle.claims.ledger import Check, Means, checks, findings_of, mutants
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.claims import CLAIMS, GAPS
 from hammer2_spec.findings import FINDINGS
@@ -62,8 +62,6 @@ def _claims() -> Iterator[str]:
             repair = FINDINGS[finding].repair
             yield f"- broken by the original: [{finding}](findings/{finding}.md), repaired by `{repair}`"
         yield from (_line(check, records) for check in every[number])
-        if number in NOT_MODELLED:
-            yield f"- not modelled: {NOT_MODELLED[number]}"
         yield ""
 
 

@@ -22,7 +22,7 @@ from hammer2_oracle.claims.evidence import Record
 from hammer2_oracle.claims.marked_tests import marked_tests
 from hammer2_proofs.support import paths
 from hammer2_spec import cluster_rules
-from hammer2_spec.claims import CLAIMS
+from hammer2_spec.claims import CLAIMS, GAPS
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.properties import PROPERTIES, sentence_of
 from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
@@ -34,8 +34,6 @@ CLUSTER: Final = Path(hammer2_cluster.__file__).parent
 OPERATIONS: Final = ("accessors", "data", "life_cycle", "locking", "lookups", "modifying", "snapshot", "topology")
 """The modules of the 33 operations."""
 TESTED: Final = Path("build/tests.json")
-NOT_MODELLED: Final = {"C03": "cache-coherency state, because the original neither defines nor uses any"}
-"""The parts of claims that no check covers, with the reason."""
 
 
 class Means(Enum):
@@ -283,3 +281,7 @@ def _without_repairs() -> dict[str, dict[str, None]]:
         name, _, where = json.loads(line)["id"].partition(": ")
         found[name] = {f"without {name.split()[1]}: {where}": None}
     return found
+
+
+# Released name. GAPS is the source.
+NOT_MODELLED: Final = {"C03": GAPS["C03"].part}

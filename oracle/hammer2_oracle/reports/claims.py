@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from hammer2_oracle.claims.ledger import NOT_MODELLED, Check, Evidence, Means, Outcome, checks, findings_of
+from hammer2_oracle.claims.ledger import Check, Evidence, Means, Outcome, checks, findings_of
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.terminal.words import counted
@@ -67,11 +67,10 @@ class ClaimStatus(NamedTuple):
         noticed = f"{counted(len(killed), 'mutant')} killed" if killed else ""
         if stale := sum(by.endswith(Outcome.STALE.value) for by, _ in killed):
             noticed += f" ({stale} in earlier sources)"
-        left_out = f"not modelled: {NOT_MODELLED[self.claim]}" if self.claim in NOT_MODELLED else ""
         broken = f"violated by the original ({', '.join(self.findings)})" if self.findings else ""
         repaired = f"repaired {ways}" if broken and ways else ways
         later = [f"{outcome.value} ({', '.join(means)})" for outcome, means in behind.items()]
-        return "; ".join(filter(None, [broken, repaired, *later, noticed, left_out]))
+        return "; ".join(filter(None, [broken, repaired, *later, noticed]))
 
 
 def _worst(outcomes: Iterable[Outcome]) -> Outcome:

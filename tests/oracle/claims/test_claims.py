@@ -316,3 +316,10 @@ def test_evidence_speaks_of_what_stands_in_files_and_of_their_names(
     assert evidence.digest([one]) == before != evidence.digest([other])
     one.write_text("something else")
     assert evidence.digest([one]) != before
+
+
+def test_a_gap_is_reported_once() -> None:
+    entry = claims.page().partition("**C03**")[2].partition("**C04**")[0]
+    for text in (run("C03").stdout, entry):
+        assert text.count("cache-coherency state in chains") == 1
+        assert "not modelled" not in text
