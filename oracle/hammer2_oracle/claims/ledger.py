@@ -19,7 +19,10 @@ from typing import Any, Final, NamedTuple
 import hammer2_cluster
 from hammer2_oracle.claims import evidence
 from hammer2_oracle.claims.evidence import Record
-from hammer2_oracle.claims.marked_tests import marked_tests
+from hammer2_oracle.claims.marked_tests import (
+    MARK,  # noqa: F401 - released here
+    marked_tests,
+)
 from hammer2_proofs.support import paths
 from hammer2_spec import cluster_rules
 from hammer2_spec.claims import CLAIMS, GAPS
@@ -73,6 +76,7 @@ def checks() -> dict[str, list[Check]]:
         *_of_the_operations(),
         *_of_the_protocol(),
         *_of_the_schedules(),
+        *_of_the_state_machine(),
         *_of_tests(),
     ):
         for claim in claims:
@@ -152,6 +156,15 @@ def _of_the_schedules() -> Iterator[tuple[tuple[str, ...], Check]]:
 
     for function in SENTENCES:
         yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "schedules")
+
+
+def _of_the_state_machine() -> Iterator[tuple[tuple[str, ...], Check]]:
+    from hammer2_proofs.stateful.clients import Clients
+    from hammer2_proofs.stateful.system import System
+
+    for method in (*vars(System).values(), *vars(Clients).values()):
+        if isinstance(method, FunctionType) and _named_by(method):
+            yield _named_by(method), Check(Means.EXPLORATION, method.__qualname__, _said(method), "state-machine")
 
 
 def _of_tests() -> Iterator[tuple[tuple[str, ...], Check]]:

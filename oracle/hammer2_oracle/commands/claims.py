@@ -12,8 +12,9 @@ from hammer2_oracle.terminal.status import Status
 def claims(number: str | None, as_json: bool) -> Status:
     """Show the status of each claim of the 2015 original, or all checks of one claim.
 
-    The status comes from the last runs of `verify` and the tests. Exit status: 1 if a check failed or a claim has no
-    check, 3 if a check has not run on the current sources.
+    This command runs no check: it shows the results of the last runs of `verify` and the tests. A result is stale if
+    the sources have changed since. Exit status: 1 if a check failed or a claim has no check, 3 if a result is missing
+    or stale.
     """
     from hammer2_oracle.reports import claims as claims_report
 

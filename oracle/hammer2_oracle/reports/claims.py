@@ -3,11 +3,12 @@
 import json
 import textwrap
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 import click
 
+from hammer2_cluster.core.program import pasted
 from hammer2_oracle.claims.ledger import Check, Evidence, Means, Outcome, checks, findings_of
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
@@ -17,6 +18,14 @@ from hammer2_spec.claims import CLAIMS, GAPS, Claim
 WIDTH: Final = 110
 STYLES: Final = {Outcome.FAILED: "bold red", Outcome.NOT_RUN: "yellow", Outcome.STALE: "yellow", Outcome.PASSED: ""}
 """Ordered from the worst result to the best."""
+LABELS: Final = {outcome: outcome.value for outcome in Outcome} | {Outcome.STALE: "stale"}
+METHODS: Final = {
+    Means.PROOF: "proof for all inputs",
+    Means.PATHS: "contract on all paths",
+    Means.EXPLORATION: "bounded exploration",
+    Means.TEST: "test",
+}
+"""The name of each method, which does not imply a result."""
 
 
 class ClaimStatus(NamedTuple):
@@ -55,22 +64,33 @@ class ClaimStatus(NamedTuple):
 
     @property
     def sentence(self) -> str:
-        """The status in one line."""
+        """The lines of the status, joined."""
+        return "; ".join(self.lines())
+
+    def lines(self) -> Iterator[str]:
+        """Yield the findings, then every step under its result, then the number of killed mutants."""
+        if self.findings:
+            yield f"violated by the original ({', '.join(self.findings)}), checked with all repairs"
         if not self.checks:
-            return "no check"
-        ways = " and ".join(means.value for means, outcome in self.by_means.items() if outcome is Outcome.PASSED)
-        behind: dict[Outcome, list[str]] = {}
-        for means, outcome in self.by_means.items():
-            behind.setdefault(outcome, []).append(means.value)
-        behind.pop(Outcome.PASSED, None)
+            yield "no check"
+        for outcome in Outcome:
+            if steps := self._steps_with(outcome):
+                yield f"{LABELS[outcome]}: {steps}"
         killed = {(by, mutant) for its in self.mutants.values() for by, some in its.items() for mutant in some}
-        noticed = f"{counted(len(killed), 'mutant')} killed" if killed else ""
-        if stale := sum(by.endswith(Outcome.STALE.value) for by, _ in killed):
-            noticed += f" ({stale} in earlier sources)"
-        broken = f"violated by the original ({', '.join(self.findings)})" if self.findings else ""
-        repaired = f"repaired {ways}" if broken and ways else ways
-        later = [f"{outcome.value} ({', '.join(means)})" for outcome, means in behind.items()]
-        return "; ".join(filter(None, [broken, repaired, *later, noticed]))
+        stale = sum(by.endswith(Outcome.STALE.value) for by, _ in killed)
+        if killed:
+            yield f"{counted(len(killed), 'mutant')} killed" + f" ({stale} in earlier sources)" * bool(stale)
+
+    def _steps_with(self, outcome: Outcome) -> str:
+        """List the steps and count the tests with a result. Only a step that passed is said to establish anything."""
+        checks = [check for check, its in self.checks if its is outcome]
+        steps = dict.fromkeys(
+            f"{it.by} ({it.means.value})" if outcome is Outcome.PASSED else it.by
+            for it in checks
+            if it.means is not Means.TEST
+        )
+        tests = sum(it.means is Means.TEST for it in checks)
+        return ", ".join([*steps, *[counted(tests, "test")] * bool(tests)])
 
 
 def _worst(outcomes: Iterable[Outcome]) -> Outcome:
@@ -93,7 +113,7 @@ def standings() -> list[ClaimStatus]:
 
 
 def show(number: str | None, as_json: bool) -> Status:
-    """Print all claims in a line each, or one in full."""
+    """Print the status of all claims, or one claim in full."""
     known = standings()
     if number is not None:
         if number not in CLAIMS:
@@ -124,9 +144,10 @@ def _all(known: Sequence[ClaimStatus]) -> None:
             section = claim.section
             screen.line(section, "bold")
         screen.line(f"  {it.claim}  {textwrap.shorten(claim.promise, WIDTH - 7)}")
-        screen.line(f"       {it.sentence}", STYLES[it.outcome] if it.is_checked else "bold yellow")
+        for line in it.lines():
+            screen.line(f"       {line}", STYLES[it.outcome] if it.is_checked else "bold yellow")
         if gap := GAPS.get(it.claim):
-            screen.line(f"       in part {gap.status}")
+            screen.line(f"       one part is {gap.status}")
     behind: dict[Outcome, dict[str, None]] = {Outcome.FAILED: {}, Outcome.STALE: {}, Outcome.NOT_RUN: {}}
     for check, outcome in (one for it in known for one in it.checks if one[1] in behind):
         behind[outcome]["tests" if check.means is Means.TEST else check.by] = None
@@ -136,14 +157,21 @@ def _all(known: Sequence[ClaimStatus]) -> None:
     for outcome, its in behind.items():
         if its:
             screen.line(f"{outcome.value}: {', '.join(its)}", STYLES[outcome])
-    if behind[Outcome.STALE] or behind[Outcome.NOT_RUN]:
-        screen.line(
-            "Run steps with `hammer2-cluster verify [STEP]`, and tests with `make test test-slow` in a checkout."
-        )
-    _how_far(screen, known)
+    screen.line(f"Show the checks of one claim with: {pasted('claims', known[0].claim)}")
+    _print_step_summaries(screen, known)
+    _print_commands(screen, known)
 
 
-def _how_far(screen: Screen, known: Sequence[ClaimStatus]) -> None:
+def _print_commands(screen: Screen, known: Sequence[ClaimStatus]) -> None:
+    """Print the commands that run the checks that have not passed on the current sources."""
+    pending = [check for it in known for check, outcome in it.checks if outcome is not Outcome.PASSED]
+    if steps := dict.fromkeys(check.by for check in pending if check.means is not Means.TEST):
+        screen.line(f"Run the steps with: {pasted('verify', *steps)}")
+    if any(check.means is Means.TEST for check in pending):
+        screen.line("Run the tests in a checkout with: make test test-slow")
+
+
+def _print_step_summaries(screen: Screen, known: Sequence[ClaimStatus]) -> None:
     """Print the summaries of the steps whose results are current."""
     screen.line()
     for step, said in {step: said for it in known for step, said in it.said.items()}.items():
@@ -156,14 +184,15 @@ def _one(it: ClaimStatus, claim: Claim) -> None:
     where = f"lines {claim.lines}" if claim.lines else "derived"
     for line in textwrap.wrap(f"{it.claim} ({where}): {claim.promise}", WIDTH, subsequent_indent="  "):
         screen.line(line, "bold")
-    screen.line(it.sentence, STYLES[it.outcome])
+    for line in it.lines():
+        screen.line(line, STYLES[it.outcome])
     if gap := GAPS.get(it.claim):
         screen.line(f"{gap.status}: {gap.part}")
     for finding in it.findings:
-        screen.line(f"  hammer2-cluster findings {finding}")
+        screen.line(f"  $ {pasted('findings', finding)}")
     for check, outcome in it.checks:
         screen.line()
-        screen.line(f"{check.means.value}: {check.name}", STYLES[outcome])
+        screen.line(f"{METHODS[check.means]}: {check.name}", STYLES[outcome])
         for line in textwrap.wrap(check.says, WIDTH, initial_indent="  ", subsequent_indent="  "):
             screen.line(line)
         screen.line(f"  {check.by}: {outcome.value}")
@@ -172,7 +201,8 @@ def _one(it: ClaimStatus, claim: Claim) -> None:
             told = f"{counted(len(mutants), 'mutant')} killed ({by}): {some}"
             for line in textwrap.wrap(told, WIDTH, initial_indent="  ", subsequent_indent="    "):
                 screen.line(line)
-    _how_far(screen, [it])
+    _print_step_summaries(screen, [it])
+    _print_commands(screen, [it])
 
 
 def _as_json(it: ClaimStatus) -> dict[str, Any]:

@@ -12,6 +12,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 import claims
+from hammer2_cluster.core.program import pasted
 from hammer2_oracle.claims import evidence, ledger
 from hammer2_oracle.claims.evidence import Record
 from hammer2_oracle.claims.ledger import Check, Evidence, Means, Outcome, checks
@@ -226,8 +227,11 @@ def test_where_all_has_passed_the_claims_stand_and_say_how() -> None:
         has_run(step)
     assert run().exit_code == Status.AGREE
     told = {it.claim: it.sentence for it in standings()}
-    assert told["C36"] == "violated by the original (F01); repaired proved for all inputs; 3 mutants killed"
-    assert told["C96"] == "explored to bounds and tested"
+    assert told["C36"] == (
+        "violated by the original (F01), checked with all repairs; "
+        "passed: properties (proved for all inputs); 3 mutants killed"
+    )
+    assert told["C96"] == "passed: protocol (explored to bounds), 1 test"
 
 
 @pytest.mark.slow
@@ -239,8 +243,8 @@ def test_what_was_explored_is_known_before_the_tests_have_run_and_how_far() -> N
     assert len(by_tests) < 20
     shown = run("C96")
     assert shown.exit_code == Status.AGREE
-    assert shown.stdout.splitlines()[1] == "explored to bounds; not run (tested)"
-    assert shown.stdout.splitlines()[-1] == "protocol: 5 states"
+    assert shown.stdout.splitlines()[1:3] == ["passed: protocol (explored to bounds)", "not run: 1 test"]
+    assert shown.stdout.splitlines()[-2] == "protocol: 5 states"
     assert "schedules: 5 states" in run().stdout.splitlines()
     [test] = [check for check in known()["C96"] if check.means is Means.TEST]
     have_run({f"{test.by}::{test.name}": "failed"})
@@ -260,7 +264,7 @@ def test_a_claim_is_shown_with_all_that_checks_it() -> None:
     assert lines[0] == (
         "C36 (lines 477-482, 498-502): A master is preferred over a slave as focus, whatever their slot order."
     )
-    assert "proved for all inputs: a_slave_is_the_focus_only_where_no_master_will_do" in lines
+    assert "proof for all inputs: a_slave_is_the_focus_only_where_no_master_will_do" in lines
     assert "  properties: not run" in lines
 
 
@@ -323,3 +327,27 @@ def test_a_gap_is_reported_once() -> None:
     for text in (run("C03").stdout, entry):
         assert text.count("cache-coherency state in chains") == 1
         assert "not modelled" not in text
+
+
+def test_a_check_that_has_not_run_is_not_called_proved() -> None:
+    shown = run("C36").stdout
+    assert "not run: properties" in shown.splitlines()
+    assert "proved" not in shown
+    assert shown.splitlines()[-1] == f"Run the steps with: {pasted('verify', 'properties')}"
+
+
+def test_the_status_lists_every_step_under_its_own_result() -> None:
+    results = {"operations": Outcome.PASSED, "protocol": Outcome.STALE, "schedules": Outcome.FAILED}
+    explored = [(Check(Means.EXPLORATION, "name", "", step), outcome) for step, outcome in results.items()]
+    status = ClaimStatus("C02", [], [(PROVED, Outcome.NOT_RUN), *explored, (TESTED, Outcome.PASSED)], {})
+    assert list(status.lines()) == [
+        "passed: operations (explored to bounds), 1 test",
+        "failed: schedules",
+        "stale: protocol",
+        "not run: properties",
+    ]
+
+
+def test_the_state_machine_is_listed_for_the_claims_that_it_checks() -> None:
+    checked = {claim for claim, its in known().items() if any(check.by == "state-machine" for check in its)}
+    assert checked == {"C02", "C22", "C25", "C80", "C90", "C97"}
