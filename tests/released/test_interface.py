@@ -50,6 +50,20 @@ def test_released_names_accept_their_released_arguments():
     assert broken == []
 
 
+@pytest.mark.parametrize(
+    ("name", "released", "present"),
+    [
+        ("Files", "conform.ghost", "conform.contents"),
+        ("OK", "conform.operations", "conform.operation_case"),
+        ("MARK", "ledger", "claims.marked_tests"),
+        ("XZ_MAGIC", "reading", "records.decoding"),
+        ("XZ_MEMORY_LIMIT", "reading", "records.decoding"),
+    ],
+)
+def test_moved_constants_resolve_under_their_released_path(name, released, present):
+    assert resolve_name(f"hammer2_oracle.{released}:{name}") is resolve_name(f"hammer2_oracle.{present}:{name}")
+
+
 def test_released_flags_exist():
     assert set(RELEASED["flags"]) - set(flags(main)) == set()
 

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.conform import scenario_rules as rules
 from hammer2_oracle.conform.contents import Change, Linearizable, NestedVersions
+from hammer2_oracle.conform.contents import Files as Files  # noqa: PLC0414 - released here
 from hammer2_oracle.conform.contents import Possible as Possible  # noqa: PLC0414 - released here
 from hammer2_oracle.conform.messages import (
     Crash,

@@ -16,6 +16,7 @@ from hammer2_oracle.conform.messages import ASKED, AskedCall, Done, GivenWorld, 
 from hammer2_oracle.conform.operation_case import (
     MOST_LOST,
     NOTHING,
+    OK,  # noqa: F401 - released under this name
     OperationCase,
     world_of,  # noqa: F401 - released under this name
 )

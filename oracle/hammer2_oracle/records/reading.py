@@ -11,7 +11,12 @@ from typing import BinaryIO, Final, Self
 import msgspec
 from msgspec import UNSET
 
-from hammer2_oracle.records.decoding import DecodingError, decoded
+from hammer2_oracle.records.decoding import (
+    XZ_MAGIC,  # noqa: F401 - released here
+    XZ_MEMORY_LIMIT,  # noqa: F401 - released here
+    DecodingError,
+    decoded,
+)
 from hammer2_oracle.terminal.words import shortened
 
 LINE_LIMIT: Final = 64 * 2**20
