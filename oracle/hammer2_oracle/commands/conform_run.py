@@ -14,8 +14,10 @@ from hammer2_oracle.conform import report as reports
 from hammer2_oracle.conform.divergence import AnyDivergence, save
 from hammer2_oracle.conform.examination import Examination
 from hammer2_oracle.conform.implementation import ProtocolError
+from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.report import Report
 from hammer2_oracle.conform.run import Plan, run_conformance
+from hammer2_oracle.conform.saved_history import Rerun
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
@@ -56,8 +58,13 @@ def run(
         raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
     except ValueError as error:
         raise click.ClickException(f"{shlex.join(command)} cannot be tested: {error}") from None
-    reproduce = reproduction(command, plan)
-    kept, complaints = _written(report, reports.records(report, command, reproduce), outputs)
+    concurrent = report.cluster.concurrent if report.cluster else None
+    reproduce = reproduction(command, plan, with_seed=concurrent is not None)
+    rerun = Rerun(_options(plan._replace(concurrent_only=True), with_seed=True), command)
+    divergences = reports.records(report, command, reproduce)
+    kept, complaints = _written(report, divergences, outputs, rerun)
+    if concurrent and concurrent.standing is CaseResult.DIFFERS and not divergences:
+        reproduce = rerun.command
     if as_json:
         click.echo(json.dumps(reports.as_json(report, command, reproduce)))
     else:
@@ -68,7 +75,7 @@ def run(
 
 
 def _written(
-    report: Report, divergences: Sequence[AnyDivergence], outputs: Outputs
+    report: Report, divergences: Sequence[AnyDivergence], outputs: Outputs, rerun: Rerun
 ) -> tuple[list[Path], Sequence[str]]:
     """Write the output files. Return the paths of the divergences, and a message for each failed write."""
     kept: list[Path] = []
@@ -87,7 +94,7 @@ def _written(
         write_whole(path, page(report, divergences, kept).encode(errors="backslashreplace"))
 
     works: list[Callable[[], None]] = [keep]
-    works += [partial(report.cluster.save_history, outputs.divergences)] if report.cluster else []
+    works += [partial(report.cluster.save_history, outputs.divergences, rerun)] if report.cluster else []
     works += [partial(write_junit, outputs.junit)] if outputs.junit else []
     works += [partial(write_page, outputs.html)] if outputs.html else []
     complaints = []
@@ -104,21 +111,27 @@ def _show(report: Report, kept: Sequence[Path], reproduce: str) -> None:
     for line in reports.lines(report, kept):
         screen.line(line)
     screen.line(report.sentence, "bold red" if report.status else "bold green")
+    for line in report.cluster.commands() if report.cluster else ():
+        screen.line(line)
     if report.status:
         screen.line(f"Reproduce with: {reproduce}")
 
 
-def reproduction(command: Sequence[str], plan: Plan) -> str:
+def reproduction(command: Sequence[str], plan: Plan, *, with_seed: bool = False) -> str:
     """Return the command line that repeats the test."""
+    return pasted("conform", *_options(plan, with_seed=with_seed), "--", *command)
+
+
+def _options(plan: Plan, *, with_seed: bool) -> list[str]:
+    """Return the options that differ from their defaults. ``with_seed`` includes even the default seed."""
     default = Plan()
-    words = ["conform"]
+    words = []
     if plan.infer:
         words += ["--semantics", "auto"]
     elif plan.semantics is not None:
         words += ["--semantics", describe(plan.semantics)]
     for name in ("slots", "lives", "programs", "seed", "timeout", "recovery_window", "clients", "fault_rounds"):
-        if (value := getattr(plan, name)) != getattr(default, name):
+        if (value := getattr(plan, name)) != getattr(default, name) or (with_seed and name == "seed"):
             flag = "examples" if name == "lives" else name.replace("_", "-")
             words += [f"--{flag}", f"{value:g}" if isinstance(value, float) else str(value)]
-    words += ["--profile", "strict"] * plan.strict + ["--concurrent-only"] * plan.concurrent_only
-    return pasted(*words, "--", *command)
+    return words + ["--profile", "strict"] * plan.strict + ["--concurrent-only"] * plan.concurrent_only

@@ -16,7 +16,8 @@ from hammer2_oracle.terminal.status import Status
 def replay(place: Path, command: tuple[str, ...], timeout: float, as_json: bool) -> Status:
     """Rerun the divergences that `conform` saved in FILE or DIR, to test a fix.
 
-    COMMAND defaults to the implementation in which each divergence was found.
+    COMMAND defaults to the implementation in which each divergence was found. For the history of a concurrent test,
+    this prints the commands that check it and rerun the test.
     """
     from hammer2_oracle.commands.replay_run import run
 

@@ -9,8 +9,9 @@ from pathlib import Path
 import click
 import msgspec
 
-from hammer2_cluster.core.program import from_here, pasted
-from hammer2_oracle.conform.divergence import read
+from hammer2_cluster.core.program import NAME, from_here, pasted
+from hammer2_oracle.conform import saved_history
+from hammer2_oracle.conform.divergence import ENDING, read
 from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.messages import Answer
 from hammer2_oracle.conform.operations import OperationJudgement
@@ -21,13 +22,18 @@ from hammer2_oracle.conform.votes import Counterexample
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
-from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_oracle.vote.records import output_of
 
 
 def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> Status:
     """Replay divergences and print the results. Raise click.ClickException if they cannot be read or run."""
     try:
+        if history := saved_history.find(place):
+            # Not a ClickException, whose message would be shortened.
+            click.echo(escaped(f"{NAME}: {saved_history.advice(history, command)}"), err=True)
+            if not (place.is_dir() and any(place.glob(f"*{ENDING}"))):
+                return Status.BAD_INPUT
         found = list(read(place))
         replayed = list(replay(iter(found), command, timeout))
     except Unreadable as unreadable:

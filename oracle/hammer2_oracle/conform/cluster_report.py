@@ -1,22 +1,19 @@
 """The verdicts on the safety and the availability of a whole cluster."""
 
-import json
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
-from hammer2_cluster.core.program import from_here, pasted
+from hammer2_oracle.conform import saved_history
 from hammer2_oracle.conform.concurrent import ConcurrentResult
 from hammer2_oracle.conform.ghost import Guarantees
 from hammer2_oracle.conform.scenarios import ScenarioJudgement
 from hammer2_oracle.history.report import Report as HistoryReport
-from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.words import counted
 
 PASSED, FAILED, UNDECIDED = "passed", "failed", "undecided"
-HISTORY_FILE: Final = "history.jsonl"
 
 
 @dataclass
@@ -64,14 +61,10 @@ class ClusterReport:
         otherwise = PASSED if complete and not self.inconclusive else UNDECIDED
         return {name: FAILED if bad else otherwise for name, bad in violated.items()}
 
-    def save_history(self, directory: Path) -> None:
+    def save_history(self, directory: Path, rerun: saved_history.Rerun) -> None:
         """Write the history of a concurrent test that did not pass. Raise OSError."""
         if (run := self.concurrent) and (not run.verdict.linearizable or run.outages or run.error):
-            directory.mkdir(parents=True, exist_ok=True)
-            write_whole(
-                directory / HISTORY_FILE, "".join(f"{json.dumps(it)}\n" for it in run.history.events()).encode()
-            )
-            self.history_file = directory / HISTORY_FILE
+            self.history_file = saved_history.save(run.history, rerun, directory)
 
     def lines(self) -> Iterator[str]:
         """Yield the counts, and the explanation of a failed concurrent test."""
@@ -85,8 +78,11 @@ class ClusterReport:
             yield f"    {counted(run.faults_applied, 'fault')} applied; slowest recovery {run.slowest_recovery:.1f} s"
             yield from (f"    {count:,} skipped: {reason}" for reason, count in Counter(run.skipped).items())
             yield from (f"    unavailable: {outage}" for outage in run.outages)
+
+    def commands(self) -> Iterator[str]:
+        """Yield the line that checks the saved history again, if there is one."""
         if self.history_file:
-            yield f"    $ {pasted('check', from_here(str(self.history_file)), '--html', 'timeline.html')}"
+            yield f"Check the saved history with: {saved_history.check_command(self.history_file)}"
 
     def as_json(self) -> dict[str, Any]:
         """Return the counts, as docs/reference/conform.md describes them."""

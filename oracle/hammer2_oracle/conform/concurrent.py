@@ -105,7 +105,8 @@ class _Driver:
     def __init__(self, examination: Examination, workload: Workload, result: ConcurrentResult) -> None:
         self._examination, self._window = examination, workload.window
         self._result, self._history = result, result.history
-        self._chance = random.Random(workload.seed)  # noqa: S311 - reproducible, not secret
+        self._random = [random.Random(f"{workload.seed}/{client}") for client in range(workload.clients)]  # noqa: S311 - reproducible, not secret
+        """One generator for each client, so that its choices do not depend on the order of the replies."""
         self._idle = dict.fromkeys(range(workload.clients), 0.0)
         """For each idle client, the time of its next operation."""
         self._clients = workload.clients
@@ -182,7 +183,7 @@ class _Driver:
 
     def _invoke(self, client: int) -> None:
         del self._idle[client]
-        key, draw = self._chance.choice(KEYS), self._chance.random()
+        key, draw = self._random[client].choice(KEYS), self._random[client].random()
         step: Step
         if self._probed is not None and client not in self._probed:
             step = Get(self._frozen or self._last_written, client)
@@ -219,7 +220,7 @@ class _Driver:
 
     def _complete(self, step: Put | Get | Remove, outcome: str, content: object, *, counts: bool) -> None:
         self._history.complete(step.client, outcome, content)
-        delay = self._chance.uniform(0, THINK_SECONDS) * (1 if outcome == "ok" else 5)
+        delay = self._random[step.client].uniform(0, THINK_SECONDS) * (1 if outcome == "ok" else 5)
         self._idle[step.client] = time.monotonic() + delay
         if outcome == "ok" and isinstance(step, Put):
             self._last_written = step.name

@@ -77,7 +77,9 @@ def _campaigns(report: Report) -> list[TestCase]:
     cases = []
     for name, verdict in report.verdicts.items():
         case = TestCase(name, "conform.cluster")
-        case.system_out = printable("\n".join(report.cluster.lines() if report.cluster else ()))
+        case.system_out = printable(
+            "\n".join([*report.cluster.lines(), *report.cluster.commands()] if report.cluster else ())
+        )
         if verdict != PASSED:
             case.result = [Failure(f"{name} {verdict}") if verdict == FAILED else Skipped(verdict)]
         cases.append(case)

@@ -1,8 +1,11 @@
 """Safety and availability of whole clusters: profiles, the concurrent test, etcd and our own cluster."""
 
 import json
+import shlex
 import sys
 from contextlib import closing
+from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
@@ -110,6 +113,63 @@ def test_a_broken_adapter_fails_while_other_clients_continue(behaviour, reason):
     report, verdicts = conform("--concurrent-only --timeout 2", [*DICTIONARY, behaviour, "concurrent"])
     assert (report["status"], verdicts) == (1, ("undecided", "undecided"))
     assert reason in report["stopped"]
+
+
+STAYS_DOWN = [*DICTIONARY, "stays-down", "concurrent"]
+OUTAGE = ["--concurrent-only", "--fault-rounds", "1", "--recovery-window", "0.5"]
+
+
+def run_printed(command):
+    return run(*shlex.split(command)[1:])
+
+
+def saved_faults():
+    events = map(json.loads, Path("divergences/history.jsonl").read_text().splitlines())
+    return [it["f"] for it in events if it["process"] == "nemesis"]
+
+
+@pytest.mark.slow
+def test_a_failure_ends_with_commands_that_check_the_history_and_rerun_the_test():
+    *_, check, rerun = run("conform", *OUTAGE, "--", *STAYS_DOWN).stdout.splitlines()
+    assert "history.jsonl: linearizable" in run_printed(check.removeprefix("Check the saved history with: ")).stdout
+    assert " --seed 20150330 " in rerun
+    faults = saved_faults()
+    Path("divergences/history.jsonl").unlink()
+    assert run_printed(rerun.removeprefix("Reproduce with: ")).exit_code == 1
+    assert saved_faults() == faults != []
+
+
+def test_replay_of_a_history_prints_what_to_run_in_one_line():
+    rerun = json.loads(run("conform", "--json", *OUTAGE, "--seed", "7", "--", *STAYS_DOWN).stdout)["reproduce"]
+    for place in ("divergences", "divergences/history.jsonl", "divergences/history.rerun.json"):
+        result = run("replay", place)
+        [line] = result.stderr.splitlines()
+        assert result.exit_code == 2
+        assert " check divergences/history.jsonl " in line
+        assert line.endswith(f"`{rerun}`")
+    assert run("replay", "divergences", "--", "./fixed").stderr.endswith("--concurrent-only -- ./fixed`\n")
+    Path("divergences/history.rerun.json").write_text("[]")
+    assert run("replay", "divergences").stderr.endswith(" --html timeline.html`\n")
+
+
+def test_replay_runs_the_divergences_beside_a_history():
+    conform("--profile strict", [*DICTIONARY, "election"])
+    Path("divergences/history.jsonl").write_text('{"process": 0, "type": "invoke", "f": "read"}\n')
+    result = run("replay", "divergences")
+    assert result.exit_code == 1
+    assert "history.jsonl depends on timing" in result.stderr
+
+
+def test_the_choices_of_a_client_do_not_depend_on_the_order_of_replies():
+    def choices(order):
+        result = concurrent.ConcurrentResult()
+        driver = concurrent._Driver(Mock(), concurrent.Workload(2, 1, 1.0, seed=5), result)  # noqa: SLF001 - no public way to fix the order
+        for client in order:
+            driver._invoke(client)  # noqa: SLF001 - as above
+            driver._complete(Get("a", client), "fail", None, counts=False)  # noqa: SLF001 - as above
+        return [[(it.f, it.key) for it in result.history.operations if it.process == client] for client in (0, 1)]
+
+    assert choices([0, 1] * 10) == choices([1] * 10 + [0] * 10)
 
 
 def test_the_concurrent_test_needs_the_capability():
