@@ -2,11 +2,11 @@
 
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
 import sys
-import time
 from contextlib import ExitStack
 from functools import partial
 
@@ -20,6 +20,7 @@ from hammer2_proofs.explorer import calibration
 from hammer2_proofs.explorer.dask_workers import DaskWorkers
 from hammer2_proofs.explorer.search import search
 from hammer2_proofs.support import dask_cluster
+from tests.oracle.process_kit import wait_until
 from tests.support.paths import ROOT
 
 # Dask leaves sockets to the garbage collector, so its client runs in a process of its own.
@@ -39,9 +40,8 @@ class Dask(ExitStack):
             command, cwd=self.directory, env=os.environ | environment, stderr=self.enter_context(log.open("w"))
         )
         self.callback(self.enter_context(process).kill)
-        while ready not in log.read_text():
-            assert process.poll() is None, log.read_text()
-            time.sleep(0.1)
+        wait_until(lambda: re.search(rf"{ready}.*\n", log.read_text()) or process.poll() is not None)
+        assert process.poll() is None, log.read_text()
         return process, log.read_text().partition(ready)[2].split()[0]
 
     def add_worker(self, **environment):

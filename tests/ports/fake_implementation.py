@@ -65,6 +65,8 @@ def right(run: int, results: list[msgspec.Struct]) -> bytes:
 
 def misbehave(run: int, results: list[msgspec.Struct]) -> bytes:
     text = right(run, results)
+    if how == "announces":
+        print("the test is under way", file=sys.stderr)
     if how == "slow":
         say_bytes(text[:5])
     if how in ("silent", "slow"):

@@ -1,5 +1,6 @@
 """`hammer2-cluster check`: the recorded calls agree, and no change to an answer goes unnoticed."""
 
+import fcntl
 import json
 import lzma
 import random
@@ -7,7 +8,7 @@ import re
 import shlex
 import subprocess
 import sys
-import time
+import termios
 from collections.abc import Iterator
 from functools import cache
 from itertools import islice
@@ -31,6 +32,7 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import kernel
 from hammer2_spec.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
+from tests.oracle.process_kit import wait_until
 from tests.support.paths import ROOT
 from tests.support.terminal_kit import shown_on_a_terminal
 
@@ -253,10 +255,11 @@ def test_xz_is_recognised_however_it_comes_in() -> None:
     command = [*PROGRAM, "check", "--records", "90992", "-"]
     with GOLDEN.open("rb") as file, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as judge:
         assert judge.stdin is not None
+        pipe = judge.stdin
         for size in (1, 2, 2, 1, -1):
-            judge.stdin.write(file.read(size))
-            judge.stdin.flush()
-            time.sleep(0.2)
+            pipe.write(file.read(size))
+            pipe.flush()
+            wait_until(lambda: fcntl.ioctl(pipe, termios.FIONREAD, bytes(4)) == bytes(4))  # the piece has been read
         said, _ = judge.communicate()
     assert judge.returncode == Status.AGREE
     assert said == b"90,992 records: 90,992 agreed, 0 diverged\n"

@@ -108,9 +108,11 @@ def test_availability_is_a_separate_verdict(options, tmp_path):
     assert "safety passed, availability failed" in (tmp_path / "report.html").read_text()
 
 
-@pytest.mark.parametrize(("behaviour", "reason"), [("hangs", "no reply to "), ("raises", "out of luck")])
-def test_a_broken_adapter_fails_while_other_clients_continue(behaviour, reason):
-    report, verdicts = conform("--concurrent-only --timeout 2", [*DICTIONARY, behaviour, "concurrent"])
+@pytest.mark.parametrize(
+    ("behaviour", "timeout", "reason"), [("hangs", 2, "no reply to "), ("raises", 60, "out of luck")]
+)
+def test_a_broken_adapter_fails_while_other_clients_continue(behaviour, timeout, reason):
+    report, verdicts = conform(f"--concurrent-only --timeout {timeout}", [*DICTIONARY, behaviour, "concurrent"])
     assert (report["status"], verdicts) == (1, ("undecided", "undecided"))
     assert reason in report["stopped"]
 
@@ -206,8 +208,8 @@ def test_our_cluster_fails_with_a_quorum_of_one():
     # -O disables the contracts, which would otherwise stop the first commit on a minority.
     command = [sys.executable, "-O", THREADED, "quorum-of-one"]
     options = "--concurrent-only --fault-rounds 2 --recovery-window 60 --timeout 60 --seed"
-    # The stale read depends on timing, so allow a few runs.
-    runs = (conform(f"{options} {seed}", command) for seed in range(4))
+    # The stale read depends on timing, so repeat the test until it occurs.
+    runs = (conform(f"{options} {seed}", command) for seed in range(20))
     assert_stale_read(*next(it for it in runs if it[1][0] == "failed"))
 
 

@@ -6,7 +6,6 @@ import shlex
 import signal
 import subprocess
 import sys
-import time
 from contextlib import closing
 from itertools import product
 from pathlib import Path
@@ -46,7 +45,7 @@ FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 QUICK = ["--slots", "1", "--examples", "5", "--timeout", "30"]
 IMPATIENT = ["--timeout", "3"]
-"""For those who say nothing. With the others patience costs nothing, and on a busy machine a start takes seconds."""
+"""For ports that hang. The others get a long timeout, which costs nothing."""
 
 
 @pytest.fixture(autouse=True)
@@ -249,8 +248,7 @@ def test_the_numbers_of_runs_cannot_be_foretold() -> None:
 @pytest.mark.slow
 def test_one_that_has_ended_is_told_from_one_that_is_silent_whoever_holds_its_pipe() -> None:
     port = "import os, sys, time; os.fork() or time.sleep(60); sys.exit(3)"
-    words = [str(PROGRAM), "conform", "--timeout", "2", "--", sys.executable, "-c", port]
-    finished = subprocess.run(words, capture_output=True, text=True, check=False, timeout=30)
+    finished = CliRunner().invoke(main, ["conform", "--timeout", "2", "--", sys.executable, "-c", port])
     assert finished.stderr.endswith("exited: exit status 3\n")
 
 
@@ -317,11 +315,25 @@ def test_an_implementation_that_skips_everything_has_passed_nothing() -> None:
 
 @pytest.mark.slow
 def test_ctrl_c_ends_the_examination_and_says_so() -> None:
-    words = [str(PROGRAM), "conform", "--slots", "3", "--json", "--", *FAKE, "seed"]
+    words = [
+        str(PROGRAM),
+        "conform",
+        "--slots",
+        "4",
+        "--timeout",
+        "60",
+        "--json",
+        "--",
+        *FAKE,
+        "seed",
+        "",
+        "announces",
+        "500",
+    ]
     process = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     assert process.stderr is not None
-    assert "its own affair" in process.stderr.readline()  # the implementation runs
-    time.sleep(1)
+    assert "its own affair" in process.stderr.readline()
+    assert process.stderr.readline() == "the test is under way\n"
     process.send_signal(signal.SIGINT)
     output, _ = process.communicate(timeout=60)
     assert process.returncode == Status.UNDECIDED

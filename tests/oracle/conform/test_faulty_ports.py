@@ -5,7 +5,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,7 @@ from click.testing import CliRunner
 from hammer2_cluster.core.program import quoted
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.divergence import read
+from tests.oracle.process_kit import wait_until
 from tests.support.paths import PORTS
 
 CONFORM = ["conform", "--slots", "0", "--examples", "0"]
@@ -71,9 +71,9 @@ def test_an_endless_loop_costs_three_timeouts():
 def test_stopping_conform_stops_the_port(number, status):
     hanging = Path("hanging")
     hanging.touch()
-    with subprocess.Popen([sys.executable, "-m", "hammer2_oracle", *CONFORM, *PORT, "hangs"]) as process:
-        while not hanging.read_text() and process.poll() is None:
-            time.sleep(0.02)
+    command = [sys.executable, "-m", "hammer2_oracle", *CONFORM, "--timeout", "600", *PORT, "hangs"]
+    with subprocess.Popen(command) as process:
+        wait_until(lambda: hanging.read_text() or process.poll() is not None)
         process.send_signal(number)
     assert process.returncode == status
     with hanging.open() as file:

@@ -126,14 +126,28 @@ def test_a_picture_has_a_column_for_each_node_and_shows_what_differs() -> None:
 
 
 def test_all_is_written_by_one_command(tmp_path: Path) -> None:
-    words = ["conform", "--slots", "1", "--examples", "0", "--junit", "j.xml", "--html", "p.html", "--", *FAKE, "seed"]
+    words = ["conform", "--slots", "1", "--examples", "0", "--junit", "j.xml", "--html", "p.html"]
+    words += ["--timeout", "60", "--", *FAKE, "seed"]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, check=False)
     assert finished.returncode == Status.AGREE
     assert {path.name for path in tmp_path.iterdir()} == {"j.xml", "p.html"}
 
 
 def test_a_page_that_cannot_be_written_is_one_line_and_loses_nothing(tmp_path: Path) -> None:
-    words = ["conform", "--slots", "0", "--examples", "0", "--html", "no/p.html", "--", *FAKE, "seed"]
+    words = [
+        "conform",
+        "--slots",
+        "0",
+        "--examples",
+        "0",
+        "--timeout",
+        "60",
+        "--html",
+        "no/p.html",
+        "--",
+        *FAKE,
+        "seed",
+    ]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert finished.returncode == Status.BAD_INPUT
     assert " agreed" in finished.stdout

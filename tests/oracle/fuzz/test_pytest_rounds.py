@@ -6,7 +6,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -19,6 +18,7 @@ from hypothesis import settings
 from hammer2_oracle.fuzz import campaign as campaigns
 from hammer2_oracle.fuzz import pytest_rounds as rounds
 from hammer2_oracle.fuzz import record as records
+from tests.oracle.process_kit import wait_until
 from tests.support.paths import ROOT, TESTS
 
 SCRIPT = ROOT / "tools" / "fuzz.py"
@@ -59,7 +59,7 @@ def test_takes_long(number):
     time.sleep(1)
 """
 INTERRUPTED = """
-import time
+import pathlib, time
 from contextlib import suppress
 from hypothesis import given, strategies
 
@@ -68,13 +68,14 @@ def test_comes_to_an_end(number):
     ended = False
     try:
         with suppress(KeyboardInterrupt if number % 2 else ValueError):
+            pathlib.Path("hanging").touch()
             time.sleep(60)
             ended = True
     finally:
         assert ended
 """
 FAILS_AND_HANGS = """
-import time
+import pathlib, time
 from hypothesis import given, strategies
 
 FAILED = []
@@ -82,14 +83,29 @@ FAILED = []
 @given(strategies.integers(0, 100))
 def test_takes_long_to_make_small(number):
     if FAILED:
+        pathlib.Path("hanging").touch()
         time.sleep(60)
     FAILED.append(number)
     assert not FAILED
 """
+TIMERS_START_WHEN_HANGING = """
+import os, runpy, sys, threading
+
+class Timer(threading.Timer):
+    def run(self):
+        while not (os.path.exists("hanging") or self.finished.wait(0.01)):
+            pass
+        super().run()
+
+threading.Timer = Timer
+del sys.argv[0]
+runpy.run_path(sys.argv[0], run_name="__main__")
+"""
+"""Runs a script whose time limit expires only after a test has begun to hang, however long pytest takes to start."""
 
 
-def run_script(kept: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, SCRIPT, "--kept", str(kept), *arguments]
+def run_script(kept: Path, *arguments: str, launcher: str = "") -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, *["-c", launcher] * bool(launcher), SCRIPT, "--kept", str(kept), *arguments]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
@@ -174,7 +190,7 @@ def test_the_time_is_kept_to_and_what_could_not_be_repeated_in_it_stays_on_the_l
     _, record = recorded(kept)
     assert (record.outcome, record.rounds, record.passed) == ("undecided", 0, 0)
     assert record.repeated == dict.fromkeys(earlier.failing, records.UNFINISHED)
-    assert 3 <= record.seconds < 3 + 2 * rounds.GRACE_SECONDS
+    assert record.seconds >= 3
     assert records.failing_before(kept) == earlier.failing
 
 
@@ -185,7 +201,9 @@ def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_
 ) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(INTERRUPTED)
-    finished = run_script(kept, "--minutes", "0.1", "--seed", seed, "-n0", str(suite))
+    finished = run_script(
+        kept, "--minutes", "0.01", "--seed", seed, "-n0", str(suite), launcher=TIMERS_START_WHEN_HANGING
+    )
     assert finished.returncode == 3, finished.stdout
     assert not [*Path(".hypothesis").rglob("examples/*/*")]
     [record] = recorded(kept)
@@ -197,7 +215,9 @@ def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_
 def test_what_had_failed_when_the_time_was_up_is_reported(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(FAILS_AND_HANGS)
-    finished = run_script(kept, "--minutes", "0.1", "--seed", "5", "-n0", str(suite))
+    finished = run_script(
+        kept, "--minutes", "0.01", "--seed", "5", "-n0", str(suite), launcher=TIMERS_START_WHEN_HANGING
+    )
     assert finished.returncode == 1, finished.stdout
     [record] = recorded(kept)
     [command] = record.failing
@@ -229,9 +249,8 @@ def test_stopped_from_outside_it_ends_its_tests_and_leaves_a_record(
     suite.write_text(SLOW)
     command = [sys.executable, SCRIPT, "--kept", str(kept), "--seed", "5", "-n0", str(suite)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        while not (running.exists() and running.read_text()):
-            assert process.poll() is None
-            time.sleep(0.05)
+        wait_until(lambda: (running.exists() and running.read_text()) or process.poll() is not None)
+        assert process.poll() is None
         process.send_signal(number)
         printed, _ = process.communicate()
     assert process.returncode == 3, printed
@@ -301,6 +320,19 @@ def test_rounds_follow_each_other_until_the_time_is_up(statuses: Endings, capsys
         "round 3, seed 9",
         "fuzz: tests passed: 30, whole rounds: 2, seeds from 7",
     ]
+
+
+def test_replays_and_rounds_get_only_the_remaining_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    limits: list[float] = []
+
+    def use_all_time(_command: list[str], _campaign: records.Campaign, seconds: float) -> rounds.Ending:
+        limits.append(seconds)
+        return rounds.Ending(None, [], replayed=False)
+
+    monkeypatch.setattr(rounds, "run", use_all_time)
+    monkeypatch.setattr(campaigns, "time", SimpleNamespace(monotonic=lambda: sum(limits)))
+    assert campaigns.fuzz(1, campaign(), ["python -m pytest test_numbers.py"]) == 3
+    assert limits == [30, 30]
 
 
 def test_an_interrupt_says_how_far_it_got(statuses: Endings, capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,9 +1,9 @@
 """`check` of protocol traces: what may have happened is accepted, with gaps; what cannot is explained where it is."""
 
+import cProfile
 import json
 import random
 import sys
-import time
 import tracemalloc
 from functools import cache
 from itertools import islice
@@ -232,16 +232,16 @@ def test_ten_times_the_events_take_ten_times_the_time_and_no_more_memory() -> No
     gaps = [with_gaps(it, lottery, action=0, index=0.2, field=0.5) for it in trace.events]
     rules = Rules(trace.cluster)
 
-    def measured(length: int) -> tuple[float, int]:
+    def measured(length: int) -> tuple[int, int]:
         part = msgspec.structs.replace(trace, events=gaps[:length])
-        began = time.process_time()
-        assert follow(rules, part) is None
-        seconds = time.process_time() - began
+        with cProfile.Profile() as profile:
+            assert follow(rules, part) is None
+        calls = sum(entry.callcount for entry in profile.getstats())
         tracemalloc.start()
         assert follow(rules, part) is None
         _, peak = tracemalloc.get_traced_memory()
         tracemalloc.stop()
-        return seconds, peak
+        return calls, peak
 
     (little, small), (much, large) = measured(300), measured(3_000)
     assert much < 25 * little

@@ -1,5 +1,6 @@
 """`make verify` itself: the worst step decides, nothing is left out of the summary."""
 
+import fcntl
 import json
 import os
 import re
@@ -8,9 +9,10 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import click
 import pytest
@@ -25,6 +27,7 @@ from hammer2_oracle.verify import steps as known
 from hammer2_oracle.verify.process import Stopper
 from hammer2_oracle.verify.step import Result, Step
 from hammer2_proofs.support import paths
+from tests.oracle.process_kit import wait_until
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
@@ -47,16 +50,22 @@ def kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def run(*steps, jobs=1, signals=()):
     """Return the exit status and the summary. Send the signals once all jobs have printed that they wait."""
-    waiting = []
+    waiting, handled = [], []
+    interrupt = Stopper.interrupt
+
+    def count_interrupt(stopper, number, frame):
+        interrupt(stopper, number, frame)
+        handled.append(number)
 
     def say(step, line):
         if line in ("found 2 so far\n", "never\n"):
             waiting.append(step)
-            for number in signals * (len(waiting) == jobs):
+            for sent, number in enumerate(signals * (len(waiting) == jobs), 1):
                 signal.pthread_kill(threading.main_thread().ident, number)
-                time.sleep(0.3)
+                wait_until(lambda sent=sent: len(handled) == sent)  # pending signals of one kind would merge
 
-    done = runner.run_steps(steps, jobs, say)
+    with patch.object(Stopper, "interrupt", count_interrupt):
+        done = runner.run_steps(steps, jobs, say)
     return done.status, "\n".join(line for line, _ in summary.lines(done))
 
 
@@ -156,7 +165,16 @@ def test_any_other_ending_is_a_failure(ending: str) -> None:
 def test_the_limit_counts_cpu_time_and_a_deadlock_ends_too(monkeypatch, code, factor, status, said):
     monkeypatch.setattr(process, "MINIMUM_SECONDS", 1)
     monkeypatch.setattr(process, "DEADLOCK_FACTOR", factor)
-    result = process.run(Step("s", ("python", "-c", f"import time; print('so far 7')\n{code}"), 0), Stopper(), print)
+    printed = threading.Event()
+
+    class TimerFromFirstLine(threading.Timer):
+        def run(self):
+            printed.wait(60)
+            super().run()
+
+    monkeypatch.setattr(process, "threading", SimpleNamespace(Timer=TimerFromFirstLine))
+    step = Step("s", ("python", "-c", f"import time; print('so far 7')\n{code}"), 0)
+    result = process.run(step, Stopper(), lambda _: printed.set())
     assert (result.status, result.summary) == (status, said)
 
 
@@ -191,8 +209,7 @@ def test_an_interrupt_between_two_steps_is_no_success(monkeypatch: pytest.Monkey
     def run_one_and_interrupt(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
         result = run_one(step, stopper, say)
         os.kill(os.getpid(), signal.SIGINT)
-        while not stopper.interrupted:
-            time.sleep(0.01)
+        wait_until(lambda: stopper.interrupted)
         return result
 
     monkeypatch.setattr(process, "run", run_one_and_interrupt)
@@ -221,32 +238,45 @@ def test_an_interrupt_ends_all_steps_that_run_at_once() -> None:
     assert "2 undecided, 1 not run" in last(screen)
 
 
+def ignoring_interrupts(mark: Path) -> Step:
+    """Return a step that ignores SIGINT, and creates a file unless it is killed within a minute."""
+    code = "import signal, time; signal.signal(signal.SIGINT, signal.SIG_IGN); print('never'); time.sleep(60)"
+    return Step("stubborn", ("python", "-c", f"{code}; open({str(mark)!r}, 'w')"), 60)
+
+
 @pytest.mark.slow
-def test_a_second_interrupt_does_not_wait_for_a_step_that_ignores_the_first() -> None:
-    stubborn = "import signal, time; signal.signal(signal.SIGINT, signal.SIG_IGN); print('never'); time.sleep(60)"
-    started = time.monotonic()
-    status, screen = run(Step("stubborn", ("python", "-c", stubborn), 60), HOLDS, signals=(signal.SIGINT,) * 2)
-    assert time.monotonic() - started < process.GRACE_SECONDS
+def test_a_second_interrupt_kills_a_step_that_ignores_the_first(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(process, "GRACE_SECONDS", 3600)
+    status, screen = run(ignoring_interrupts(tmp_path / "survived"), HOLDS, signals=(signal.SIGINT,) * 2)
+    assert not (tmp_path / "survived").exists()
     assert status == UNDECIDED
     assert "1 undecided, 1 not run" in last(screen)
 
 
 @pytest.mark.slow
-def test_a_step_that_ignores_an_interrupt_is_ended_after_the_seconds_of_grace(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_step_that_ignores_an_interrupt_is_killed_after_the_grace_period(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     monkeypatch.setattr(process, "GRACE_SECONDS", 1)
-    stubborn = "import signal, time; signal.signal(signal.SIGINT, signal.SIG_IGN); print('never'); time.sleep(60)"
-    status, screen = run(Step("stubborn", ("python", "-c", stubborn), 60), signals=(signal.SIGINT,))
+    status, screen = run(ignoring_interrupts(tmp_path / "survived"), signals=(signal.SIGINT,))
+    assert not (tmp_path / "survived").exists()
     assert status == UNDECIDED
     assert "interrupted: never" in row(screen, "stubborn")
 
 
 @pytest.mark.slow
-def test_nothing_that_a_step_started_outlives_it(tmp_path: Path) -> None:
-    mark = tmp_path / "still here"
-    later = f"import time, pathlib; time.sleep(2); pathlib.Path({str(mark)!r}).touch()"
-    leaves = f"import subprocess, sys; subprocess.Popen([sys.executable, '-c', {later!r}], stdout=-3, stderr=-3)"
-    assert process.run(Step("leaves", ("python", "-c", leaves), 60), Stopper(), print).status == PASSED
-    time.sleep(3)
+def test_child_processes_do_not_outlive_their_step(tmp_path: Path) -> None:
+    lock, mark = tmp_path / "lock", tmp_path / "survived"
+    child = f"import time; time.sleep(60); open({str(mark)!r}, 'w')"
+    parent = (
+        f"import fcntl, subprocess, sys; lock = open({str(lock)!r}, 'w'); fcntl.flock(lock, fcntl.LOCK_EX); "
+        f"subprocess.Popen([sys.executable, '-c', {child!r}], stdin=lock, stdout=-3, stderr=-3)"
+    )
+    assert process.run(Step("parent", ("python", "-c", parent), 60), Stopper(), print).status == PASSED
+    with lock.open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)  # the child inherited the lock, and holds it until it ends
     assert not mark.exists()
 
 

@@ -1,0 +1,36 @@
+"""Make the short timeouts of these tests independent of the machine's load."""
+
+import select
+from types import SimpleNamespace
+
+import pytest
+
+from hammer2_oracle.conform.implementation import Implementation
+from tests.oracle.process_kit import is_busy, wait_until
+
+SHORT_TIMEOUT_SECONDS = 10
+
+
+def extended_while_busy(poller: "select.poll", pid: int) -> SimpleNamespace:
+    """Wrap a poll object so that it reports silence only once the process is asleep or has exited."""
+
+    def poll(milliseconds: float) -> list[tuple[int, int]]:
+        if ready := poller.poll(milliseconds):
+            return ready
+        wait_until(lambda: poller.poll(0) or not is_busy(pid))
+        return poller.poll(0)
+
+    return SimpleNamespace(poll=poll)
+
+
+@pytest.fixture(autouse=True)
+def _time_out_only_idle_ports(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a short timeout expire for a port that hangs, but not for one that is starting or computing."""
+    introduce = Implementation._introduce  # noqa: SLF001 - the first use of the poll objects
+
+    def introduce_with_extended_polls(port: Implementation) -> object:
+        for name in ("_answers", "_both") if port.timeout <= SHORT_TIMEOUT_SECONDS else ():
+            setattr(port, name, extended_while_busy(getattr(port, name), port.process.pid))
+        return introduce(port)
+
+    monkeypatch.setattr(Implementation, "_introduce", introduce_with_extended_polls)
