@@ -67,10 +67,10 @@ def _claims() -> Iterator[str]:
 
 def _line(check: Check, records: Mapping[str, Record]) -> str:
     by = f"[{check.by}](../../{check.by})" if check.by.startswith("tests/") else f"`{check.by}`"
-    says = f": {check.says}" if check.says else ""
+    statement = f": {check.says}" if check.says else ""
     count = sum(map(len, mutants(check, records).values()))
-    noticed = f" *{counted(count, 'mutant')}.*" if count else ""
-    return f"- {WORDS[check.means]} ({by}) `{check.name}`{says}{noticed}"
+    killed = f" *{counted(count, 'mutant')}.*" if count else ""
+    return f"- {WORDS[check.means]} ({by}) `{check.name}`{statement}{killed}"
 
 
 def wrong() -> Iterator[str]:

@@ -143,18 +143,18 @@ def needs() -> Mapping[str, Needs]:
     return kept
 
 
-def who_needs(name: str) -> list[str]:
+def findings_needed_by(name: str) -> list[str]:
     """Return the findings whose repairs a property needs."""
     return [number for number, kept in needs().items() if name in kept["fail"]]
 
 
-def needing(number: str, meanings: Mapping[str, str]) -> Iterator[str]:
+def affected_properties(number: str, meanings: Mapping[str, str]) -> Iterator[str]:
     """Yield the section on the properties that fail without a repair, and the other repairs that they need."""
     kept = needs()[number]
     yield "\n## Affected properties\n"
     yield from [*wrapped(f"With only this repair missing, these properties fail ({kept['seen']}):"), ""]
     for name in sorted(kept["fail"], key=lambda name: not efforts()[number]["breaks"].startswith(name)):
-        others = [other for other in who_needs(name) if other != number]
+        others = [other for other in findings_needed_by(name) if other != number]
         meaning = f" {meanings[name]}" if name in meanings else ""
         also = f" It also needs the repairs of {links(others)}." if others else ""
         yield from wrapped(f"- **{name.removesuffix('.')}**.{meaning}{also}")
@@ -167,8 +167,8 @@ def of_the_decision(number: str, finding: Finding) -> Iterator[str]:
     """Yield the page of a defect in resolve."""
     stored = findings_report.current_matrix()
     yield from introduction(finding)
-    if in_the_seed := findings_report.broken_in_the_seed(stored, finding):
-        yield from _example("Counterexample in the original", in_the_seed)
+    if in_the_original := findings_report.broken_in_the_original(stored, finding):
+        yield from _example("Counterexample in the original", in_the_original)
     without = findings_report.broken_without(stored, finding)
     yield from repair_section(finding, "repair")
     yield "\n## Affected properties\n"
@@ -200,7 +200,7 @@ def of_the_operations(number: str, finding: Finding) -> Iterator[str]:
     yield "\n## Counterexample without this repair\n"
     yield from block(findings_report.stored_trace(finding.repair))
     yield from repair_section(finding, "repair")
-    yield from needing(number, {})
+    yield from affected_properties(number, {})
     yield from effort(
         number,
         f"The search runs every test program on every initial cluster (world), with up to {MOST_BAD} faults or other "
@@ -217,7 +217,7 @@ def of_the_protocol(number: str, row: Row) -> Iterator[str]:
     yield from introduction(finding)
     yield f"\n## Counterexample ({row['situation']})\n"
     if isinstance(finding, LiteralFinding):
-        yield from literally(row)
+        yield from original_mechanisms(row)
     meanings = invariant_meanings(row)
     name = row["sentence"].rpartition(": ")[2]
     yield from [*wrapped(f"The last step {protocol_report.ends(row)}: {row['sentence']}. {meanings[name]}"), ""]
@@ -227,16 +227,16 @@ def of_the_protocol(number: str, row: Row) -> Iterator[str]:
         yield from needed_repairs(row)
     else:
         yield from repair_section(finding, "mechanism")
-        yield from needing(number, meanings)
+        yield from affected_properties(number, meanings)
     command = [NAME, *protocol_report.command(row)[1:]]
     yield from effort(number, "The model checker searches all states breadth first.", shlex.join(command))
 
 
-def literally(row: Row) -> Iterator[str]:
+def original_mechanisms(row: Row) -> Iterator[str]:
     """List the protocol mechanisms that the original's comments describe."""
     yield "The comments, read literally, describe only these mechanisms:\n"
-    for name in protocol_report.the_seed_has(row):
-        yield from wrapped(f"- {protocol_report.ingredients()[name]} (`{name}`)")
+    for name in protocol_report.mechanisms_of_the_original(row):
+        yield from wrapped(f"- {protocol_report.mechanisms()[name]} (`{name}`)")
     yield ""
 
 
@@ -267,7 +267,7 @@ def steps_in_words(row: Row) -> Iterator[str]:
 def needed_repairs(row: Row) -> Iterator[str]:
     """Yield the section on the repairs that a V finding's invariant needs."""
     yield "\n## Repair\n"
-    needed = who_needs(row["sentence"])
+    needed = findings_needed_by(row["sentence"])
     enough = [number for number in needed if closes(row, PROTOCOL_FINDINGS[number].repair)]
     closing = f" The trace above is prevented by {' or '.join(links([it]) for it in enough)}." if enough else ""
     text = f"With all repairs, this invariant holds in every explored state. It needs each one below.{closing}"
@@ -277,9 +277,9 @@ def needed_repairs(row: Row) -> Iterator[str]:
         yield from wrapped(f"- {links([number])} `{repair.repair}`: {repair.mended}")
 
 
-def closes(row: Row, ingredient: str) -> bool:
+def closes(row: Row, mechanism: str) -> bool:
     """Return whether adding this mechanism to the original blocks the trace, or makes it harmless."""
-    switches = [switch for switch in row["switches"] if switch != f"without-{ingredient}"]
+    switches = [switch for switch in row["switches"] if switch != f"without-{mechanism}"]
     with_it = {**row, "switches": switches}
     possible = {action.name for action in protocol_findings.model_of(with_it).actions}
     return any(name not in possible for name, _ in row["steps"]) or any(protocol_findings.objections(with_it))

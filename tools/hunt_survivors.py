@@ -58,7 +58,7 @@ class Hunt(NamedTuple):
     """CPU time."""
 
 
-def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
+def hunt(mutant: Mutant, seconds: float, runs: int, first: int) -> Hunt:
     """Inject a mutant into this process, and search until a check fails.
 
     ``seconds`` is the CPU time for each scenario and for the walks. ``first`` is the first seed.
@@ -68,7 +68,7 @@ def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
     by = what = ""
     try:
         with cpu_limit(LOOP_SECONDS):
-            for method, failure, count in attempts(seconds, days, first):
+            for method, failure, count in attempts(seconds, runs, first):
                 schedules += count
                 if failure:
                     by, what = method, failure.splitlines()[0]
@@ -78,14 +78,14 @@ def hunt(mutant: Mutant, seconds: float, days: int, first: int) -> Hunt:
     return Hunt(by, what, schedules, round(time.process_time() - began, 1))
 
 
-def attempts(seconds: float, days: int, first: int) -> Iterator[tuple[str, str, int]]:
+def attempts(seconds: float, runs: int, first: int) -> Iterator[tuple[str, str, int]]:
     """Yield each method's name, its failure or the empty string, and its number of runs."""
     for scenario in SCENARIOS:
         found = search(scenario, seconds=seconds, note=still_going)
         wrong = found.counterexample
         yield f"exploration of {scenario.name}", wrong.what if wrong else "", found.schedules
     yield "walks", *bad_walk(seconds, first)
-    yield "days", *bad_day(days, first)
+    yield "days", *bad_day(runs, first)
 
 
 def bad_walk(seconds: float, first: int) -> tuple[str, int]:
@@ -98,25 +98,25 @@ def bad_walk(seconds: float, first: int) -> tuple[str, int]:
     return "", count
 
 
-def bad_day(days: int, first: int) -> tuple[str, int]:
+def bad_day(runs: int, first: int) -> tuple[str, int]:
     """Return the first failure of the state machine or the empty string, and the number of runs."""
     begun = 0
 
-    def day() -> ClusterMachine:
+    def new_machine() -> ClusterMachine:
         nonlocal begun
         begun += 1
         still_going()
         return ClusterMachine()
 
     limits = settings(
-        max_examples=days,
+        max_examples=runs,
         stateful_step_count=STEPS,
         phases=[Phase.generate],
         database=None,
         deadline=None,
         suppress_health_check=[*HealthCheck],  # slow generation is no failure
     )
-    seeded: Any = seed(first)(day)
+    seeded: Any = seed(first)(new_machine)
     try:
         run_state_machine_as_test(seeded, settings=limits)
     except Exception as error:  # noqa: BLE001 - a mutant may raise anything
@@ -127,10 +127,10 @@ def bad_day(days: int, first: int) -> tuple[str, int]:
 @click.command(help=__doc__)
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--seconds", default=20.0, help="CPU time for each scenario, and for the walks.")
-@click.option("--days", default=200, help="How many random ones.")
+@click.option("--runs", "--days", "runs", default=200, help="Runs of the state machine.")
 @seed_option(0, "first")
 @click.option("--file", type=click.Path(path_type=Path), default=KEPT, help="Where the survivors are.")
-def main(functions: Sequence[str], seconds: float, days: int, first: int, file: Path) -> None:
+def main(functions: Sequence[str], seconds: float, runs: int, first: int, file: Path) -> None:
     """Search for all survivors, or for those in the named functions."""
     survivors = {place: reason for place, reason in kept(file).items() if not functions or place.function in functions}
     mutants, verdicts = made_again(survivors), Counter[str]()
@@ -138,13 +138,16 @@ def main(functions: Sequence[str], seconds: float, days: int, first: int, file: 
     def check(place: Place, reason: str) -> None:
         found = Hunt("", "", 0, 0.0)
         if place in mutants:
-            found = apart(partial(hunt, mutants[place], seconds, days, first), MOST_SECONDS)
+            found = apart(partial(hunt, mutants[place], seconds, runs, first), MOST_SECONDS)
         verdict = verdict_on(found, reason) if place in mutants else "gone"
         verdicts[verdict] += 1
         spent = f"{found.schedules:6,} schedules {found.seconds:6.1f} CPU-s"
-        told = f"by {found.by}: {found.what}" if found.by else reason
+        detail = f"by {found.by}: {found.what}" if found.by else reason
         print(
-            f"{verdict:9} {spent}  {place.module} {place.function}: {told}", *place.difference, sep="\n    ", flush=True
+            f"{verdict:9} {spent}  {place.module} {place.function}: {detail}",
+            *place.difference,
+            sep="\n    ",
+            flush=True,
         )
 
     done = run_mutants(map(check, survivors, survivors.values()), len(survivors))

@@ -61,7 +61,7 @@ def main(claims: Sequence[str], file: Path) -> None:
         raise click.UsageError(f"no mutant takes {', '.join(unknown)} away")
     for module in sorted({it.module for it in chosen}):
         if failing := judge(unchanged(module), sorted({it.test for it in chosen if it.module == module})):
-            raise click.UsageError(f"{failing} fails without any mutant: nothing can be told")
+            raise click.UsageError(f"{failing} fails without any mutant: fix it first")
 
     def is_killed(removal: Removal) -> bool:
         killed = judge(chosen[removal], [removal.test]) == removal.check

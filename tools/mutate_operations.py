@@ -147,12 +147,12 @@ def main(judges: Sequence[str], sample: int | None, seed: int, processes: int, i
         good &= report_branches(judge, coverage) >= FLOOR
         chosen = drawn_for(judge, sample, seed)
         results = report_mutants(judge, coverage, chosen, processes)
-        unnoticed = [result.mutant for result in results if result.outcome is not Outcome.KILLED]
+        survivors = [result.mutant for result in results if result.outcome is not Outcome.KILLED]
         if is_kept:
-            keep(unnoticed, KEPT)
+            keep(survivors, KEPT)
         if len(results) < len(chosen):
             sys.exit(3)
-        good &= 100 * len(unnoticed) <= (100 - FLOOR) * len(results)
+        good &= 100 * len(survivors) <= (100 - FLOOR) * len(results)
     if not good:
         drawn = "" if sample is None else f" --sample {sample} --seed {seed}"
         print(f"Reproduce with: .venv/bin/python tools/mutate_operations.py {' '.join(judges)}{drawn}")

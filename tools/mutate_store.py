@@ -284,8 +284,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     done = run_mutants(map(is_killed, chosen), len(chosen))
     killed, judged = sum(done), len(done)
     share = 100 * killed / max(judged, 1)
-    noticed = f"{killed} of {judged} mutants noticed ({share:.1f} %)"
-    print(f"{options.of}: {noticed}; {len(chosen)} of {len(mutants)} were drawn")
+    score = f"{killed} of {judged} mutants noticed ({share:.1f} %)"
+    print(f"{options.of}: {score}; {len(chosen)} of {len(mutants)} were drawn")
     flags = " --nearest" * options.nearest + f" --of {options.of}" * (options.of in PARTS_OF_THEIR_OWN)
     again = f"--sample {options.sample} --seed {options.seed}{flags}"
     print(f"Reproduce with: .venv/bin/python tools/mutate_store.py {again}")

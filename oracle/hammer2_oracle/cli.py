@@ -66,12 +66,12 @@ class CommandLine(click.Group):
         self, info_name: str | None, args: list[str], parent: click.Context | None = None, **extra: object
     ) -> click.Context:
         """Parse the arguments, which also prints ``--help``."""
-        with _endings():
+        with _exceptions_as_exit_status():
             return super().make_context(info_name, args, parent, **extra)
 
     def invoke(self, ctx: click.Context) -> None:
         """Run the command, flush its output and exit with its status."""
-        with _endings(), _signals_as_interrupts():
+        with _exceptions_as_exit_status(), _signals_as_interrupts():
             ctx.exit(super().invoke(ctx) or Status.AGREE)
 
 
@@ -95,7 +95,7 @@ def _signals_as_interrupts() -> Iterator[None]:
 
 
 @contextmanager
-def _endings() -> Iterator[None]:
+def _exceptions_as_exit_status() -> Iterator[None]:
     """Turn any exception into one line and an exit status."""
     try:
         try:

@@ -41,10 +41,10 @@ def errors() -> st.SearchStrategy[int]:
 
 @cache
 def _slots(
-    parts: Sequence[int], tids: st.SearchStrategy[int], in_step: int, size: int
+    parts: Sequence[int], tids: st.SearchStrategy[int], current_tid: int, size: int
 ) -> st.SearchStrategy[list[Slot]]:
     """Generate slots that mostly share one tid. Cached, because building a strategy costs more than a draw."""
-    most = st.just(in_step)
+    most = st.just(current_tid)
     member = st.builds(Slot, st.just(True), st.sampled_from(parts), weighted(most, most, most, tids), errors())
     return st.lists(weighted(member, member, st.just(ABSENT)), min_size=size, max_size=size)
 
@@ -62,12 +62,12 @@ def configurations(draw: st.DrawFn, max_slots: int = MAXCLUSTER) -> Configuratio
     """
     parts = draw(st.sampled_from([MASTERS_AND_SLAVES, MASTERS_AND_SLAVES, WITH_A_PART, tuple(range(256))]))
     tids = draw(st.sampled_from([NEAR_TIDS, EDGE_TIDS]))
-    in_step = draw(tids)
+    current_tid = draw(tids)
     surplus = draw(SURPLUS)
     prior = draw(st.sampled_from([None, FOREIGN, *range(max_slots)]))
     flags = draw(FLAGS)
     size = draw(st.integers(0, max_slots))  # st.lists alone favours short lists
-    slots = tuple(draw(_slots(parts, tids, in_step, size)))  # drawn last, so that it shrinks best
+    slots = tuple(draw(_slots(parts, tids, current_tid, size)))  # drawn last, so that it shrinks best
     masters = sum(slot.present and slot.type == PfsType.MASTER for slot in slots)
     pfs_nmasters = None if surplus is None else min(max(0, masters + surplus), NMASTERS_MAX)
     if prior not in (None, FOREIGN) and not (prior < size and slots[prior].present):

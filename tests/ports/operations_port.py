@@ -19,7 +19,7 @@ import msgspec
 from hammer2_oracle.conform.hypotheses import Watched
 from hammer2_oracle.conform.messages import GivenWorld
 from hammer2_oracle.conform.operation_case import world_of
-from hammer2_oracle.conform.operations import spoken
+from hammer2_oracle.conform.operations import wire_format
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay
@@ -38,7 +38,7 @@ class Wired(Recorded):
         self.how = how if op == "load_async" or how in ("wrong-argument", "twice") else ""
 
     def _next(self, call: Any) -> Any:
-        said = spoken(call)
+        said = wire_format(call)
         if self.how == "wrong-argument" and isinstance(call, records.ChainLock):
             said["how"] ^= 1
         if self.how == "silent":

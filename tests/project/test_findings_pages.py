@@ -5,7 +5,7 @@ import pytest
 from click.testing import CliRunner
 
 import needs
-from findings import PAGES, closes, pages, protocol_rows, titles, who_needs
+from findings import PAGES, closes, findings_needed_by, pages, protocol_rows, titles
 from findings import needs as stored_needs
 from hammer2_oracle.reports import findings as findings_report
 from hammer2_oracle.reports import reproduce
@@ -65,7 +65,7 @@ def test_what_is_found_otherwise_than_it_is_stored_is_told_and_not_stored(
 
 def test_a_way_of_the_original_is_closed_by_what_it_lacks_and_by_nothing_else() -> None:
     row = protocol_rows()["V01"]
-    assert {"P05", "P06"} <= {*who_needs(row["sentence"])}
+    assert {"P05", "P06"} <= {*findings_needed_by(row["sentence"])}
     assert closes(row, "flush_before_ack")
     assert not closes(row, "exclusive_pass")
 

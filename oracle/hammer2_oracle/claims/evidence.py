@@ -52,9 +52,9 @@ class Record(NamedTuple):
 
 def note(line: str, noticed: dict[str, list[str]]) -> None:
     """Record a killed mutant if an output line reports one."""
-    if told := NOTICED.fullmatch(line.rstrip()):
-        for name in told[1].split(", "):
-            noticed.setdefault(name, []).append(told[2])
+    if match := NOTICED.fullmatch(line.rstrip()):
+        for name in match[1].split(", "):
+            noticed.setdefault(name, []).append(match[2])
 
 
 def write(record: Record, directory: Path) -> None:

@@ -72,12 +72,12 @@ def checks() -> dict[str, list[Check]]:
     """Return the checks of each claim, strongest first."""
     found: dict[str, list[Check]] = {claim: [] for claim in CLAIMS}
     for claims, check in (
-        *_of_the_decision(),
-        *_of_the_operations(),
-        *_of_the_protocol(),
-        *_of_the_schedules(),
-        *_of_the_state_machine(),
-        *_of_tests(),
+        *_decision_checks(),
+        *_operation_checks(),
+        *_protocol_checks(),
+        *_schedule_checks(),
+        *_state_machine_checks(),
+        *_test_checks(),
     ):
         for claim in claims:
             if claim not in found:
@@ -95,7 +95,7 @@ def findings_of(claim: str) -> list[str]:
 # ---- finding the checks
 
 
-def _used(where: Path, *owners: str) -> set[str]:
+def _used_attributes(where: Path, *owners: str) -> set[str]:
     """Return the attributes of ``owners`` that modules under a path use. An unused invariant checks nothing."""
     found = set()
     for path in where.rglob("*.py"):
@@ -106,19 +106,22 @@ def _used(where: Path, *owners: str) -> set[str]:
     return found
 
 
-def _of_the_decision() -> Iterator[tuple[tuple[str, ...], Check]]:
+def _decision_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for prop in PROPERTIES:
         yield prop.claims, Check(Means.PROOF, prop.name, prop.sentence, "properties")
 
 
-def _of_the_operations() -> Iterator[tuple[tuple[str, ...], Check]]:
+def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for number, finding in FINDINGS.items():
         if finding.repair not in RESOLVE_REPAIRS:  # its counterexample passes with all repairs
             check = Check(Means.EXPLORATION, f"{number} {finding.repair}", finding.mended, "operations")
             yield finding.claims, check
-    used = _used(CLUSTER, "rules") | _used(paths.RESULTS.with_name("operations"), "rules")
+    used = _used_attributes(CLUSTER, "rules") | _used_attributes(paths.RESULTS.with_name("operations"), "rules")
     for function in (it for it in _functions(cluster_rules) if it.__name__ in used):
-        yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "operations")
+        yield (
+            _claims_cited_by(function),
+            Check(Means.EXPLORATION, function.__name__, _statement_of(function), "operations"),
+        )
     stored = tomllib.loads(CONTRACTS.read_text())
     for module in OPERATIONS:
         tree_of = ast.parse((CLUSTER / f"operations/{module}.py").read_text())
@@ -128,8 +131,11 @@ def _of_the_operations() -> Iterator[tuple[tuple[str, ...], Check]]:
                 means, by = Means.EXPLORATION, "operations"
                 if "checked_by" not in contract:
                     means, by = Means.PATHS, "contracts"
-                says = "; ".join(text.partition(": ")[0] for text in contract["ensures"])
-                yield _standing_in(ast.get_docstring(node) or ""), Check(means, f"{module}.{node.name}", says, by)
+                statement = "; ".join(text.partition(": ")[0] for text in contract["ensures"])
+                yield (
+                    _claims_at_cited_lines(ast.get_docstring(node) or ""),
+                    Check(means, f"{module}.{node.name}", statement, by),
+                )
 
 
 def _explored() -> set[object]:
@@ -142,32 +148,44 @@ def _explored() -> set[object]:
     return steps | {it for model in models for it in (*model.invariants, *model.witnesses, model.goal)}
 
 
-def _of_the_protocol() -> Iterator[tuple[tuple[str, ...], Check]]:
+def _protocol_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     explored, proved = _explored(), {*inductive.INDUCTIVE, *inductive.CONSEQUENCES}
     for module in (invariants, goals, witnesses, tree):
         for function in filter(explored.__contains__, _functions(module)):
-            yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "protocol")
+            yield (
+                _claims_cited_by(function),
+                Check(Means.EXPLORATION, function.__name__, _statement_of(function), "protocol"),
+            )
     for function in filter(proved.__contains__, _functions(inductive)):
-        yield _named_by(function), Check(Means.PROOF, function.__name__, _said(function), "protocol-proofs")
+        yield (
+            _claims_cited_by(function),
+            Check(Means.PROOF, function.__name__, _statement_of(function), "protocol-proofs"),
+        )
 
 
-def _of_the_schedules() -> Iterator[tuple[tuple[str, ...], Check]]:
+def _schedule_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     from hammer2_proofs.schedules.judge import SENTENCES
 
     for function in SENTENCES:
-        yield _named_by(function), Check(Means.EXPLORATION, function.__name__, _said(function), "schedules")
+        yield (
+            _claims_cited_by(function),
+            Check(Means.EXPLORATION, function.__name__, _statement_of(function), "schedules"),
+        )
 
 
-def _of_the_state_machine() -> Iterator[tuple[tuple[str, ...], Check]]:
+def _state_machine_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     from hammer2_proofs.stateful.clients import Clients
     from hammer2_proofs.stateful.system import System
 
     for method in (*vars(System).values(), *vars(Clients).values()):
-        if isinstance(method, FunctionType) and _named_by(method):
-            yield _named_by(method), Check(Means.EXPLORATION, method.__qualname__, _said(method), "state-machine")
+        if isinstance(method, FunctionType) and _claims_cited_by(method):
+            yield (
+                _claims_cited_by(method),
+                Check(Means.EXPLORATION, method.__qualname__, _statement_of(method), "state-machine"),
+            )
 
 
-def _of_tests() -> Iterator[tuple[tuple[str, ...], Check]]:
+def _test_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     tests = json.loads((paths.DATA / "marked_tests.json").read_bytes()) if paths.INSTALLED else marked_tests(ROOT)
     for file, name, claims in tests:
         yield tuple(claims), Check(Means.TEST, name, "", file)
@@ -176,15 +194,15 @@ def _of_tests() -> Iterator[tuple[tuple[str, ...], Check]]:
 def _functions(module: ModuleType) -> Iterator[FunctionType]:
     """Yield the functions of a module that cite a claim."""
     for value in vars(module).values():
-        if isinstance(value, FunctionType) and value.__module__ == module.__name__ and _named_by(value):
+        if isinstance(value, FunctionType) and value.__module__ == module.__name__ and _claims_cited_by(value):
             yield value
 
 
-def _named_by(function: Callable[..., object]) -> tuple[str, ...]:
+def _claims_cited_by(function: Callable[..., object]) -> tuple[str, ...]:
     return tuple(re.findall(r"\bC\d\d\b", function.__doc__ or ""))
 
 
-def _said(function: Callable[..., object]) -> str:
+def _statement_of(function: Callable[..., object]) -> str:
     return re.sub(r" \((?:C\d\d(?:, )?)+\)", "", sentence_of(function))
 
 
@@ -193,7 +211,7 @@ def _ranges(text: str) -> list[range]:
     return [range(int(first), int(last or first) + 1) for first, last in found]
 
 
-def _standing_in(docstring: str) -> tuple[str, ...]:
+def _claims_at_cited_lines(docstring: str) -> tuple[str, ...]:
     """Return the claims whose line range contains a docstring's first line citation."""
     cited = re.search(r"\((L[^)]*)\)", docstring)
     lines = {line for lines in _ranges(cited[1]) for line in lines} if cited else set()
@@ -215,13 +233,13 @@ def digest() -> str:
 def keep(record: Path, outcomes: Mapping[str, str], sources: str) -> None:
     """Store test results, keeping earlier ones for the same sources."""
     path = ROOT / record
-    before = _kept(path)
+    before = _read_test_results(path)
     same = before["outcomes"] if before["sources"] == sources else {}
     path.parent.mkdir(exist_ok=True)
     path.write_text(json.dumps({"sources": sources, "outcomes": {**same, **outcomes}}, indent=1) + "\n")
 
 
-def _kept(path: Path) -> dict[str, Any]:
+def _read_test_results(path: Path) -> dict[str, Any]:
     try:
         return dict(json.loads(path.read_text()))
     except (FileNotFoundError, json.JSONDecodeError):
@@ -237,7 +255,7 @@ class Evidence:
             step if is_current else f"{step}, {Outcome.STALE.value}": record
             for step, (record, is_current) in self._steps.items()
         }
-        self._tests = _kept(ROOT / TESTED)
+        self._tests = _read_test_results(ROOT / TESTED)
         self._tests_are_current = bool(self._tests["outcomes"]) and self._tests["sources"] == digest()
 
     def of(self, check: Check) -> Outcome:

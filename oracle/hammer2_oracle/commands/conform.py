@@ -30,7 +30,7 @@ OF_VOTES: Final = ("properties_only", "baseline", "update_baseline")
 OF_CLUSTERS: Final = ("recovery_window", "clients", "fault_rounds", "concurrent_only")
 
 
-def _refuse_besides_vectors() -> None:
+def _reject_options_with_vectors() -> None:
     """Reject options that do not apply when vectors define the test cases."""
     for option in given_options("decision", "profile", *OF_CAMPAIGNS, *OF_VOTES, *OF_CLUSTERS):
         raise click.UsageError(f"{option.opts[0]} does not apply to --vectors; leave it out")
@@ -159,7 +159,7 @@ def conform(  # noqa: PLR0913 - one for each option
     passes through. docs/reference/conform.md describes the protocol.
     """
     if vectors:
-        _refuse_besides_vectors()
+        _reject_options_with_vectors()
         from hammer2_oracle.vectors import over_vectors
 
         return over_vectors.run(command, vectors, receipt, timeout)

@@ -53,7 +53,7 @@ def run(
     """
     try:
         with progress_display("starting the implementation") as update:
-            report = run_conformance(command, plan, lambda so_far: update(text=so_far.sentence), started)
+            report = run_conformance(command, plan, lambda so_far: update(text=so_far.summary), started)
     except ProtocolError as misbehaved:
         raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
     except ValueError as error:
@@ -62,19 +62,19 @@ def run(
     reproduce = reproduction(command, plan, with_seed=concurrent is not None)
     rerun = Rerun(_options(plan._replace(concurrent_only=True), with_seed=True), command)
     divergences = reports.records(report, command, reproduce)
-    kept, complaints = _written(report, divergences, outputs, rerun)
-    if concurrent and concurrent.standing is CaseResult.DIFFERS and not divergences:
+    kept, errors = _write_outputs(report, divergences, outputs, rerun)
+    if concurrent and concurrent.case_result is CaseResult.DIFFERS and not divergences:
         reproduce = rerun.command
     if as_json:
         click.echo(json.dumps(reports.as_json(report, command, reproduce)))
     else:
         _show(report, kept, reproduce)
-    for complaint in complaints:
-        complain(complaint)
-    return worst(report.status, Status.BAD_INPUT if complaints else Status.AGREE)
+    for message in errors:
+        complain(message)
+    return worst(report.status, Status.BAD_INPUT if errors else Status.AGREE)
 
 
-def _written(
+def _write_outputs(
     report: Report, divergences: Sequence[AnyDivergence], outputs: Outputs, rerun: Rerun
 ) -> tuple[list[Path], Sequence[str]]:
     """Write the output files. Return the paths of the divergences, and a message for each failed write."""
@@ -93,24 +93,24 @@ def _written(
 
         write_whole(path, page(report, divergences, kept).encode(errors="backslashreplace"))
 
-    works: list[Callable[[], None]] = [keep]
-    works += [partial(report.cluster.save_history, outputs.divergences, rerun)] if report.cluster else []
-    works += [partial(write_junit, outputs.junit)] if outputs.junit else []
-    works += [partial(write_page, outputs.html)] if outputs.html else []
-    complaints = []
-    for work in works:
+    writers: list[Callable[[], None]] = [keep]
+    writers += [partial(report.cluster.save_history, outputs.divergences, rerun)] if report.cluster else []
+    writers += [partial(write_junit, outputs.junit)] if outputs.junit else []
+    writers += [partial(write_page, outputs.html)] if outputs.html else []
+    errors = []
+    for writer in writers:
         try:
-            work()
+            writer()
         except OSError as error:
-            complaints.append(f"cannot write {error.filename}: {error.strerror}")
-    return kept, complaints
+            errors.append(f"cannot write {error.filename}: {error.strerror}")
+    return kept, errors
 
 
 def _show(report: Report, kept: Sequence[Path], reproduce: str) -> None:
     screen = Screen()
     for line in reports.lines(report, kept):
         screen.line(line)
-    screen.line(report.sentence, "bold red" if report.status else "bold green")
+    screen.line(report.summary, "bold red" if report.status else "bold green")
     for line in report.cluster.commands() if report.cluster else ():
         screen.line(line)
     if report.status:

@@ -155,8 +155,8 @@ def _lines(report: VoteReport) -> Iterator[str]:
 
 
 def _show(examination: Examination, reports: Sequence[VoteReport]) -> None:
-    screen, who = Screen(), examination.introduction
-    screen.line(f"{who.name} {who.version} ({who.language}), which claims to be {who.semantics}")
+    screen, port = Screen(), examination.introduction
+    screen.line(f"{port.name} {port.version} ({port.language}), which claims to be {port.semantics}")
     for report in reports:
         *lines, summary = _lines(report)
         for line in lines:

@@ -39,12 +39,12 @@ class Bounded(click.Option):
         """Return the option's line of help."""
         from hammer2_proofs.protocol.models import MODELS
 
-        told: dict[str, list[str]] = {}
+        models_by_help: dict[str, list[str]] = {}
         for model, entry in MODELS.items():
             if self.name in entry.bounds:
                 bound = entry.bounds[self.name]
-                told.setdefault(f"{bound.meaning}: {bound.values}", []).append(model)
-        self.help = "; ".join(f"{text} ({', '.join(models)})" for text, models in told.items())
+                models_by_help.setdefault(f"{bound.meaning}: {bound.values}", []).append(model)
+        self.help = "; ".join(f"{text} ({', '.join(models)})" for text, models in models_by_help.items())
         return super().get_help_record(ctx)
 
 

@@ -64,13 +64,13 @@ def prove(
             reject_options(decision.name, "solver", "timeout", "smt2")
             return exploration(decision, names, semantics, listing, as_json)
     if teeth:
-        from hammer2_oracle.reports.mutation import prove_teeth
+        from hammer2_oracle.reports.mutation import run_mutation_testing
 
         if names or solver or timeout or listing or smt2 or semantics != REPAIRED:
             raise click.UsageError(
                 "--mutation tests all mutants: it takes no NAME, --solver, --timeout, --list, --smt2 or --semantics"
             )
-        return prove_teeth(as_json)
+        return run_mutation_testing(as_json)
     if (listing or smt2) and (solver or timeout):
         raise click.UsageError("--list and --smt2 run no solver: they take no --solver or --timeout")
     if listing and smt2:

@@ -52,15 +52,15 @@ def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> S
 
 def _show(replayed: Sequence[Replayed], status: Status, reproduce: str) -> None:
     screen = Screen()
-    for path, divergence, fate, judgement, why in replayed:
-        style = {ReplayOutcome.FIXED: "green", ReplayOutcome.FAILS: "red", ReplayOutcome.OPEN: "yellow"}[fate]
-        screen.line(f"{from_here(str(path))}: {fate.value}{': ' if why else ''}{why}", style)
-        if fate is ReplayOutcome.FAILS and judgement is not None:
+    for path, divergence, outcome, judgement, why in replayed:
+        style = {ReplayOutcome.FIXED: "green", ReplayOutcome.FAILS: "red", ReplayOutcome.OPEN: "yellow"}[outcome]
+        screen.line(f"{from_here(str(path))}: {outcome.value}{': ' if why else ''}{why}", style)
+        if outcome is ReplayOutcome.FAILS and judgement is not None:
             lines = judgement.lines if isinstance(judgement, Counterexample) else drawn(judgement, divergence.judged_by)
             for line in lines:
                 screen.line(f"    {line}")
     counts = Counter(it.fate for it in replayed)
-    parts = ", ".join(f"{counts[fate]} {fate.value}" for fate in ReplayOutcome if counts[fate])
+    parts = ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in ReplayOutcome if counts[outcome])
     screen.line(f"{counted(len(replayed), 'divergence')}: {parts}", "bold red" if status else "bold green")
     if status:
         screen.line(f"Reproduce with: {reproduce}")
@@ -71,7 +71,7 @@ def _as_json(replayed: Sequence[Replayed], command: Sequence[str], status: Statu
     return {
         "command": "replay",
         "implementation": [*command] or None,
-        **{fate.name.lower(): counts[fate] for fate in ReplayOutcome},
+        **{outcome.name.lower(): counts[outcome] for outcome in ReplayOutcome},
         "divergences": [
             {
                 "file": str(it.path),

@@ -109,7 +109,7 @@ def vectors(  # noqa: PLR0913 - one for each option
         result = {name: it.as_json() for name, it in found.items()}
         (out / "strength.json").write_text(json.dumps(result, indent=1) + "\n")
         for name, it in found.items():
-            click.echo(f"{out / 'strength.json'}: {name}: {it.sentence}", err=as_json)
+            click.echo(f"{out / 'strength.json'}: {name}: {it.summary}", err=as_json)
         weak = any(100 * it.killed < least * (it.mutants - len(it.inconclusive)) for it in found.values())
     click.echo(
         text.decode() if as_json else f"{out / FILE}: the files, their coverage and their hashes", nl=not as_json

@@ -64,7 +64,7 @@ class ConcurrentResult:
         return "" if self.faults_applied else "every fault was skipped; implement crash, partition or pause"
 
     @property
-    def standing(self) -> CaseResult:
+    def case_result(self) -> CaseResult:
         """The result of the whole test as one test case."""
         if self.verdict.linearizable is False or self.outages:
             return CaseResult.DIFFERS

@@ -110,19 +110,19 @@ class Examination:
         """Yield the replies in order, pipelining batches. A batch that breaks the protocol is retried case by case."""
         rest = iter(configurations)
         batches: Iterator[Batch] = iter(lambda: list(islice(rest, BATCH)), [])
-        under_way: deque[tuple[int, Batch]] = deque()
+        in_flight: deque[tuple[int, Batch]] = deque()
         while True:
-            for batch in islice(batches, AHEAD - len(under_way)):
-                under_way.append((self._send(batch), batch))
-            if not under_way:
+            for batch in islice(batches, AHEAD - len(in_flight)):
+                in_flight.append((self._send(batch), batch))
+            if not in_flight:
                 return
-            number, batch = under_way.popleft()
+            number, batch = in_flight.popleft()
             try:
                 replies = self._receive(number, batch)
             except ProtocolError as misbehaved:
                 self._restart()
                 yield from self._one_by_one(batch, misbehaved)
-                under_way = deque((self._send(later), later) for _, later in under_way)
+                in_flight = deque((self._send(later), later) for _, later in in_flight)
             else:
                 yield from zip(batch, replies, strict=True)
 
@@ -131,13 +131,13 @@ class Examination:
         if len(batch) == 1:
             yield batch[0], misbehaved
             return
-        innocent = True
+        none_fails_alone = True
         for configuration in batch[:-1]:
             reply = self._ask_one(configuration)
-            innocent &= not isinstance(reply, ProtocolError)
+            none_fails_alone &= not isinstance(reply, ProtocolError)
             yield configuration, reply
         reply = self._ask_one(batch[-1])
-        if innocent and not isinstance(reply, ProtocolError):
+        if none_fails_alone and not isinstance(reply, ProtocolError):
             detail = f"{misbehaved.detail}; in a batch of {len(batch)} cases, none of which fails alone"
             reply = ProtocolError(misbehaved.kind, detail, by_many=True)
         yield batch[-1], reply
@@ -151,7 +151,7 @@ class Examination:
             return misbehaved
 
     def _send(self, batch: Batch) -> int:
-        self._count_on()
+        self._next_run_number()
         self._implementation.send(RunResolve(self._number, [question(it) for it in batch]))
         return self._number
 
@@ -191,7 +191,7 @@ class Examination:
 
     def vote(self, cases: Sequence[Case]) -> list[Answers] | Skipped | Failed | ProtocolError:
         """Send one batch of calls or runs. Raise GivenUp after too many timeouts."""
-        self._count_on()
+        self._next_run_number()
         request = RunCheck if decision_of(cases[0]) == "check" else RunCollect
         inputs: list[Any] = list(map(input_of, cases))
         try:
@@ -217,7 +217,7 @@ class Examination:
 
         If ``below`` refuses a call, the implementation is still waiting for an answer and is restarted.
         """
-        self._count_on()
+        self._next_run_number()
         try:
             self._implementation.send(RunOperation(self._number, asked))
             while (answered := self._answered(self._number)).call is not UNSET:
@@ -241,7 +241,7 @@ class Examination:
 
     def take(self, step: ScenarioQuestion | Step, nodes: int) -> StepResult | Skipped | Failed | ProtocolError:
         """Start a scenario, or run one step of it on a cluster of ``nodes`` nodes. Raise GivenUp."""
-        self._count_on()
+        self._next_run_number()
         number = self._number
         run = RunScenario(number, step) if isinstance(step, ScenarioQuestion) else RunStep(number, step)
         try:
@@ -253,7 +253,7 @@ class Examination:
 
     def submit(self, step: Step | NemesisStep) -> int:
         """Send a step without waiting for its reply, and return its run number. Raise GivenUp."""
-        self._count_on()
+        self._next_run_number()
         self._deadlines[self._number] = time.monotonic() + self.timeout
         self._implementation.send(RunStep(self._number, step))
         return self._number
@@ -284,18 +284,18 @@ class Examination:
         self._check(step, stepped.result, nodes)
         return stepped.result
 
-    def _check(self, step: ScenarioQuestion | Step | NemesisStep, came: StepResult, nodes: int) -> None:
+    def _check(self, step: ScenarioQuestion | Step | NemesisStep, result: StepResult, nodes: int) -> None:
         """Raise ProtocolError if the result does not fit the step."""
         endings = ENDINGS[type(step)]
-        if came.ended not in endings:
-            detail = f"{came.ended}, expected {' or '.join(endings)}"
+        if result.ended not in endings:
+            detail = f"{result.ended}, expected {' or '.join(endings)}"
             raise self._implementation.misbehaved(ProtocolErrorKind.WRONG_ANSWER, detail)
-        if isinstance(step, Status) and came.nodes is not UNSET and len(came.nodes) != nodes:
-            detail = f"the status of {len(came.nodes)} nodes, expected {nodes}"
+        if isinstance(step, Status) and result.nodes is not UNSET and len(result.nodes) != nodes:
+            detail = f"the status of {len(result.nodes)} nodes, expected {nodes}"
             raise self._implementation.misbehaved(ProtocolErrorKind.WRONG_ANSWER, detail)
 
-    def _count_on(self) -> None:
-        self._must_not_be_given_up()
+    def _next_run_number(self) -> None:
+        self._require_restarts_left()
         self._number += 1 + secrets.randbelow(self.stride)
 
     def _restart(self) -> None:
@@ -305,7 +305,7 @@ class Examination:
         if self.restarts <= RESTARTS and self._timeouts < TIMEOUTS:
             self.renew()
 
-    def _must_not_be_given_up(self) -> None:
+    def _require_restarts_left(self) -> None:
         if self._timeouts >= TIMEOUTS:
             raise GivenUp(f"the implementation timed out {TIMEOUTS} times")
         if self.restarts > RESTARTS:
@@ -318,7 +318,7 @@ class Examination:
 
     def stop(self) -> None:
         """Stop the implementation. Raise ProtocolError if it does not exit cleanly, or GivenUp."""
-        self._must_not_be_given_up()
+        self._require_restarts_left()
         self._implementation.stop()
 
     def close(self) -> None:

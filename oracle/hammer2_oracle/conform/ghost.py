@@ -74,11 +74,11 @@ class ScenarioChecker:
         self._masters: Final = range(scenario.masters)
         self._majority: Final = scenario.pfs_nmasters // 2 + 1
         self.presence: Final = [Presence.THERE] * count
-        self._sound: Final = [True] * count
+        self._in_sync: Final = [True] * count
         """Nodes that have had no fault since they were last in sync."""
         self._missed: Final = [False] * count
         """Nodes that have been down since before an acknowledged change."""
-        self._believed: Final = [False] * count
+        self._reported_in_sync: Final = [False] * count
         """Nodes that count as in sync only because a status said so."""
         self._settled = [False] * count
         """Nodes that were just resynchronized, with no change or fault since."""
@@ -91,7 +91,7 @@ class ScenarioChecker:
         self._crashed = False
         self._strict: Final = strict
         self._contents: Final = NestedVersions() if strict else Linearizable()
-        self._fates: Final[dict[Change, str]] = {}
+        self._change_results: Final[dict[Change, str]] = {}
 
     # ---- node state
 
@@ -104,7 +104,7 @@ class ScenarioChecker:
     @property
     def must_serve(self) -> bool:
         """Whether a majority of the masters is certainly up and in sync."""
-        there = (self.presence[n] is Presence.THERE and self._sound[n] for n in self._masters)
+        there = (self.presence[n] is Presence.THERE and self._in_sync[n] for n in self._masters)
         return sum(there) >= self._majority
 
     @property
@@ -124,18 +124,18 @@ class ScenarioChecker:
         breach = self._judge(step, came)
         return None if self._lost and breach is not None and breach.rules[0] is not rules.QUORUM else breach
 
-    def _judge(self, step: Step, came: StepResult) -> Violation | None:
+    def _judge(self, step: Step, result: StepResult) -> Violation | None:
         match step:
             case Put(name, content):
-                return self._change((name, content), came.ended)
+                return self._change((name, content), result.ended)
             case Remove(name):
-                return self._change((name, None), came.ended)
+                return self._change((name, None), result.ended)
             case Get(name):
-                return self._read(name, came)
+                return self._read(name, result)
             case Resync():
-                return self._resync(came.ended)
+                return self._resync(result.ended)
             case Status():
-                return self._status([*(came.nodes or ())])
+                return self._status([*(result.nodes or ())])
             case _:
                 self.prepare(step)
         return None
@@ -160,13 +160,13 @@ class ScenarioChecker:
 
     def _leave(self, node: int, *, now: bool, crashes: bool) -> None:
         self.presence[node] = Presence.AWAY if now or self.presence[node] is Presence.AWAY else Presence.LEAVING
-        self._sound[node] = self._believed[node] = False
+        self._in_sync[node] = self._reported_in_sync[node] = False
         self._settled = [False] * len(self.presence)
         self._crashed |= crashes
 
     def _change(self, change: Change, ended: str) -> Violation | None:
         self._settled = [False] * len(self.presence)
-        self._fates[change] = ended
+        self._change_results[change] = ended
         if ended == "acknowledged":
             if not self.may_serve:
                 return Violation((rules.QUORUM,), "not acknowledged: no majority of the masters is up", ended)
@@ -177,25 +177,31 @@ class ScenarioChecker:
             self._contents.change(change, acknowledged=False)
         if self.must_serve:
             return Violation(
-                (rules.CHANGES_GO_ON, *self._belief()), "acknowledged: a majority is up and in sync", ended
+                (rules.CHANGES_GO_ON, *self._rules_for_reported_sync()),
+                "acknowledged: a majority is up and in sync",
+                ended,
             )
         return None
 
-    def _belief(self) -> tuple[Rule, ...]:
+    def _rules_for_reported_sync(self) -> tuple[Rule, ...]:
         """Return the rule that is also violated if the nodes were in sync only by the cluster's own report."""
-        return (rules.DECLARED,) if any(self._believed) else ()
+        return (rules.DECLARED,) if any(self._reported_in_sync) else ()
 
-    def _read(self, name: str, came: StepResult) -> Violation | None:
-        if came.ended == "refused":
+    def _read(self, name: str, result: StepResult) -> Violation | None:
+        if result.ended == "refused":
             if self.must_serve:
                 expected = f"{self._expected(name)}: a majority is up and in sync"
-                return Violation((rules.READS_GO_ON, *self._belief()), expected, came.ended)
+                return Violation((rules.READS_GO_ON, *self._rules_for_reported_sync()), expected, result.ended)
             return None
-        content = came.content if isinstance(came.content, str) else None
+        content = result.content if isinstance(result.content, str) else None
         if self._strict and not self.may_serve:
             return Violation((rules.QUORUM,), "refused: no majority of the masters is up", _quoted(content))
         if not self._contents.read(name, content):
-            return Violation((*self._why_not((name, content)), *self._belief()), self._expected(name), _quoted(content))
+            return Violation(
+                (*self._why_not((name, content)), *self._rules_for_reported_sync()),
+                self._expected(name),
+                _quoted(content),
+            )
         return None
 
     def _expected(self, name: str) -> str:
@@ -204,7 +210,7 @@ class ScenarioChecker:
 
     def _why_not(self, read: Change) -> tuple[Rule, ...]:
         """Return the rules that an impossible read violates."""
-        lost, fate = rules.SURVIVES if self._crashed else rules.CURRENT, self._fates.get(read)
+        lost, fate = rules.SURVIVES if self._crashed else rules.CURRENT, self._change_results.get(read)
         if read[1] is None:  # no file: an old state, or a refused removal
             return (lost, rules.RETRIED) if fate == "refused" else (lost,)
         match fate:
@@ -220,7 +226,7 @@ class ScenarioChecker:
     def _resync(self, ended: str) -> Violation | None:
         if ended == "done" and self.may_recover:
             for n, presence in enumerate(self.presence):
-                self._sound[n] |= presence is Presence.THERE
+                self._in_sync[n] |= presence is Presence.THERE
                 self._intact[n] |= presence is Presence.THERE
                 self._settled[n] = presence is Presence.THERE
         if ended == "refused" and self.may_recover:
@@ -228,17 +234,21 @@ class ScenarioChecker:
         return None
 
     def _status(self, shown: list[str]) -> Violation | None:
-        for n, (presence, said) in enumerate(zip(self.presence, shown, strict=True)):
-            if said == "synchronized" and self._missed[n]:
+        for n, (presence, reported) in enumerate(zip(self.presence, shown, strict=True)):
+            if reported == "synchronized" and self._missed[n]:
                 return Violation(
-                    (rules.DECLARED,), f"node {n} not synchronized: it is down and missed a change", said, n
+                    (rules.DECLARED,), f"node {n} not synchronized: it is down and missed a change", reported, n
                 )
-            if said == "synchronized" and self._empty[n]:
-                return Violation((rules.DECLARED,), f"node {n} not synchronized: its media are new and empty", said, n)
-            if said != "synchronized" and self._settled[n]:
-                return Violation((rules.ENDS_WELL,), f"node {n} synchronized: it has just been resynchronized", said, n)
-            if said == "synchronized" and presence is Presence.THERE and not self._sound[n]:
-                self._sound[n] = self._believed[n] = self._intact[n] = True
+            if reported == "synchronized" and self._empty[n]:
+                return Violation(
+                    (rules.DECLARED,), f"node {n} not synchronized: its media are new and empty", reported, n
+                )
+            if reported != "synchronized" and self._settled[n]:
+                return Violation(
+                    (rules.ENDS_WELL,), f"node {n} synchronized: it has just been resynchronized", reported, n
+                )
+            if reported == "synchronized" and presence is Presence.THERE and not self._in_sync[n]:
+                self._in_sync[n] = self._reported_in_sync[n] = self._intact[n] = True
         return None
 
 

@@ -15,7 +15,7 @@ from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 SWITCHES: Final = frozenset(Semantics._fields)
 
 
-class Said(NamedTuple):
+class Transcript(NamedTuple):
     """The calls and the result of one operation."""
 
     calls: list[AskedCall]
@@ -23,14 +23,14 @@ class Said(NamedTuple):
     """None if the operation did not finish."""
 
 
-def as_said(calls: list[AskedCall], done: Done) -> Said:
+def normalized_reply(calls: list[AskedCall], done: Done) -> Transcript:
     """Normalize a reply: omit empty fields and sort the freed clusters."""
     parts = {name: getattr(done.state, name) or UNSET for name in done.state.__struct_fields__}
     parts["freed"] = sorted(done.state.freed or ()) or UNSET
-    return Said(calls, Done(done.outcome, done.result, records.State(**parts)))
+    return Transcript(calls, Done(done.outcome, done.result, records.State(**parts)))
 
 
-def likeness(one: Said, other: Said) -> float:
+def likeness(one: Transcript, other: Transcript) -> float:
     """Return the share of calls that match before the first difference. 1 means identical."""
     if one == other:
         return 1.0
@@ -103,16 +103,16 @@ class Listening(Recorded):
         return call
 
 
-def said_by(semantics: Semantics, performance: OperationCase) -> Said:
+def predicted_reply(semantics: Semantics, performance: OperationCase) -> Transcript:
     """Predict a port's reply to a test case under some repairs."""
     layer, done = _performed(semantics, performance)
-    return Said(layer.said, done)
+    return Transcript(layer.said, done)
 
 
-def like(performance: OperationCase, said: Said) -> tuple[str, ...]:
+def like(performance: OperationCase, said: Transcript) -> tuple[str, ...]:
     """Return the known semantics that would give this reply."""
     known = {"the original": SEED, "the repaired operations": REPAIRED}
-    return tuple(name for name, semantics in known.items() if said_by(semantics, performance) == said)
+    return tuple(name for name, semantics in known.items() if predicted_reply(semantics, performance) == said)
 
 
 def right_for(semantics: Semantics, performance: OperationCase) -> OperationCase | None:
@@ -135,3 +135,9 @@ def _performed(semantics: Semantics, performance: OperationCase) -> tuple[Listen
         return layer, None
     written = UNSET if result is UNSET else msgspec.to_builtins(result)
     return layer, Done(outcome, written, replay.changes())
+
+
+# Released names.
+said_by = predicted_reply
+as_said = normalized_reply
+Said = Transcript

@@ -67,9 +67,9 @@ class Implementation:
         self.timed_out = False
         self._out = bytearray()
         self._in = bytearray()
-        self._owed = 0
+        self._outstanding = 0
         """The number of outstanding replies."""
-        self._unasked: bytes | bytearray | None = None
+        self._early_reply: bytes | bytearray | None = None
         """A line that arrived before its request."""
         try:
             self.process = subprocess.Popen(  # noqa: S603 - the user's command
@@ -128,24 +128,24 @@ class Implementation:
     def send(self, message: msgspec.Struct) -> None:
         """Queue a message. Bytes that do not fit into the pipe are written while waiting for replies."""
         if not isinstance(message, Start):
-            self._notice_what_is_unasked()
-        self._owed += 1  # each message gets one line in reply
+            self._detect_early_reply()
+        self._outstanding += 1  # each message gets one line in reply
         self._out += ENCODE(message)
         self._out += b"\n"
         self._write()
 
-    def _notice_what_is_unasked(self) -> None:
+    def _detect_early_reply(self) -> None:
         """Detect a reply that precedes its request, whatever its run number."""
         with contextlib.suppress(BlockingIOError):
             self._in += os.read(self._stdout, PIECE)
-        if self._unasked is None and self._in.count(b"\n") > self._owed:
-            self._unasked = self._in.split(b"\n")[self._owed]
+        if self._early_reply is None and self._in.count(b"\n") > self._outstanding:
+            self._early_reply = self._in.split(b"\n")[self._outstanding]
 
     def receive(self) -> bytes:
         """Return the next line, without its line end."""
-        if self._unasked is not None:
-            raise self.misbehaved(ProtocolErrorKind.TOO_EARLY, shown(bytes(self._unasked)))
-        searched, heard = 0, bool(self._in)
+        if self._early_reply is not None:
+            raise self.misbehaved(ProtocolErrorKind.TOO_EARLY, shown(bytes(self._early_reply)))
+        searched, has_partial_line = 0, bool(self._in)
         deadline = time.monotonic() + self.timeout
         while (end := self._in.find(b"\n", searched)) < 0:
             searched = len(self._in)
@@ -156,15 +156,15 @@ class Implementation:
             if not ready:
                 if self.process.poll() is not None:  # a child of the process holds the pipe open
                     raise self._died()
-                raise self.expired(ProtocolErrorKind.SLOW if heard else ProtocolErrorKind.SILENT, "no line")
+                raise self.expired(ProtocolErrorKind.SLOW if has_partial_line else ProtocolErrorKind.SILENT, "no line")
             for pipe, _ in ready:
                 if pipe == self._stdout:
-                    heard |= self._read()
+                    has_partial_line |= self._read()
                 else:
                     self._write()
         line = bytes(self._in[:end])
         del self._in[: end + 1]
-        self._owed -= 1
+        self._outstanding -= 1
         return line
 
     def has_output(self, seconds: float) -> bool:
@@ -196,9 +196,9 @@ class Implementation:
     def _died(self) -> ProtocolError:
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(LAST_WORDS_SECONDS)
-        return self.misbehaved(ProtocolErrorKind.DIED, self._how_it_ended())
+        return self.misbehaved(ProtocolErrorKind.DIED, self._describe_exit())
 
-    def _how_it_ended(self) -> str:
+    def _describe_exit(self) -> str:
         status = self.process.poll()
         if status is None:
             return "it closed its standard output"
@@ -236,7 +236,7 @@ class Implementation:
                     time.sleep(STOPPING_SECONDS)  # it closed its output and is exiting
         self._drain()
         if self.process.returncode:
-            raise self.misbehaved(ProtocolErrorKind.DIED, f"after stop: {self._how_it_ended()}")
+            raise self.misbehaved(ProtocolErrorKind.DIED, f"after stop: {self._describe_exit()}")
         if self._in:
             raise self.misbehaved(ProtocolErrorKind.GARBLED, f"after its last reply: {shown(bytes(self._in[:PIECE]))}")
         self.end()

@@ -76,8 +76,8 @@ class Judgement(NamedTuple):
         """The failure class: the differing fields and first violated property, or the protocol error."""
         if not isinstance(self.reply, Answer):
             return self.standing, getattr(self.reply, "kind", None)
-        sentences = broken(self.configuration, self.expected, self.reply.verdict)
-        return self.standing, *(name for name, _, _ in self.fields), *(it.sentence for it in sentences[:1])
+        violated = broken(self.configuration, self.expected, self.reply.verdict)
+        return self.standing, *(name for name, _, _ in self.fields), *(it.sentence for it in violated[:1])
 
     def rules(self, semantics: Semantics) -> Iterator[str]:
         """Yield the explanation of a differing answer."""
@@ -93,10 +93,10 @@ def asserts(configuration: Configuration, semantics: Semantics) -> bool:
 def judge(configuration: Configuration, reply: Reply, semantics: Semantics) -> Judgement:
     """Compare a reply with the reference."""
     expected = resolve(*configuration, semantics)
-    return Judgement(configuration, expected, reply, _standing(expected, reply))
+    return Judgement(configuration, expected, reply, _case_result(expected, reply))
 
 
-def _standing(expected: Verdict, reply: Reply) -> CaseResult:
+def _case_result(expected: Verdict, reply: Reply) -> CaseResult:
     if isinstance(reply, Skipped):
         return CaseResult.SKIPPED
     if isinstance(reply, Answer) and reply.verdict == expected:

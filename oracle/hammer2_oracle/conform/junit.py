@@ -19,14 +19,14 @@ from hammer2_oracle.terminal.words import escaped
 
 def write(path: Path, report: Report, divergences: Sequence[AnyDivergence]) -> None:
     """Write a test case for each verdict, campaign and divergence. Raise OSError."""
-    who = report.introduction
-    suite = TestSuite(printable(f"conform {who.name} {who.version}"))
-    for name, value in (("semantics", report.described), ("language", who.language)):
+    port = report.introduction
+    suite = TestSuite(printable(f"conform {port.name} {port.version}"))
+    for name, value in (("semantics", report.described), ("language", port.language)):
         suite.add_property(name, printable(value))
     suite.add_testcases(_campaigns(report))
     for judgement, divergence in zip(report.tally.first, divergences, strict=True):
         case = TestCase(title(divergence), "conform.divergences")
-        failure = Failure(printable(divergence.detail or _what_differs(divergence)), divergence.standing)
+        failure = Failure(printable(divergence.detail or _failure_message(divergence)), divergence.standing)
         failure.text = printable("\n".join(drawn(judgement, report.semantics)))
         case.result = [failure]
         suite.add_testcase(case)
@@ -60,7 +60,7 @@ def _write_suite(path: Path, suite: TestSuite) -> None:
     write_whole(path, text.getvalue())
 
 
-def _what_differs(divergence: AnyDivergence) -> str:
+def _failure_message(divergence: AnyDivergence) -> str:
     if isinstance(divergence, Divergence):
         return f"{', '.join(divergence.fields)} differ"
     if isinstance(divergence, OperationDivergence):

@@ -8,7 +8,14 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.conform import campaigns
 from hammer2_oracle.conform.examination import Examination
-from hammer2_oracle.conform.hypotheses import Said, Watched, as_said, likeness, right_for, said_by
+from hammer2_oracle.conform.hypotheses import (
+    Transcript,
+    Watched,
+    likeness,
+    normalized_reply,
+    predicted_reply,
+    right_for,
+)
 from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.messages import AskedCall, Done, GivenWorld, OperationQuestion
 from hammer2_oracle.conform.operation_case import OK, OperationCase
@@ -28,11 +35,11 @@ ALIKE: Final = 8
 """The maximum number of such cases for each operation."""
 
 
-class Heard(NamedTuple):
+class Observation(NamedTuple):
     """A test case and the port's reply."""
 
     performance: OperationCase
-    said: Said
+    said: Transcript
 
 
 class Inferred(NamedTuple):
@@ -62,7 +69,7 @@ def _questions() -> Iterator[OperationCase]:
         asked = Counter[str]()
         for performance in fault_free_cases(semantics, PROGRAMS):
             op = performance.question.op
-            if asked[op] < ALIKE and said_by(SEED, performance) != said_by(REPAIRED, performance):
+            if asked[op] < ALIKE and predicted_reply(SEED, performance) != predicted_reply(REPAIRED, performance):
                 asked[op] += 1
                 yield performance
 
@@ -103,34 +110,34 @@ class Inquiry:
 
     def ask(self, examination: Examination) -> None:
         """Run all cases. Once the port exits on an assertion, leave out other asserting cases. Raise GivenUp."""
-        spare = False
+        avoid_assertions = False
         for performance in questions():
-            done = said_by(self.claimed, performance).done
+            done = predicted_reply(self.claimed, performance).done
             ends_badly = done is None or done.outcome != OK
-            if not (spare and ends_badly):
+            if not (avoid_assertions and ends_badly):
                 below = Below(performance.calls)
                 reply = examination.perform(performance.question, below)
-                spare |= ends_badly and isinstance(reply, ProtocolError)
+                avoid_assertions |= ends_badly and isinstance(reply, ProtocolError)
                 self._replies.append((performance, below.said, reply))
 
     def infer(self) -> Inferred:
         """Infer the repairs from the replies so far."""
-        return infer([Heard(it, said) for it, said in self._heard()], self.claimed, self.known)
+        return infer([Observation(it, said) for it, said in self._observations()], self.claimed, self.known)
 
-    def _heard(self) -> Iterator[tuple[OperationCase, Said]]:
+    def _observations(self) -> Iterator[tuple[OperationCase, Transcript]]:
         for performance, calls, reply in self._replies:
             if isinstance(reply, Done):
-                yield performance, as_said(calls, reply)
+                yield performance, normalized_reply(calls, reply)
 
     def judged(self, semantics: Semantics) -> Iterator[OperationJudgement]:
         """Yield the result of each case under the given semantics."""
         for performance, calls, reply in self._replies:
             right = right_for(semantics, performance)
             if right is not None:
-                yield judged(right, reply, _asked_again(right.calls, calls))
+                yield judged(right, reply, _replay_calls(right.calls, calls))
 
 
-def _asked_again(right: Sequence[records.AnyCall], calls: Sequence[AskedCall]) -> Below:
+def _replay_calls(right: Sequence[records.AnyCall], calls: Sequence[AskedCall]) -> Below:
     """Feed the port's recorded calls to a chain layer that expects ``right``."""
     below = Below(right)
     for call in calls:
@@ -159,11 +166,11 @@ class Fit(NamedTuple):
         return sum(look.likeness for look in self.looks)
 
 
-class _Beside:
+class _Scorer:
     """Compares semantics with the replies, caching on the repairs that each operation consults."""
 
-    def __init__(self, heard: Sequence[Heard]) -> None:
-        self._heard = heard
+    def __init__(self, heard: Sequence[Observation]) -> None:
+        self._observations = heard
         self._known: list[list[tuple[Semantics, Look]]] = [[] for _ in heard]
 
     def look(self, semantics: Semantics, n: int) -> Look:
@@ -171,49 +178,53 @@ class _Beside:
         for before, look in self._known[n]:
             if all(getattr(before, name) == getattr(semantics, name) for name in look.read):
                 return look
-        watched, heard = Watched(*semantics), self._heard[n]
-        look = Look(likeness(said_by(watched, heard.performance), heard.said), frozenset(watched.read))
+        watched, heard = Watched(*semantics), self._observations[n]
+        look = Look(likeness(predicted_reply(watched, heard.performance), heard.said), frozenset(watched.read))
         self._known[n].append((semantics, look))
         return look
 
 
-def infer(heard: Sequence[Heard], claimed: Semantics, known: Sequence[str] = ()) -> Inferred:
+def infer(heard: Sequence[Observation], claimed: Semantics, known: Sequence[str] = ()) -> Inferred:
     """Return the semantics that best explains the replies, preferring the claimed repairs in a tie.
 
     ``known`` names the repairs whose claimed value is already confirmed.
     """
     switches = [name for name in Semantics._fields if name not in known]
-    beside = _Beside(heard)
+    scorer = _Scorer(heard)
     fixed = {name: getattr(claimed, name) for name in known}
     best = None
     for start in (claimed, *(base._replace(**fixed) for base in BASES.values())):
-        fit = _climbed(Fit(start, [beside.look(start, n) for n in range(len(heard))]), beside, switches)
+        fit = _hill_climb(Fit(start, [scorer.look(start, n) for n in range(len(heard))]), scorer, switches)
         best = fit if best is None or fit.score > best.score else best
         if best.score == len(heard):
             break
     assert best is not None  # noqa: S101 - there is always a start
     untold = []
     for name in switches:
-        other = _other(best, name, beside)
+        other = _toggled(best, name, scorer)
         if other.score == best.score:
             untold.append(name)
             best = other if getattr(best.semantics, name) != getattr(claimed, name) else best
     return Inferred(best.semantics, sum(look.likeness < 1 for look in best.looks), tuple(untold))
 
 
-def _climbed(fit: Fit, beside: _Beside, switches: Sequence[str]) -> Fit:
+def _hill_climb(fit: Fit, scorer: _Scorer, switches: Sequence[str]) -> Fit:
     """Toggle repairs greedily until the score stops improving."""
     while fit.score < len(fit.looks):
         before = fit.score
         for name in switches:
-            other = _other(fit, name, beside)
+            other = _toggled(fit, name, scorer)
             fit = other if other.score > fit.score else fit
         if fit.score == before:
             break
     return fit
 
 
-def _other(fit: Fit, name: str, beside: _Beside) -> Fit:
+def _toggled(fit: Fit, name: str, scorer: _Scorer) -> Fit:
     """Return the fit with one repair toggled."""
     other = fit.semantics._replace(**{name: not getattr(fit.semantics, name)})
-    return Fit(other, [beside.look(other, n) if name in look.read else look for n, look in enumerate(fit.looks)])
+    return Fit(other, [scorer.look(other, n) if name in look.read else look for n, look in enumerate(fit.looks)])
+
+
+# Released name.
+Heard = Observation

@@ -35,20 +35,20 @@ def of_case(case: Case, picks: list[int], semantics: Semantics) -> Iterator[Oper
     return performances(trace)
 
 
-Day: TypeAlias = list[tuple[bytes, OperationCase]]
+Run: TypeAlias = list[tuple[bytes, OperationCase]]
 """The operations of one program, each with its digest."""
 
 
-def _days(cases: Iterable[Case], semantics: Semantics) -> Iterator[Day]:
+def _fault_free_runs(cases: Iterable[Case], semantics: Semantics) -> Iterator[Run]:
     """Yield the operations of each program's fault-free run."""
     for case in cases:
         asked = of_case(case, [], semantics)
         yield [(sha256(msgspec.msgpack.encode([it.question, it.calls])).digest(), it) for it in asked]
 
 
-def _each_once(days: Iterable[Day]) -> Iterator[OperationCase]:
+def _without_duplicates(runs: Iterable[Run]) -> Iterator[OperationCase]:
     seen = set()
-    for digest, performance in chain.from_iterable(days):
+    for digest, performance in chain.from_iterable(runs):
         if digest not in seen:
             seen.add(digest)
             yield performance
@@ -56,14 +56,14 @@ def _each_once(days: Iterable[Day]) -> Iterator[OperationCase]:
 
 def fault_free_cases(semantics: Semantics, most: int) -> Iterator[OperationCase]:
     """Yield the distinct operations of up to ``most`` fault-free runs, simple worlds first."""
-    return _each_once(_days(every_case()[:most], semantics))
+    return _without_duplicates(_fault_free_runs(every_case()[:most], semantics))
 
 
 def drawn_ahead(semantics: Semantics, most: int) -> Iterator[OperationCase]:
     """Yield the same cases as ``fault_free_cases``, generating them in background processes."""
     programs = every_case()[:most]
-    shares = [ahead(partial(_days, programs[n::DRAWERS], semantics)) for n in range(DRAWERS)]
-    return _each_once(chain.from_iterable(zip_longest(*shares, fillvalue=[])))
+    shares = [ahead(partial(_fault_free_runs, programs[n::DRAWERS], semantics)) for n in range(DRAWERS)]
+    return _without_duplicates(chain.from_iterable(zip_longest(*shares, fillvalue=[])))
 
 
 def search(
@@ -90,16 +90,17 @@ def search(
 
     notes = Notes(note)
 
-    def day(drawn: tuple[Case, list[int]]) -> None:
+    def faulty_run(drawn: tuple[Case, list[int]]) -> None:
         for performance in of_case(*drawn, semantics):
             if not (spare and performance.asserts):
                 notes.take(judge_performance(performance, examination))
 
     answers = st.lists(st.integers(0, LARGEST_ANSWER), max_size=MOST_ANSWERS)
-    days = st.tuples(st.sampled_from(every_case()), answers)
-    found: OperationJudgement | None = smallest_bad(days, day, examples, seed_number)
+    runs = st.tuples(st.sampled_from(every_case()), answers)
+    found: OperationJudgement | None = smallest_bad(runs, faulty_run, examples, seed_number)
     return found
 
 
-# Released name.
+# Released names.
 good_days = fault_free_cases
+Day = Run

@@ -9,7 +9,7 @@ import msgspec
 from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.examination import Examination, Failed, Skipped
-from hammer2_oracle.conform.hypotheses import as_said, like
+from hammer2_oracle.conform.hypotheses import like, normalized_reply
 from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.messages import ASKED, AskedCall, Done, GivenWorld, OperationQuestion
@@ -131,7 +131,7 @@ class Below:
             raise Diverged(f"calls[{at}]", None, msgspec.to_builtins(said))
         right = self.calls[at]
         if type(said) is not ASKED[type(right)]:
-            raise Diverged(f"calls[{at}]", spoken(right), msgspec.to_builtins(said))
+            raise Diverged(f"calls[{at}]", wire_format(right), msgspec.to_builtins(said))
         for name in said.__struct_fields__:
             expected, got = getattr(right, name), getattr(said, name)
             if expected != got:
@@ -143,10 +143,10 @@ class Below:
     def finish(self) -> None:
         """Raise Diverged if an expected call is missing."""
         if self.answered < len(self.calls):
-            raise Diverged(f"calls[{self.answered}]", spoken(self.calls[self.answered]), None)
+            raise Diverged(f"calls[{self.answered}]", wire_format(self.calls[self.answered]), None)
 
 
-def spoken(call: records.AnyCall) -> dict[str, Any]:
+def wire_format(call: records.AnyCall) -> dict[str, Any]:
     """Convert a call to wire format, without its effects."""
     said: dict[str, Any] = msgspec.to_builtins(call)
     said.pop("fx", None)
@@ -175,15 +175,17 @@ def judged(performance: OperationCase, reply: OperationReply, below: Below) -> O
     if performance.asserts:
         return OperationJudgement(performance, reply, CaseResult.UNDEFINED)
     if isinstance(reply, Diverged):
-        whose = _whose(performance, said, below)
-        return OperationJudgement(performance, reply, CaseResult.DIFFERS, reply.field, reply.expected, reply.got, whose)
+        matching = _matching_semantics(performance, said, below)
+        return OperationJudgement(
+            performance, reply, CaseResult.DIFFERS, reply.field, reply.expected, reply.got, matching
+        )
     return OperationJudgement(
         performance, reply, CaseResult.FAILED if isinstance(reply, Failed) else CaseResult.MISBEHAVED
     )
 
 
-def _whose(performance: OperationCase, said: OperationReply, below: Below) -> tuple[str, ...] | None:
-    return like(performance, as_said(below.said, said)) if isinstance(said, Done) else None
+def _matching_semantics(performance: OperationCase, said: OperationReply, below: Below) -> tuple[str, ...] | None:
+    return like(performance, normalized_reply(below.said, said)) if isinstance(said, Done) else None
 
 
 def _compare(performance: OperationCase, done: Done, below: Below) -> None:
@@ -203,3 +205,7 @@ def _plain(value: object) -> Any:  # noqa: ANN401 - any JSON
 
 
 Performance = OperationCase  # released under this name
+
+
+# Released name.
+spoken = wire_format

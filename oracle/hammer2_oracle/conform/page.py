@@ -11,7 +11,7 @@ from hammer2_oracle.conform.divergence import AnyDivergence, Divergence, Operati
 from hammer2_oracle.conform.judging import described
 from hammer2_oracle.conform.messages import Answer
 from hammer2_oracle.conform.operation_case import world_of
-from hammer2_oracle.conform.operations import call_of, in_json, spoken
+from hammer2_oracle.conform.operations import call_of, in_json, wire_format
 from hammer2_oracle.conform.report import Report, campaign_title, in_counts
 from hammer2_oracle.conform.scenarios import Program, rows, step_in_words
 from hammer2_oracle.conform.scenarios import in_words as scenario_in_words
@@ -115,43 +115,43 @@ def _operation(divergence: OperationDivergence, path: str, commands: list[str]) 
     homes = {chain: i for cluster in clusters for i, chain in enumerate(cluster.slots[:count]) if chain is not None}
     steps = []
     for n, call in enumerate(divergence.calls):
-        said = spoken(call)
-        name, home = said.pop("f"), homes.get(getattr(call, "chain", getattr(call, "parent", -1)), -1)
+        message = wire_format(call)
+        name, home = message.pop("f"), homes.get(getattr(call, "chain", getattr(call, "parent", -1)), -1)
         wrong = divergence.field.startswith(f"calls[{n}]")
         cells = ["●" if i == home else "" for i in range(count)]
-        steps.append(Step(f"{n} {name}", cells, "expected" if wrong else "", in_json(said)))
+        steps.append(Step(f"{n} {name}", cells, "expected" if wrong else "", in_json(message)))
     if divergence.field.startswith("calls["):
         field, got = divergence.field.rpartition(".")[2], divergence.got
-        said = got if isinstance(got, dict) else {field: got}
-        at = {home for chain, home in homes.items() if chain == said.get("chain", said.get("parent"))}
+        message = got if isinstance(got, dict) else {field: got}
+        at = {home for chain, home in homes.items() if chain == message.get("chain", message.get("parent"))}
         cells = ["●" if i in at else "" for i in range(count)]
         steps.append(Step("got", cells, "got", in_json(divergence.got)))
     value = Value(divergence.field or "answer", "", in_json(divergence.right), in_json(divergence.got), True)
     drawn_world = draw_world(world_of(world).clusters.values())
-    what = (divergence.detail or f"differs first at {divergence.field}") + _besides(divergence)
+    what = (divergence.detail or f"differs first at {divergence.field}") + _remarks(divergence)
     columns = [f"node {i}" for i in range(count)]
     return Picture(
         title(divergence), Path(path).name, what, columns, steps, [value], divergence.rules, drawn_world, commands
     )
 
 
-def _besides(divergence: AnyDivergence) -> str:
+def _remarks(divergence: AnyDivergence) -> str:
     more = f"; and {divergence.more:,} more like it" if divergence.more else ""
     return more + ("; the result changed when the case was repeated" if divergence.stable is False else "")
 
 
 def _scenario(divergence: ScenarioDivergence, path: str, commands: list[str]) -> Picture:
     """Draw a scenario, with each node's state in its column."""
-    question, came = divergence.question, divergence.came
-    answered, unanswered = question.steps[: len(came)], question.steps[len(came) :]
-    drawn = rows(Program(question.scenario, tuple(answered)), came)
+    question, results = divergence.question, divergence.came
+    answered, unanswered = question.steps[: len(results)], question.steps[len(results) :]
+    drawn = rows(Program(question.scenario, tuple(answered)), results)
     steps = [Step(row.name, row.cells, "", row.result, NO_CELL if row.wrong is None else row.wrong) for row in drawn]
     steps += [Step(step_in_words(it), [""] * len(question.scenario.nodes)) for it in unanswered]
     if steps:
         steps[-1] = steps[-1]._replace(kind="got")
     wrong = divergence.standing == "differs"
     values = [Value("answer", "", divergence.expected or "", divergence.got or "", True)] if wrong else []
-    what = (divergence.detail or "violates the specification") + _besides(divergence)
+    what = (divergence.detail or "violates the specification") + _remarks(divergence)
     columns = [f"{kind} {n}" for n, kind in enumerate(question.scenario.nodes)]
     return Picture(title(divergence), Path(path).name, what, columns, steps, values, divergence.rules, [], commands)
 
@@ -166,7 +166,7 @@ def _decision(divergence: Divergence, path: str, replay: list[str]) -> Picture:
     return Picture(
         title(divergence),
         Path(path).name,
-        f"{wrong}{like}{_besides(divergence)}",
+        f"{wrong}{like}{_remarks(divergence)}",
         [f"node {i}" for i in range(len(configuration.slots))],
         list(_steps(divergence, configuration, [part.counted for part in parts])),
         list(_values(divergence, configuration)),

@@ -18,7 +18,7 @@ LIFE: Final = 24
 """The maximum number of calls in a sequence."""
 
 
-def life(calls: list[tuple[Configuration, bool]], ask: Callable[[Configuration], Judgement]) -> None:
+def run_call_sequence(calls: list[tuple[Configuration, bool]], ask: Callable[[Configuration], Judgement]) -> None:
     """Run a sequence of calls. A marked call starts from the focus and flags that the previous one returned."""
     left: Answer | None = None
     for drawn, goes_on in calls:
@@ -58,5 +58,9 @@ def search(
         return notes.take(judge(configuration, examination.ask([configuration])[0], semantics))
 
     lives = st.lists(st.tuples(configurations(), st.booleans()), min_size=1, max_size=LIFE)
-    found: Judgement | None = smallest_bad(lives, lambda calls: life(calls, ask), examples, seed_number)
+    found: Judgement | None = smallest_bad(lives, lambda calls: run_call_sequence(calls, ask), examples, seed_number)
     return found
+
+
+# Released name.
+life = run_call_sequence

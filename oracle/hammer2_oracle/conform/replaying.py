@@ -68,12 +68,12 @@ def replay(found: Iterator[tuple[Path, Stored]], command: Sequence[str], timeout
     for path, divergence in found:
         with closing(Examination(command or divergence.implementation, timeout)) as examination:
             if isinstance(divergence, VoteDivergence):
-                yield Replayed(path, divergence, *_vote_again(divergence, examination))
+                yield Replayed(path, divergence, *_replay_vote(divergence, examination))
             else:
-                yield Replayed(path, divergence, *_again(divergence, examination))
+                yield Replayed(path, divergence, *_replay_divergence(divergence, examination))
 
 
-def _vote_again(
+def _replay_vote(
     divergence: VoteDivergence, examination: Examination
 ) -> tuple[ReplayOutcome, Counterexample | None, str]:
     case = divergence.case()
@@ -97,12 +97,14 @@ def _vote_again(
     return ReplayOutcome.FIXED, None, ""
 
 
-def _again(divergence: AnyDivergence, examination: Examination) -> tuple[ReplayOutcome, AnyJudgement | None, str]:
+def _replay_divergence(
+    divergence: AnyDivergence, examination: Examination
+) -> tuple[ReplayOutcome, AnyJudgement | None, str]:
     judgement: AnyJudgement | None = None
     for _ in range(1 if divergence.stable else TRIES):
-        judgement = _asked(divergence, examination)
+        judgement = _run_case(divergence, examination)
         if judgement.standing not in GOOD:
-            return ReplayOutcome.FAILS, judgement, _what(judgement)
+            return ReplayOutcome.FAILS, judgement, _describe(judgement)
         if isinstance(judgement.reply, Skipped):
             return ReplayOutcome.OPEN, judgement, f"skipped: {judgement.reply.reason}"
     if not divergence.stable:
@@ -111,7 +113,7 @@ def _again(divergence: AnyDivergence, examination: Examination) -> tuple[ReplayO
     return ReplayOutcome.FIXED, judgement, ""
 
 
-def _asked(divergence: AnyDivergence, examination: Examination) -> AnyJudgement:
+def _run_case(divergence: AnyDivergence, examination: Examination) -> AnyJudgement:
     if isinstance(divergence, OperationDivergence):
         performance = OperationCase(divergence.question, divergence.calls, divergence.expected)
         return judge_performance(performance, examination)
@@ -122,7 +124,7 @@ def _asked(divergence: AnyDivergence, examination: Examination) -> AnyJudgement:
     return judge(divergence.question.configuration, reply, divergence.judged_by)
 
 
-def _what(judgement: AnyJudgement) -> str:
+def _describe(judgement: AnyJudgement) -> str:
     if isinstance(judgement.reply, ProtocolError):
         return str(judgement.reply)
     if isinstance(judgement, OperationJudgement):

@@ -25,7 +25,7 @@ from hammer2_oracle.conform.judging import NOBODY, CaseResult, Judgement, Tally,
 from hammer2_oracle.conform.messages import Answer, Introduction, StepResult, answer, question
 from hammer2_oracle.conform.operation_case import world_of
 from hammer2_oracle.conform.operation_rules import rules
-from hammer2_oracle.conform.operations import OperationJudgement, call_of, in_json, spoken
+from hammer2_oracle.conform.operations import OperationJudgement, call_of, in_json, wire_format
 from hammer2_oracle.conform.scenarios import ScenarioJudgement, drawn_scenario
 from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
@@ -99,7 +99,7 @@ class Report:
         return (describe if "operations" in self.introduction.parts else described)(self.semantics)
 
     @property
-    def sentence(self) -> str:
+    def summary(self) -> str:
         """The one-line summary."""
         counts = self.tally.counts
         parts = [in_counts(counts)] if counts else []
@@ -112,6 +112,8 @@ class Report:
             return cases
         verdicts = ", ".join(f"{name} {verdict}" for name, verdict in self.verdicts.items())
         return f"{cases}; {verdicts}" if self.cluster.scenarios else verdicts
+
+    sentence = summary  # released name
 
     @property
     def verdicts(self) -> dict[str, str]:
@@ -155,8 +157,8 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
             yield "the result changed when the case was repeated"
     if report.tally.first:
         yield ""
-    for whose, count in report.tally.like.most_common():
-        known = whose if whose != NOBODY else "neither the original nor the repaired code"
+    for source, count in report.tally.like.most_common():
+        known = source if source != NOBODY else "neither the original nor the repaired code"
         yield f"{count:,} of the differing answers match {known}"
     for reason, count in report.tally.reasons.most_common():
         yield f"{count:,} skipped: {reason}"
@@ -179,12 +181,12 @@ def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
     """Yield the initial state, the expected calls and the first difference."""
     performance, reply, standing = judgement[:3]
     question = performance.question
-    said = {ProtocolError: f": {reply}", Failed: f": {getattr(reply, 'reason', '')}"}.get(type(reply), "")
-    yield f"{call_of(question)}: {standing.value}{said}"
+    detail = {ProtocolError: f": {reply}", Failed: f": {getattr(reply, 'reason', '')}"}.get(type(reply), "")
+    yield f"{call_of(question)}: {standing.value}{detail}"
     yield from (f"    {line}" for line in draw_world(world_of(question.world).clusters.values()))
     for n, call in enumerate(performance.calls):
         wrong = judgement.field.startswith(f"calls[{n}]")
-        yield f"    {'>' if wrong else ' '} calls[{n}]: {in_json(spoken(call))}"
+        yield f"    {'>' if wrong else ' '} calls[{n}]: {in_json(wire_format(call))}"
     if judgement.field:
         yield f"    {judgement.field}: expected {in_json(judgement.expected)}, got {in_json(judgement.got)}"
         if judgement.like:

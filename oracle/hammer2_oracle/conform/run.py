@@ -83,8 +83,8 @@ def run_conformance(
             raise ValueError("it lacks the capability concurrent; declare it, or leave out --concurrent-only")
         report = Report(examination.introduction, plan.semantics or parse(examination.introduction.semantics))
         with _stopping(report):
-            _ask(examination, report, plan, tell)
-            _ask_again(examination, report)
+            _test_all_parts(examination, report, plan, tell)
+            _repeat_failures(examination, report)
             report.tally.begin(ENDING)
             examination.stop()
         return report
@@ -105,24 +105,24 @@ def _stopping(report: Report) -> Iterator[None]:
         report.tally.count(CaseResult.MISBEHAVED)
 
 
-def _ask(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
+def _test_all_parts(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
     parts = () if plan.concurrent_only else report.introduction.parts
     if "scenarios" in report.introduction.parts:
         guarantees = STRICT if plan.strict else Guarantees(strict=False, window=plan.recovery_window)
         report.cluster = ClusterReport(guarantees)
     if "resolve" in parts:
-        _ask_decisions(examination, report, plan, tell)
+        _test_decisions(examination, report, plan, tell)
     if "operations" in parts and plan.programs:
-        _ask_operations(examination, report, plan, tell)
+        _test_operations(examination, report, plan, tell)
     if report.cluster is not None:
         if not plan.concurrent_only:
-            _ask_scenarios(examination, report, report.cluster, plan, tell)
+            _test_scenarios(examination, report, report.cluster, plan, tell)
         if plan.fault_rounds and _is_concurrent(report.introduction):
             report.tally.begin("scenarios: the concurrent test")
             result = report.cluster.concurrent = ConcurrentResult()
             workload = Workload(plan.clients, plan.fault_rounds, plan.recovery_window, plan.seed)
             run_concurrent(examination, workload, result, lambda: tell(report))
-            report.tally.count(result.standing)
+            report.tally.count(result.case_result)
         if not report.tally.bad or (report.cluster.concurrent and report.cluster.concurrent.error):
             report.stopped = report.cluster.inconclusive
     tell(report)
@@ -132,15 +132,15 @@ def _is_concurrent(introduction: Introduction) -> bool:
     return "scenarios" in introduction.parts and "concurrent" in introduction.capabilities
 
 
-def _ask_decisions(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
-    spare = _ask_smoke(examination, report, plan.infer)
+def _test_decisions(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
+    avoid_assertions = _smoke_test(examination, report, plan.infer)
     for name, questions in (
         (f"all clusters of at most {counted(plan.slots, 'member')}", campaigns.small(plan.slots)),
         ("numbers at their edges", campaigns.edges()),
         ("members of like worth", campaigns.rivals()),
     ):
         report.tally.begin(name)
-        asked = _bearable(questions, report) if spare else questions
+        asked = _without_asserting_cases(questions, report) if avoid_assertions else questions
         for n, (configuration, reply) in enumerate(examination.ask_all(asked)):
             report.tally.note(judge(configuration, reply, report.semantics))
             if n % 1000 == 0:
@@ -149,31 +149,31 @@ def _ask_decisions(examination: Examination, report: Report, plan: Plan, tell: C
         from hammer2_oracle.conform.random_questions import search
 
         report.tally.begin(f"{plan.lives:,} random lives")
-        found = search(examination, report.semantics, plan.lives, plan.seed, spare, report.tally.note)
+        found = search(examination, report.semantics, plan.lives, plan.seed, avoid_assertions, report.tally.note)
         if found is not None:
             report.tally.note(found)
 
 
-def _ask_operations(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
+def _test_operations(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
     from hammer2_oracle.conform.operation_questions import drawn_ahead, search
 
     before = report.tally.bad
     if plan.infer:
         _infer_from_operations(examination, report)
     report.tally.begin("operations on good days")
-    spare = False
+    avoid_assertions = False
     for n, performance in enumerate(drawn_ahead(report.semantics, plan.programs)):
-        if spare and performance.asserts:
+        if avoid_assertions and performance.asserts:
             report.tally.not_asked += 1
             continue
         judgement = judge_performance(performance, examination)
-        spare |= performance.asserts and isinstance(judgement.reply, ProtocolError)
+        avoid_assertions |= performance.asserts and isinstance(judgement.reply, ProtocolError)
         report.tally.note(judgement)
         if n % 100 == 0:
             tell(report)
     if plan.lives and report.tally.bad == before:
         report.tally.begin(f"operations on {plan.lives:,} random days")
-        found = search(examination, report.semantics, plan.lives, plan.seed, spare, report.tally.note)
+        found = search(examination, report.semantics, plan.lives, plan.seed, avoid_assertions, report.tally.note)
         if found is not None:
             report.tally.note(found)
 
@@ -196,7 +196,7 @@ def _infer_from_operations(examination: Examination, report: Report) -> None:
             report.tally.note(judgement)
 
 
-def _ask_scenarios(
+def _test_scenarios(
     examination: Examination, report: Report, cluster: ClusterReport, plan: Plan, tell: Callable[[Report], None]
 ) -> None:
     from hammer2_oracle.conform.scenario_questions import search, smoke
@@ -222,7 +222,7 @@ def _ask_scenarios(
             note(bad)
 
 
-def _ask_smoke(examination: Examination, report: Report, infer: bool) -> bool:
+def _smoke_test(examination: Examination, report: Report, infer: bool) -> bool:
     """Run the smoke test. Return whether the implementation exits where the original asserts."""
     report.tally.begin("smoke")
     asked = []
@@ -237,7 +237,7 @@ def _ask_smoke(examination: Examination, report: Report, infer: bool) -> bool:
     return any(isinstance(reply, ProtocolError) and asserts(it, report.semantics) for it, reply in asked)
 
 
-def _bearable(questions: Iterable[Configuration], report: Report) -> Iterator[Configuration]:
+def _without_asserting_cases(questions: Iterable[Configuration], report: Report) -> Iterator[Configuration]:
     """Leave out the cases on which the original asserts."""
     for configuration in questions:
         if asserts(configuration, report.semantics):
@@ -246,7 +246,7 @@ def _bearable(questions: Iterable[Configuration], report: Report) -> Iterator[Co
             yield configuration
 
 
-def _ask_again(examination: Examination, report: Report) -> None:
+def _repeat_failures(examination: Examination, report: Report) -> None:
     """Shrink the failing decisions, then repeat every failure in a fresh process."""
     if report.tally.first:
         examination.renew()
@@ -256,14 +256,14 @@ def _ask_again(examination: Examination, report: Report) -> None:
     if report.tally.first:
         examination.renew()  # like replay: a failure that needs earlier requests counts as unstable
     for bad in report.tally.first:
-        again = [_once_more(bad, examination, report) for _ in range(AGAIN)]
-        if any(_differently(bad, it) for it in again):
+        again = [_repeat_case(bad, examination, report) for _ in range(AGAIN)]
+        if any(_results_differ(bad, it) for it in again):
             report.unstable.append(bad)
         else:
             report.stable.append(bad)
 
 
-def _once_more(bad: AnyJudgement, examination: Examination, report: Report) -> AnyJudgement:
+def _repeat_case(bad: AnyJudgement, examination: Examination, report: Report) -> AnyJudgement:
     if isinstance(bad, OperationJudgement):
         return judge_performance(bad.performance, examination)
     if isinstance(bad, ScenarioJudgement):
@@ -271,7 +271,7 @@ def _once_more(bad: AnyJudgement, examination: Examination, report: Report) -> A
     return judge(bad.configuration, examination.ask([bad.configuration])[0], report.semantics)
 
 
-def _differently(one: AnyJudgement, other: AnyJudgement) -> bool:
+def _results_differ(one: AnyJudgement, other: AnyJudgement) -> bool:
     if isinstance(one, OperationJudgement) and isinstance(other, OperationJudgement):
         return (one.standing, one.field, one.got) != (other.standing, other.field, other.got)
     if isinstance(one, ScenarioJudgement) and isinstance(other, ScenarioJudgement):

@@ -39,8 +39,8 @@ def story(text: str, nodes: Nodes | None = None) -> Program:
     """Parse a script such as ``put a 1, crash 2 at flush, get a``. The default cluster has three masters."""
     nodes = nodes or ["master"] * 3
     steps: list[Step] = []
-    for told in text.split(","):
-        do, *rest = told.split()
+    for command in text.split(","):
+        do, *rest = command.split()
         at = {"at": rest.pop()} if "at" in rest else {}
         client = int(rest.pop()) if "by" in rest else 0
         match do:
@@ -56,7 +56,7 @@ def story(text: str, nodes: Nodes | None = None) -> Program:
 
 
 SMOKE: Final[dict[str, Program]] = {
-    "what one node alone is told it keeps": story(
+    "a single node keeps its data": story(
         "put a 1, get a, get b, put a 2, get a, remove a, get a, remove b, status", ["master"]
     ),
     "a quorum is lost and regained": story(
@@ -70,13 +70,13 @@ SMOKE: Final[dict[str, Program]] = {
     "a node that returns does not vote for what it missed": story(
         "put a 1, fail 0, put a 2, fail 2, reconnect 0, get a, put b 3, fail 1, reconnect 2, get a, get b"
     ),
-    "nor is it read in place of those that have it": story(
+    "a node that returns is not read in place of current nodes": story(
         "put a 1, fail 0, put a 2, reconnect 0, get a, fail 1, get a"
     ),
     "a node that missed a change is the only one up": story(
         "put a 1, fail 0, put a 2, fail 1, fail 2, reconnect 0, get a"
     ),
-    "a node returns with a tid that nobody else has": story(
+    "a node returns with a tid that no other node has": story(
         "put a 1, crash 1 at flush, crash 2 at flush, put a 2, fail 0, reconnect 1, reconnect 2, resync, get a, "
         "put b 3, reconnect 0, get a, status, fail 1, get b, resync, get a, get b"
     ),
@@ -107,21 +107,21 @@ SMOKE: Final[dict[str, Program]] = {
 """Scripted scenarios, each aimed at a common replication bug."""
 
 TWO_CLIENTS: Final = {
-    "what one client was told the other one sees": story(
+    "a client sees the other client's acknowledged changes": story(
         "put a 1, get a by 1, put a 2 by 1, get a, remove a, get a by 1, put b 3 by 1, put a 4, get b, get a by 1"
     ),
-    "one client goes on where the other one was left in doubt": story(
+    "a client continues after the other client's change timed out": story(
         "put a 1, get a by 1, crash 1 at flush, crash 2 at flush, put a 2, reconnect 1, reconnect 2, put b 3 by 1, "
         "get a, get b, put a 4, get a by 1, resync, status"
     ),
-    "who missed something is known to the other client too": story(
+    "both clients know which node missed a change": story(
         "put a 1 by 1, fail 0, put a 2, reconnect 0, fail 1, get a by 1, put b 3 by 1, reconnect 1, resync, status, "
         "fail 2, get a, get b by 1"
     ),
 }
 """Scenarios that need the capability clients."""
 NEW_MEDIA: Final = {
-    "media that are lost are filled, and vote then": story(
+    "replaced media vote once they are resynchronized": story(
         "put a 1, replace 0, get a, put b 2, resync, status, fail 1, get a, get b, put a 3, reconnect 1, resync, status"
     ),
     "new media make no majority": story("put a 1, fail 2, put a 2, fail 1, replace 0, put b 3, get a, status"),

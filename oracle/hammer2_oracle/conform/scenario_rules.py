@@ -24,24 +24,24 @@ class Rule(NamedTuple):
         return f"{self.name}: {self.sentence} ({places})"
 
 
-def _of(predicate: Callable[..., Any], *claims: str) -> Rule:
+def _from_invariant(predicate: Callable[..., Any], *claims: str) -> Rule:
     """Make a rule from the docstring of an invariant."""
-    sentence = " ".join((predicate.__doc__ or "").split("\n\n", maxsplit=1)[0].split())
-    return Rule(predicate.__name__, sentence.partition(" (C")[0].rstrip("."), claims)
+    statement = " ".join((predicate.__doc__ or "").split("\n\n", maxsplit=1)[0].split())
+    return Rule(predicate.__name__, statement.partition(" (C")[0].rstrip("."), claims)
 
 
-def _promised(claim: str) -> Rule:
+def _from_claim(claim: str) -> Rule:
     return Rule(claim, CLAIMS[claim].promise.rstrip("."), (claim,))
 
 
-QUORUM: Final = _promised("C34")
-CHANGES_GO_ON: Final = _promised("C05")
-READS_GO_ON: Final = _promised("C02")
+QUORUM: Final = _from_claim("C34")
+CHANGES_GO_ON: Final = _from_claim("C05")
+READS_GO_ON: Final = _from_claim("C02")
 RETRIED: Final = Rule("C33", "A refused change has no effect, and can be retried", ("C33",))
-CURRENT: Final = _of(invariants.a_hard_read_returns_everything_acknowledged, "C32", "C34")
-SURVIVES: Final = _of(invariants.every_majority_of_intact_media_yields_what_was_acknowledged, "C97")
-NESTED: Final = _of(invariants.acknowledged_versions_are_nested, "C97")
-ONE_CONTENT: Final = _of(invariants.a_tid_has_one_content, "C01")
-NO_MIXTURE: Final = _of(invariants.a_mixture_of_versions_never_looks_synchronized, "C95")
-DECLARED: Final = _of(invariants.a_node_declared_synchronized_is, "C40", "C97")
-ENDS_WELL: Final = _promised("C97")
+CURRENT: Final = _from_invariant(invariants.a_hard_read_returns_everything_acknowledged, "C32", "C34")
+SURVIVES: Final = _from_invariant(invariants.every_majority_of_intact_media_yields_what_was_acknowledged, "C97")
+NESTED: Final = _from_invariant(invariants.acknowledged_versions_are_nested, "C97")
+ONE_CONTENT: Final = _from_invariant(invariants.a_tid_has_one_content, "C01")
+NO_MIXTURE: Final = _from_invariant(invariants.a_mixture_of_versions_never_looks_synchronized, "C95")
+DECLARED: Final = _from_invariant(invariants.a_node_declared_synchronized_is, "C40", "C97")
+ENDS_WELL: Final = _from_claim("C97")

@@ -94,7 +94,7 @@ def judge_program(program: Program, examination: Examination, guarantees: Guaran
             break
         if breach is not None:
             return ScenarioJudgement(program, tuple(replies), reply, CaseResult.DIFFERS, breach)
-    return ScenarioJudgement(program, tuple(replies), reply, _standing(reply))
+    return ScenarioJudgement(program, tuple(replies), reply, _case_result(reply))
 
 
 def _attempt(
@@ -115,7 +115,7 @@ def _attempt(
         delay = min(2 * delay, 1)
 
 
-def _standing(reply: Reply) -> CaseResult:
+def _case_result(reply: Reply) -> CaseResult:
     if isinstance(reply, StepResult):
         return CaseResult.AGREES
     if isinstance(reply, Skipped):

@@ -17,11 +17,11 @@ def smallest(bad: Judgement, examination: Examination, semantics: Semantics) -> 
     while best is not None:
         bad = best
         simpler = (it for it in smaller(bad.configuration) if not asserts(it, semantics))
-        best = _first_alike(bad, simpler, examination, semantics)
+        best = _first_with_same_failure(bad, simpler, examination, semantics)
     return bad
 
 
-def _first_alike(
+def _first_with_same_failure(
     bad: Judgement, questions: Iterator[Configuration], examination: Examination, semantics: Semantics
 ) -> Judgement | None:
     while batch := list(islice(questions, BATCH)):
@@ -34,11 +34,15 @@ def _first_alike(
 
 def smaller(configuration: Configuration) -> list[Configuration]:
     """Return the clusters that are one step smaller, smallest first."""
-    steps = {*_with_less_members(configuration), *_with_less_around(configuration), *_with_less_in(configuration)}
+    steps = {
+        *_with_fewer_members(configuration),
+        *_with_simpler_context(configuration),
+        *_with_simpler_members(configuration),
+    }
     return sorted((it for it in steps if size(it) < size(configuration)), key=size)
 
 
-def _with_less_members(configuration: Configuration) -> Iterator[Configuration]:
+def _with_fewer_members(configuration: Configuration) -> Iterator[Configuration]:
     """Remove each slot, with and without decrementing ``pfs_nmasters``."""
     slots, pfs_nmasters, prior, _ = configuration
     for gone in range(len(slots)):
@@ -49,37 +53,39 @@ def _with_less_members(configuration: Configuration) -> Iterator[Configuration]:
             yield without._replace(pfs_nmasters=pfs_nmasters - 1)
 
 
-def _with_less_around(configuration: Configuration) -> Iterator[Configuration]:
+def _with_simpler_context(configuration: Configuration) -> Iterator[Configuration]:
     """Lower ``pfs_nmasters``, change the prior focus, or clear flags."""
     slots, pfs_nmasters, _, flags = configuration
     for fewer in range(MAXCLUSTER if pfs_nmasters is None else pfs_nmasters):
         yield configuration._replace(pfs_nmasters=fewer)
     for focus in (None, FOREIGN, *(i for i, slot in enumerate(slots) if slot.present)):
         yield configuration._replace(prior=focus)
-    for left in _less(flags):
+    for left in _smaller_numbers(flags):
         yield configuration._replace(flags=left)
 
 
-def _with_less_in(configuration: Configuration) -> Iterator[Configuration]:
+def _with_simpler_members(configuration: Configuration) -> Iterator[Configuration]:
     """Simplify one member, or lower a tid in all members that share it."""
     slots, _, prior, _ = configuration
     for i, slot in enumerate(slots):
         simpler = [slot._replace(type=int(kind)) for kind in PfsType if kind < slot.type]
-        simpler += [slot._replace(tid=tid) for tid in _less(slot.tid)]
-        simpler += [slot._replace(error=error) for error in _less(abs(slot.error))]
+        simpler += [slot._replace(tid=tid) for tid in _smaller_numbers(slot.tid)]
+        simpler += [slot._replace(error=error) for error in _smaller_numbers(abs(slot.error))]
         simpler += [ABSENT] if prior != i else []
         for other in simpler if slot.present else ():
             yield configuration._replace(slots=(*slots[:i], other, *slots[i + 1 :]))
     for tid in {slot.tid for slot in slots}:
-        for lower in _less(tid):
-            yield configuration._replace(slots=tuple(_at(slot, lower) if slot.tid == tid else slot for slot in slots))
+        for lower in _smaller_numbers(tid):
+            yield configuration._replace(
+                slots=tuple(_with_tid(slot, lower) if slot.tid == tid else slot for slot in slots)
+            )
 
 
-def _at(slot: Slot, tid: int) -> Slot:
+def _with_tid(slot: Slot, tid: int) -> Slot:
     return slot._replace(tid=tid) if slot.present else slot
 
 
-def _less(number: int) -> Iterator[int]:
+def _smaller_numbers(number: int) -> Iterator[int]:
     """Yield 0, then the number minus each power of two, so that shrinking takes few steps."""
     yield 0
     yield from (number - 2**bit for bit in range(number.bit_length()))

@@ -185,9 +185,9 @@ def _quorum_why(configuration: Configuration, agreed: Quorum, semantics: Semanti
         for i, slot in enumerate(slots)
         if slot.present and pfs_type(slot, pfs_nmasters) == PfsType.MASTER and slot.tid == tid
     ]
-    whose = " and ".join(f"slot {i}" for i in shown)
+    slot_names = " and ".join(f"slot {i}" for i in shown)
     have = "has" if len(shown) == 1 else "have"
-    return f"not reached: no vote for tid {tid}, the highest, as {whose} {have} an error, {rule}"
+    return f"not reached: no vote for tid {tid}, the highest, as {slot_names} {have} an error, {rule}"
 
 
 def _error_why(verdict: Verdict) -> str:

@@ -9,7 +9,7 @@ from hammer2_spec.notation import format_flags, format_focus
 from hammer2_spec.properties import PROPERTIES, Property
 from hammer2_spec.semantics import Semantics
 
-SENTENCES: Final = [prop for prop in PROPERTIES if isinstance(prop, Property)]
+SINGLE_CALL_PROPERTIES: Final = [prop for prop in PROPERTIES if isinstance(prop, Property)]
 """The properties of a single call."""
 
 
@@ -50,8 +50,12 @@ def broken(configuration: Configuration, expected: Verdict, got: Verdict | None)
         got = got._replace(focus=FOREIGN)  # it names a slot without a member
     return [
         prop
-        for prop in SENTENCES
+        for prop in SINGLE_CALL_PROPERTIES
         if prop.given(configuration, got)
         and not prop.holds(configuration, got)
         and not (prop.given(configuration, expected) and not prop.holds(configuration, expected))
     ]
+
+
+# Released name.
+SENTENCES = SINGLE_CALL_PROPERTIES

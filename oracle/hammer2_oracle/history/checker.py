@@ -60,16 +60,16 @@ def check_history(
         key, retry = queue.popleft()
         operations: list[Operation] = prefix(keys[key], culprit.end) if culprit else keys[key]
         # A hard key is put off, so that it cannot hide a plain violation in another.
-        patient = retry or not queue
+        use_full_budget = retry or not queue
         try:
-            if near := obstacle(operations, budget if patient else budget.part(budget.remaining / 4), advanced):
+            if near := obstacle(operations, budget if use_full_budget else budget.part(budget.remaining / 4), advanced):
                 verdict = Verdict(linearizable=False, key=key)
                 if not explain:
                     break
                 advanced(1)
                 culprit = first_unplaceable(operations, near, budget)
         except LimitReached as limit:
-            if not patient:
+            if not use_full_budget:
                 queue.append((key, True))
             elif verdict.linearizable:
                 verdict = Verdict(None, key, limit=str(limit))

@@ -254,7 +254,7 @@ class Recording:
     def begins(self, operation: str, args: dict[str, object]) -> None:
         """Start an operation, first recording the client's own edits."""
         if self._world is None:
-            self._world = self._as_it_stands()
+            self._world = self._current_world()
             self._watch = Watch(self)
             self._seen = self._watch.chains
         else:
@@ -282,8 +282,8 @@ class Recording:
         self._write(outcome_of(end), UNSET)
 
     def _write(self, outcome: str, result: object) -> None:
-        for told, inode, flags in zip(self.inodes, self._model.inodes, self._flags, strict=True):
-            told.flags = (told.flags | inode.flags & ~flags) & ~(flags & ~inode.flags)
+        for recorded, inode, flags in zip(self.inodes, self._model.inodes, self._flags, strict=True):
+            recorded.flags = (recorded.flags | inode.flags & ~flags) & ~(flags & ~inode.flags)
         operation, args = self._doing
         fields = {} if result is UNSET else {"result": result}
         self._step(operation, _arguments(operation, args), outcome, self._calls, **fields)
@@ -297,7 +297,7 @@ class Recording:
                 cls(args=_type_of_args(cls)(**args), outcome=outcome, calls=calls, state=state, **result)
             )
 
-    def _as_it_stands(self) -> records.World:
+    def _current_world(self) -> records.World:
         pmps = [records.PfsRecord(list(pfs.pfs_types), pfs.pfs_nmasters) for pfs in self._pfss()]
         inodes = [records.InodeRecord(inode.vp, inode.flags) for inode in self._model.inodes]
         chains = look(self.chains).records()

@@ -55,10 +55,10 @@ def draw(trace: ProtocolTrace, _: Sequence[Difference]) -> list[str]:
 
 
 def _drawn(rules: Rules, stop: Stop, event: Event) -> Iterator[str]:
-    said = ", ".join(f"{path} {plain(value)}" for path, value in event.seen.items())
-    yield from _wrapped(f"event {stop.event}: {named(event)}" + (f", then {said}" if said else ""))
+    observed = ", ".join(f"{path} {plain(value)}" for path, value in event.seen.items())
+    yield from _wrapped(f"event {stop.event}: {named(event)}" + (f", then {observed}" if observed else ""))
     for candidate in candidates(rules, stop, event):
-        yield from _wrapped(_against(candidate, event))
+        yield from _wrapped(_mismatch_reason(candidate, event))
     yield from _wrapped(f"possible: {', '.join(possible(rules, stop.before)) or 'nothing'}")
     others = len(stop.before) - 1
     yield "the state before it:" if not others else f"one of the {others + 1:,} possible states before it:"
@@ -66,7 +66,7 @@ def _drawn(rules: Rules, stop: Stop, event: Event) -> Iterator[str]:
         yield from _wrapped(f"{INDENT}{line}", 4 * INDENT)
 
 
-def _against(candidate: Candidate, event: Event) -> str:
+def _mismatch_reason(candidate: Candidate, event: Event) -> str:
     """Explain why a candidate does not fit."""
     actions = ", ".join(candidate.actions)
     if candidate.refused:

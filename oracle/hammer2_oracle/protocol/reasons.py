@@ -145,7 +145,7 @@ class _Scope(NamedTuple):
             case ast.Call(args=args) if (called := self.called(test)) is not None:
                 yield from why(self.m, called, *map(self.value, args))
             case _:
-                yield Reason(*self._said(test, wanted=wanted), self.place(test))
+                yield Reason(*self._describe_test(test, wanted=wanted), self.place(test))
 
     def _is_setting(self, test: ast.expr) -> bool:
         """Return whether a test depends only on the setup, and so explains nothing."""
@@ -159,7 +159,7 @@ class _Scope(NamedTuple):
             return None
         return function if function.__annotations__.get("return") in (bool, State | None) else None
 
-    def _said(self, test: ast.expr, *, wanted: bool) -> tuple[str, str]:
+    def _describe_test(self, test: ast.expr, *, wanted: bool) -> tuple[str, str]:
         if isinstance(test, ast.Compare) and len(test.ops) == 1:
             sign = (SIGNS if wanted else OPPOSITE)[type(test.ops[0])]
             sides = (test.left, test.comparators[0])

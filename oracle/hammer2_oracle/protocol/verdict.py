@@ -37,8 +37,8 @@ def differences(rules: Rules, trace: ProtocolTrace, stop: Stop) -> list[Differen
     match every:
         case [Candidate([_], "", expected)]:
             return [Difference(path, value, event.seen[path], stop.event) for path, value in expected.items()]
-    said = {"possible": possible(rules, stop.before), "candidates": [it.as_json() for it in every]}
-    return [Difference("action", said, named(event), stop.event)]
+    alternatives = {"possible": possible(rules, stop.before), "candidates": [it.as_json() for it in every]}
+    return [Difference("action", alternatives, named(event), stop.event)]
 
 
 def named(event: Event) -> str:
@@ -48,7 +48,7 @@ def named(event: Event) -> str:
 
 def wrong_start(rules: Rules, trace: ProtocolTrace) -> Iterator[tuple[str, Any, Any]]:
     """Yield the path, expected value and observed value of each wrong initial field."""
-    for path, value in _wrong(rules, rules.initial, trace.start).items():
+    for path, value in _differing_fields(rules, rules.initial, trace.start).items():
         yield path, value, trace.start[path]
 
 
@@ -70,7 +70,7 @@ def candidates(rules: Rules, stop: Stop, event: Event) -> list[Candidate]:
                 if index not in its:
                     its.append(index)
                 continue
-            expected = _wrong(rules, after, event.seen)
+            expected = _differing_fields(rules, after, event.seen)
             its_actions = allowed.setdefault(str(expected), Candidate([], "", expected)).actions
             if title(action, index) not in its_actions:
                 its_actions.append(title(action, index))
@@ -93,7 +93,7 @@ def _titles(action: str, indices: list[Index]) -> str:
     return " ".join([title(action, first), *(title("", it) for it in others)])
 
 
-def _wrong(rules: Rules, state: State, seen: Mapping[str, Any]) -> dict[str, Any]:
+def _differing_fields(rules: Rules, state: State, seen: Mapping[str, Any]) -> dict[str, Any]:
     """Return a state's values of the fields that differ from the observation."""
     return {
         field.path: field.write(rules.setup, state) for field, value in rules.seen(seen) if field.of(state) != value

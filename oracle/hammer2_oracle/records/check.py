@@ -120,7 +120,7 @@ def check(
     tally = Tally()
     kept = 0
     try:
-        with _few_collections():
+        with _rare_garbage_collection():
             for batch, bytes_read in _batches(files, tally, divert):
                 try:
                     applied = _semantics_for(batch[0].kind, decision, semantics)
@@ -163,7 +163,7 @@ def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Seman
 
 
 @contextmanager
-def _few_collections() -> Iterator[None]:
+def _rare_garbage_collection() -> Iterator[None]:
     """Make garbage collection rare. Records have no cycles, and collecting would double the run time."""
     before = gc.get_threshold()
     gc.set_threshold(200_000, *before[1:])

@@ -63,9 +63,14 @@ class ClaimStatus(NamedTuple):
         return bool(self.checks)
 
     @property
-    def sentence(self) -> str:
+    def summary(self) -> str:
         """The lines of the status, joined."""
         return "; ".join(self.lines())
+
+    @property
+    def sentence(self) -> str:
+        """The released name of ``summary``."""
+        return self.summary
 
     def lines(self) -> Iterator[str]:
         """Yield the findings, then every step under its result, then the number of killed mutants."""
@@ -97,7 +102,7 @@ def _worst(outcomes: Iterable[Outcome]) -> Outcome:
     return min(outcomes, key=list(STYLES).index)
 
 
-def standings() -> list[ClaimStatus]:
+def claim_statuses() -> list[ClaimStatus]:
     """Return the status of every claim."""
     found, evidence = checks(), Evidence()
     return [
@@ -106,7 +111,7 @@ def standings() -> list[ClaimStatus]:
             findings_of(claim),
             [(check, evidence.of(check)) for check in its],
             {check: evidence.mutants(check) for check in its},
-            {check.by: said for check in its if (said := evidence.said(check))},
+            {check.by: summary for check in its if (summary := evidence.said(check))},
         )
         for claim, its in found.items()
     ]
@@ -114,7 +119,7 @@ def standings() -> list[ClaimStatus]:
 
 def show(number: str | None, as_json: bool) -> Status:
     """Print the status of all claims, or one claim in full."""
-    known = standings()
+    known = claim_statuses()
     if number is not None:
         if number not in CLAIMS:
             raise click.UsageError(f"unknown claim {number!r}, expected {min(CLAIMS)} to {max(CLAIMS)}")
@@ -123,9 +128,9 @@ def show(number: str | None, as_json: bool) -> Status:
     if as_json:
         click.echo(json.dumps({"command": "claims", "status": status, "claims": [_as_json(it) for it in known]}))
     elif number is not None:
-        _one(known[0], CLAIMS[number])
+        _print_one(known[0], CLAIMS[number])
     else:
-        _all(known)
+        _print_all(known)
     return status
 
 
@@ -136,7 +141,7 @@ def status_of(known: Sequence[ClaimStatus]) -> Status:
     return Status.UNDECIDED if any(it.outcome is not Outcome.PASSED for it in known) else Status.AGREE
 
 
-def _all(known: Sequence[ClaimStatus]) -> None:
+def _print_all(known: Sequence[ClaimStatus]) -> None:
     screen, section = Screen(), ""
     for it in known:
         claim = CLAIMS[it.claim]
@@ -148,13 +153,13 @@ def _all(known: Sequence[ClaimStatus]) -> None:
             screen.line(f"       {line}", STYLES[it.outcome] if it.is_checked else "bold yellow")
         if gap := GAPS.get(it.claim):
             screen.line(f"       one part is {gap.status}")
-    behind: dict[Outcome, dict[str, None]] = {Outcome.FAILED: {}, Outcome.STALE: {}, Outcome.NOT_RUN: {}}
-    for check, outcome in (one for it in known for one in it.checks if one[1] in behind):
-        behind[outcome]["tests" if check.means is Means.TEST else check.by] = None
+    not_passed: dict[Outcome, dict[str, None]] = {Outcome.FAILED: {}, Outcome.STALE: {}, Outcome.NOT_RUN: {}}
+    for check, outcome in (one for it in known for one in it.checks if one[1] in not_passed):
+        not_passed[outcome]["tests" if check.means is Means.TEST else check.by] = None
     counts = Counter(it.outcome.value if it.is_checked else "not checked" for it in known)
     screen.line()
     screen.line(f"{len(known)} claims: {', '.join(f'{count} {what}' for what, count in counts.most_common())}", "bold")
-    for outcome, its in behind.items():
+    for outcome, its in not_passed.items():
         if its:
             screen.line(f"{outcome.value}: {', '.join(its)}", STYLES[outcome])
     screen.line(f"Show the checks of one claim with: {pasted('claims', known[0].claim)}")
@@ -174,12 +179,12 @@ def _print_commands(screen: Screen, known: Sequence[ClaimStatus]) -> None:
 def _print_step_summaries(screen: Screen, known: Sequence[ClaimStatus]) -> None:
     """Print the summaries of the steps whose results are current."""
     screen.line()
-    for step, said in {step: said for it in known for step, said in it.said.items()}.items():
-        for line in textwrap.wrap(f"{step}: {said}", WIDTH, subsequent_indent="  "):
+    for step, summary in {step: summary for it in known for step, summary in it.said.items()}.items():
+        for line in textwrap.wrap(f"{step}: {summary}", WIDTH, subsequent_indent="  "):
             screen.line(line)
 
 
-def _one(it: ClaimStatus, claim: Claim) -> None:
+def _print_one(it: ClaimStatus, claim: Claim) -> None:
     screen = Screen()
     where = f"lines {claim.lines}" if claim.lines else "derived"
     for line in textwrap.wrap(f"{it.claim} ({where}): {claim.promise}", WIDTH, subsequent_indent="  "):
@@ -198,8 +203,8 @@ def _one(it: ClaimStatus, claim: Claim) -> None:
         screen.line(f"  {check.by}: {outcome.value}")
         for by, mutants in it.mutants[check].items():
             some = textwrap.shorten("; ".join(mutants), 2 * WIDTH, placeholder=" ...")
-            told = f"{counted(len(mutants), 'mutant')} killed ({by}): {some}"
-            for line in textwrap.wrap(told, WIDTH, initial_indent="  ", subsequent_indent="    "):
+            text = f"{counted(len(mutants), 'mutant')} killed ({by}): {some}"
+            for line in textwrap.wrap(text, WIDTH, initial_indent="  ", subsequent_indent="    "):
                 screen.line(line)
     _print_step_summaries(screen, [it])
     _print_commands(screen, [it])
@@ -229,5 +234,6 @@ def _as_json(it: ClaimStatus) -> dict[str, Any]:
     }
 
 
-# Released name.
+# Released names.
 Standing = ClaimStatus
+standings = claim_statuses

@@ -59,9 +59,9 @@ def printed(
     _counts(console, found, result)
     _verdicts(console, found, broken, stuck)
     for names, trace in together(broken.items()):
-        _broken(console, found, names, trace)
+        _print_violation(console, found, names, trace)
     for what, way in together((failure.what, (failure.trace, failure.cycle)) for failure in stuck or ()):
-        _stuck(console, found, what, *way)
+        _print_stuck(console, found, what, *way)
     for name in result["never"]:
         console.print(f"NEVER: {name}")
     if result["never"]:
@@ -99,7 +99,7 @@ def _counts(console: "Console", found: "Found", result: Mapping[str, Any]) -> No
 def _verdicts(
     console: "Console", found: "Found", broken: Mapping[str, "Trace"], stuck: "Sequence[Stuck] | None"
 ) -> None:
-    for invariant in _sentences(found):
+    for invariant in _invariants(found):
         name = sentence(invariant)
         console.print(f"{'BROKEN' if name in broken else 'holds' if found.complete else 'so far'}: {name}")
     for failure in stuck or ():
@@ -112,36 +112,38 @@ def _verdicts(
         )
 
 
-def _sentences(found: "Found") -> list[Callable[..., bool]]:
+def _invariants(found: "Found") -> list[Callable[..., bool]]:
     return [*found.model.invariants, *(step.holds for step in found.model.step_invariants)]
 
 
-def _broken(console: "Console", found: "Found", names: Sequence[str], trace: "Trace") -> None:
+def _print_violation(console: "Console", found: "Found", names: Sequence[str], trace: "Trace") -> None:
     from hammer2_proofs.explorer.table import whole
 
     console.print(f"\nviolated after {len(trace.steps)} steps: {'; '.join(names)}")
-    for judged in _sentences(found):
-        if sentence(judged) in names:
-            console.print(f"expected: {_meant(judged)}")
+    for invariant in _invariants(found):
+        if sentence(invariant) in names:
+            console.print(f"expected: {_description(invariant)}")
     draw(console, found.model, trace, [whole(found.model, trace)])
 
 
-def _stuck(console: "Console", found: "Found", what: Sequence[str], trace: "Trace", cycle: "Trace | None") -> None:
+def _print_stuck(
+    console: "Console", found: "Found", what: Sequence[str], trace: "Trace", cycle: "Trace | None"
+) -> None:
     from hammer2_proofs.explorer.table import whole
 
     for name in what:
         console.print(f"\n{name}: the trace that leads there")
     if found.model.goal is not None:
-        console.print(f"expected eventually: {_meant(found.model.goal)}")
+        console.print(f"expected eventually: {_description(found.model.goal)}")
     draw(console, found.model, trace, () if cycle else [whole(found.model, trace)])
     if cycle:
         console.print(f"\na cycle of {len(cycle.steps)} steps can repeat forever from there")
         draw(console, found.model, cycle)
 
 
-def _meant(judged: Callable[..., bool]) -> str:
+def _description(invariant: Callable[..., bool]) -> str:
     """Return the first line of an invariant's docstring."""
-    return (judged.__doc__ or sentence(judged)).partition("\n")[0]
+    return (invariant.__doc__ or sentence(invariant)).partition("\n")[0]
 
 
 def _list(console: "Console", heads: Sequence[str], lines: Sequence[Sequence[str]]) -> None:

@@ -42,7 +42,7 @@ class Shown(NamedTuple):
     semantics: Semantics
 
 
-def _remake() -> str:
+def _regenerate_command() -> str:
     return f"{python()} -m hammer2_proofs.decision.matrix --write"
 
 
@@ -51,14 +51,14 @@ def current_matrix() -> dict[str, Any]:
     try:
         stored = stored_matrix.load()
     except FileNotFoundError:
-        raise click.ClickException(f"{stored_matrix.STORED} is missing: {_remake()}") from None
+        raise click.ClickException(f"{stored_matrix.STORED} is missing: {_regenerate_command()}") from None
     return stored
 
 
 def warn_if_out_of_date() -> None:
     """Name, on standard error, each stored result that was computed from earlier sources."""
     if not stored_matrix.is_current(current_matrix()):
-        complain(f"{stored_matrix.STORED.name} is out of date. Regenerate it with: {_remake()}")
+        complain(f"{stored_matrix.STORED.name} is out of date. Regenerate it with: {_regenerate_command()}")
     if not protocol_findings.is_current():
         again = f"{python()} -m hammer2_proofs.protocol.ablations --write"
         complain(f"{protocol_findings.STORED.name} is out of date. Regenerate it with: {again}")
@@ -81,7 +81,7 @@ def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:
     return sorted(shown, key=lambda it: (not own & {*it.prop.claims}, surprises(it.example)))
 
 
-def broken_in_the_seed(stored: dict[str, Any], finding: Finding) -> Shown | None:
+def broken_in_the_original(stored: dict[str, Any], finding: Finding) -> Shown | None:
     """Return the simplest counterexample of the original that this repair alone fixes, preferring its own claims."""
     properties = {prop.name: prop for prop in PROPERTIES}
     alone = SEED._replace(**{finding.repair: True})
@@ -90,9 +90,9 @@ def broken_in_the_seed(stored: dict[str, Any], finding: Finding) -> Shown | None
         for row in stored["rows"]
         if row["seed"]["example"]
     ]
-    mended = [it for it in shown if judge(it.prop, it.example, alone).holds]
+    fixed = [it for it in shown if judge(it.prop, it.example, alone).holds]
     own = set(finding.claims)
-    return min(mended, key=lambda it: (not own & {*it.prop.claims}, surprises(it.example)), default=None)
+    return min(fixed, key=lambda it: (not own & {*it.prop.claims}, surprises(it.example)), default=None)
 
 
 def surprises(example: Example) -> int:
@@ -187,8 +187,8 @@ def one(number: str, decision: Decision, as_json: bool) -> Status:
         screen.line("The command replays the recorded run; with --semantics repaired it shows what the repair changes.")
         return Status.AGREE
     broken = broken_without(stored, finding)
-    if in_the_seed := broken_in_the_seed(stored, finding):
-        _show(screen, "The original, semantics seed, violates", in_the_seed)
+    if in_the_original := broken_in_the_original(stored, finding):
+        _show(screen, "The original, semantics seed, violates", in_the_original)
     else:
         screen.line("No smallest counterexample of the original is fixed by this repair alone.")
     screen.line()
@@ -230,11 +230,11 @@ def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str,
             {"property": it.prop.name, "claims": it.prop.claims, "example": stored_matrix.example_as_json(it.example)}
             for it in broken_without(stored, finding)
         ]
-        in_the_seed = broken_in_the_seed(stored, finding)
-        row["seed_example"] = in_the_seed and {
-            "property": in_the_seed.prop.name,
-            "claims": in_the_seed.prop.claims,
-            "example": stored_matrix.example_as_json(in_the_seed.example),
+        in_the_original = broken_in_the_original(stored, finding)
+        row["seed_example"] = in_the_original and {
+            "property": in_the_original.prop.name,
+            "claims": in_the_original.prop.claims,
+            "example": stored_matrix.example_as_json(in_the_original.example),
         }
         row["broken_in_the_seed"] = [
             it["property"]
@@ -248,3 +248,7 @@ def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str,
 
 def _used(row: dict[str, Any]) -> set[str]:
     return {repair for names in row["enough"] for repair in names}
+
+
+# Released name.
+broken_in_the_seed = broken_in_the_original

@@ -19,7 +19,7 @@ from hammer2_spec.semantics import describe
 STYLES = {Outcome.REFUTED: "", Outcome.EQUIVALENT: "cyan", Outcome.UNDECIDED: "bold red"}
 
 
-def prove_teeth(as_json: bool, mutation: Mutation | None = None, teeth: Teeth | None = None) -> Status:
+def run_mutation_testing(as_json: bool, mutation: Mutation | None = None, teeth: Teeth | None = None) -> Status:
     """Check the mutants, printing each result. After Ctrl-C, summarize the results so far.
 
     Return AGREE if all are refuted or proved equivalent, DIFFER if there are too few, else UNDECIDED.
@@ -29,7 +29,7 @@ def prove_teeth(as_json: bool, mutation: Mutation | None = None, teeth: Teeth | 
     screen = Screen()
 
     def report(fate: Fate) -> None:
-        for line in () if as_json else told(fate):
+        for line in () if as_json else describe_result(fate):
             screen.line(line, STYLES[fate.outcome])
 
     fates = run_mutants(teeth.judge(mutation.mutants), len(mutation.mutants), report)
@@ -48,7 +48,7 @@ def status_of(summary: Summary) -> Status:
     return Status.AGREE if summary.passed else Status.DIFFER
 
 
-def told(fate: Fate) -> Iterator[str]:
+def describe_result(fate: Fate) -> Iterator[str]:
     """Yield the description of a mutant, its result and the properties that kill it."""
     yield f"{fate.outcome.value:<10} {fate.mutant.description}"
     if fate.kill is None:
@@ -117,11 +117,11 @@ def summary_as_json(summary: Summary) -> dict[str, Any]:
             "not_compiled": mutation.not_compiled,
         },
         "passed": summary.passed,
-        "fates": [fate_as_json(fate) for fate in summary.fates],
+        "fates": [result_as_json(fate) for fate in summary.fates],
     }
 
 
-def fate_as_json(fate: Fate) -> dict[str, Any]:
+def result_as_json(fate: Fate) -> dict[str, Any]:
     """Return the result of one mutant as JSON."""
     mutant, kill = fate.mutant, fate.kill
     result: dict[str, Any] = {
@@ -142,3 +142,9 @@ def fate_as_json(fate: Fate) -> dict[str, Any]:
         result["got"] = kill.got._asdict() if hasattr(kill.got, "_asdict") else kill.got
         result["raised"] = kill.raised or None
     return result
+
+
+# Released names.
+prove_teeth = run_mutation_testing
+told = describe_result
+fate_as_json = result_as_json

@@ -33,8 +33,8 @@ Row = Mapping[str, Any]
 
 def violations(found: list[dict[str, Any]]) -> dict[str, Row]:
     """Number the invariants that the original violates as V01, V02 and so on."""
-    of_the_seed = (row for row in found if row["without"] == ["seed"])
-    return {f"V{number:02}": row for number, row in enumerate(of_the_seed, start=1)}
+    of_the_original = (row for row in found if row["without"] == ["seed"])
+    return {f"V{number:02}": row for number, row in enumerate(of_the_original, start=1)}
 
 
 def by_number(found: list[dict[str, Any]]) -> dict[str, Row]:
@@ -52,7 +52,7 @@ def ends(row: Row) -> str:
     return "leads to a state without progress" if row["standing"] == protocol_findings.STUCK else "violates"
 
 
-def the_seed_has(row: Row) -> list[str]:
+def mechanisms_of_the_original(row: Row) -> list[str]:
     """Return the mechanisms of a row's model that the original's comments describe."""
     return sorted(SEED_HAS & {*INGREDIENTS_OF[row["model"]]})
 
@@ -139,13 +139,13 @@ def _head(number: str, row: Row) -> Iterator[str]:
     yield from textwrap.wrap(finding.story, WIDTH)
     if isinstance(finding, Finding):
         yield from textwrap.wrap(f"Repair: {finding.mended}", WIDTH)
-        yield f"The mechanism: {ingredients()[finding.repair]}"
+        yield f"The mechanism: {mechanisms()[finding.repair]}"
     else:
-        has = ", ".join(the_seed_has(row))
+        has = ", ".join(mechanisms_of_the_original(row))
         yield from textwrap.wrap(f"The original's comments, read literally, describe these mechanisms: {has}.", WIDTH)
 
 
-def ingredients() -> dict[str, str]:
+def mechanisms() -> dict[str, str]:
     """Return the description of each mechanism of the protocol and tree models."""
     return {**TREE_WHY, **WHY}
 
@@ -167,7 +167,7 @@ def _changed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]],
     from hammer2_proofs.explorer.table import RENUMBERED
     from hammer2_proofs.explorer.trace import changes, shown, titled
 
-    def told(title: str, before: Any, after: Any) -> list[str]:  # noqa: ANN401 - states of any model
+    def describe_step(title: str, before: Any, after: Any) -> list[str]:  # noqa: ANN401 - states of any model
         what = ", ".join(
             f"{path} {shown(model, path, old)} -> {shown(model, path, new)}"
             for path, (old, new) in changes(before, after).items()
@@ -177,9 +177,11 @@ def _changed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]],
     actions = {action.name: action for action in model.actions}
     for number, ((name, index), before, after) in enumerate(zip(steps, along, along[1:], strict=False), start=1):
         made = actions[name].step(model.setup, before, *index)
-        yield from told(f"{number:>2}. {titled(name, [*zip(actions[name].over, index, strict=True)])}", before, made)
+        yield from describe_step(
+            f"{number:>2}. {titled(name, [*zip(actions[name].over, index, strict=True)])}", before, made
+        )
         if made != after:
-            yield from told(f"    ({RENUMBERED})", made, after)
+            yield from describe_step(f"    ({RENUMBERED})", made, after)
 
 
 def command(row: Row) -> list[str]:
@@ -207,3 +209,8 @@ def everything() -> dict[str, Any]:
     """Return the protocol's findings and ablation matrix as JSON."""
     found = protocol_findings.load()
     return {"findings": {number: as_object(number, row) for number, row in by_number(found).items()}, "matrix": found}
+
+
+# Released names.
+the_seed_has = mechanisms_of_the_original
+ingredients = mechanisms

@@ -65,15 +65,15 @@ def _in_the_operations(finding: Finding) -> Again:
 
 def _in_the_protocol(row: protocol_report.Row) -> Again:
     """Find the shortest trace to a violation or a stuck state."""
-    stuck, of_the_seed = row["standing"] == protocol_findings.STUCK, row["without"] == ["seed"]
+    stuck, of_the_original = row["standing"] == protocol_findings.STUCK, row["without"] == ["seed"]
     found = search(
         protocol_findings.model_of(row),
         symmetry=row["model"] == "protocol" and not stuck,
-        depth=SEED_STEPS if of_the_seed else None,
-        keep_going=of_the_seed,
+        depth=SEED_STEPS if of_the_original else None,
+        keep_going=of_the_original,
     )
-    sentences = [it.what for it in check(found)] if stuck else traces(found)
-    if row["sentence"] not in sentences:
+    violated = [it.what for it in check(found)] if stuck else traces(found)
+    if row["sentence"] not in violated:
         raise click.ClickException(f"no longer violated: {row['sentence']}")
     return Again(counted(len(row["steps"]), "step"), f"{found.states:,} states", row["sentence"])
 

@@ -32,8 +32,8 @@ def run(directory: Path, receipt_file: Path, decision: Decision | Vote) -> Statu
     except (OSError, ValueError, msgspec.DecodeError) as error:
         raise click.ClickException(f"{directory}: {getattr(error, 'strerror', None) or error}") from None
     place = from_here(str((directory / FILE).resolve()))
-    who = f"{NAME} {version(NAME)}"
-    receipt = Receipt(who, place, hashlib.sha256(text).hexdigest(), executed)
+    checker = f"{NAME} {version(NAME)}"
+    receipt = Receipt(checker, place, hashlib.sha256(text).hexdigest(), executed)
     return handed_over(receipt, receipt_file, pasted("check", "--vectors", from_here(str(directory))))
 
 

@@ -44,7 +44,7 @@ RECORDED: Final = DATA / "golden" / "traces-public.jsonl.xz"
 
 def covering_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) -> list[Trace]:
     """Return runs with at most ``most_bad`` injected faults that cover branches which ``kept`` does not."""
-    every, ways = every_case(), _ways_to_go(semantics)
+    every, ways = every_case(), _reachable_branches(semantics)
 
     def work() -> list[tuple[int, tuple[int, ...]]]:
         watch = _Watch(kept, semantics, ways)
@@ -52,7 +52,7 @@ def covering_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) ->
         return [
             (number[run.case.program_name, run.case.world_name], run.picks)
             for run in runs(every, semantics, most_bad, Coverage())
-            if watch.tells()
+            if watch.took_new_branch()
         ]
 
     names = (
@@ -65,14 +65,14 @@ def covering_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) ->
 
 def covering_recordings(kept: Sequence[Trace], semantics: Semantics) -> list[Trace]:
     """Return recordings of the original that agree with the semantics and add coverage to ``kept``."""
-    ways = _ways_to_go(semantics)
+    ways = _reachable_branches(semantics)
 
     def work() -> list[int]:
         watch, found = _Watch(kept, semantics, ways), []
         for n, line in enumerate(_recorded()):
             if watch.has_seen_all:
                 break
-            if check_trace(decode(line), semantics) is None and watch.tells():
+            if check_trace(decode(line), semantics) is None and watch.took_new_branch():
                 found.append(n)
             watch.forget()
         return found
@@ -91,7 +91,7 @@ def covering_operations(kept: Sequence[Trace], semantics: Semantics, cases: Sequ
 
     The original aborts many programs early, so it reaches these states only when started in them.
     """
-    ways = _ways_to_go(semantics)
+    ways = _reachable_branches(semantics)
 
     def work() -> list[bytes]:
         watch = _Watch(kept, semantics, ways)
@@ -101,7 +101,7 @@ def covering_operations(kept: Sequence[Trace], semantics: Semantics, cases: Sequ
                 right = right_for(semantics, performance._replace(question=question)) if edit else performance
                 watch.forget()  # ignore the branches taken during setup
                 single = None if right is None else alone(right, semantics, name + edit)
-                if single is not None and watch.tells():
+                if single is not None and watch.took_new_branch():
                     found.append(msgspec.json.encode(single))
         return found
 
@@ -172,7 +172,7 @@ def alone(performance: OperationCase, semantics: Semantics, name: str) -> record
     return records.Trace(name, "single", world, [step])
 
 
-def _ways_to_go(semantics: Semantics) -> frozenset[Way]:
+def _reachable_branches(semantics: Semantics) -> frozenset[Way]:
     """Return the reachable branches. Call it before forking, so that the result is cached."""
     every = every_way(semantics)
     return every - {*reasons(every, semantics)}
@@ -199,7 +199,7 @@ class _Watch:
         """Whether every reachable branch is covered."""
         return self._every == self._known
 
-    def tells(self) -> bool:
+    def took_new_branch(self) -> bool:
         """Return whether a new branch was taken since the last query."""
         new = (self._now & self._every) - self._known
         self._known |= new

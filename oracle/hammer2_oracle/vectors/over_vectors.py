@@ -59,16 +59,16 @@ def receipt_of(command: Sequence[str], directory: Path, timeout: float) -> Recei
     semantics = parse(made.semantics)
     breaches: list[str] = []
     with closing(Examination(command, timeout)) as examination:
-        who = examination.introduction
-        if not _claims(who.semantics, semantics):
-            complain(f"{who.name} claims to be {who.semantics}, but the vectors are for {made.semantics}")
+        port = examination.introduction
+        if not _claims(port.semantics, semantics):
+            complain(f"{port.name} claims to be {port.semantics}, but the vectors are for {made.semantics}")
         executed = {file.name: _executed(file, directory, examination, semantics, breaches) for file in made.files}
         try:
             examination.stop()
         except (ProtocolError, GivenUp) as reason:
             breaches.append(str(reason))
     place = from_here(str((directory / FILE).resolve()))
-    return Receipt(f"{who.name} {who.version}", place, hashlib.sha256(text).hexdigest(), executed, breaches)
+    return Receipt(f"{port.name} {port.version}", place, hashlib.sha256(text).hexdigest(), executed, breaches)
 
 
 def _claims(claimed: str, semantics: Semantics) -> bool:
@@ -159,8 +159,8 @@ def _operations(lines: Sequence[bytes], examination: Examination) -> Iterator[_V
             elif judgement.standing in (CaseResult.FAILED, CaseResult.MISBEHAVED):
                 verdict = _Verdict(breach=reply.reason if isinstance(reply, Failed) else str(reply))
             elif judgement.standing is not CaseResult.AGREES:
-                told = f"recorded {in_json(judgement.expected)}, got {in_json(judgement.got)}"
-                differs = f"{performance.question.op}: {judgement.field}: {told}"
+                values = f"recorded {in_json(judgement.expected)}, got {in_json(judgement.got)}"
+                differs = f"{performance.question.op}: {judgement.field}: {values}"
                 verdict = _Verdict(differs=differs, undefined=judgement.standing is CaseResult.UNDEFINED)
             else:
                 continue

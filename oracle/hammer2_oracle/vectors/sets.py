@@ -31,7 +31,7 @@ Kind: TypeAlias = Literal["resolve vector", "operation trace", "protocol trace"]
 PRIME: Final = 23
 """The order of the covering array. It must be at least the number of member classes."""
 NMASTERS: Final = (None, 0, 1, 2, 3, 4, 5, 8, 9, 255)
-BAD_DAYS: Final = 2
+RUNS_WITH_FAULTS: Final = 2
 """The number of runs with random faults for each program and world."""
 MOST_ANSWERS: Final = 60
 LARGEST_ANSWER: Final = 3
@@ -141,16 +141,16 @@ def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[record
     random = Random(seed)  # noqa: S311 - reproducible, not secret
     seen: set[object] = set()
     kept = []
-    for day in range(1 + BAD_DAYS if size == "full" else 1):
+    for attempt in range(1 + RUNS_WITH_FAULTS if size == "full" else 1):
         for case in every_case():
-            picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MOST_ANSWERS)] if day else []
-            name = f"{case.program_name} on {case.world_name}" + (f", bad day {day}" if day else "")
+            picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MOST_ANSWERS)] if attempt else []
+            name = f"{case.program_name} on {case.world_name}" + (f", bad day {attempt}" if attempt else "")
             trace, whole = record_case(case, picks, semantics, name)
             new = features(trace, size) - seen
             if new and whole:
                 seen |= new
                 kept.append(trace)
-    kept += _otherwise(kept, semantics)
+    kept += _unreached_operations(kept, semantics)
     kept += covering_runs(kept, semantics, 1 if size == "full" else 0)
     kept += covering_operations(kept, semantics, RARE)
     kept += covering_recordings(kept, semantics)
@@ -171,7 +171,7 @@ def unlike(traces: Iterable[records.Trace]) -> Iterator[records.Trace]:
             yield trace if again == 1 else structs.replace(trace, id=f"{trace.id} ({again})")
 
 
-def _otherwise(kept: Sequence[records.Trace], semantics: Semantics) -> Iterator[records.Trace]:
+def _unreached_operations(kept: Sequence[records.Trace], semantics: Semantics) -> Iterator[records.Trace]:
     """Yield a one-step trace for each operation that no program reaches under these semantics.
 
     The initial state is taken from a run of the repaired code, because the original aborts many programs early.
@@ -278,3 +278,7 @@ EDITS: Final[dict[str, Callable[[records.AnyStep], records.AnyStep | None]]] = {
     "nothing changed": _state,
 }
 """The edits that make a step invalid."""
+
+
+# Released name.
+BAD_DAYS = RUNS_WITH_FAULTS

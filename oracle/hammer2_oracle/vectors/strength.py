@@ -44,10 +44,12 @@ class MutationScore:
     """The number of killed mutants in each function."""
 
     @property
-    def sentence(self) -> str:
+    def summary(self) -> str:
         """The one-line summary."""
         survive = f"{len(self.survivors)} survive, {len(self.inconclusive)} inconclusive"
         return f"{self.killed} of {self.mutants} mutants of the specification killed, {survive}"
+
+    sentence = summary  # released name
 
     def as_json(self) -> dict[str, Any]:
         """Return the results as JSON."""
@@ -72,13 +74,13 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) ->
     def check(mutant: Mutant) -> set[str] | None:
         with limited(CPU_SECONDS):
             wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
-        return {name for it in wrong for name in _broken(*it)} if wrong else None
+        return {name for it in wrong for name in _violated_properties(*it)} if wrong else None
 
     mutants = mutate(hammer2_spec.resolve).mutants[::every]
     return score([it for it in mutants if code.is_changed_by("resolve", it.function, it.text)], check)
 
 
-def _broken(configuration: Configuration, right: Verdict, got: Verdict | None) -> list[str]:
+def _violated_properties(configuration: Configuration, right: Verdict, got: Verdict | None) -> list[str]:
     """Return the properties that a wrong answer violates, or none if the answer has invalid types."""
     try:
         return [prop.name for prop in broken(configuration, right, got)]

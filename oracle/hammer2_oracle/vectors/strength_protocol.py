@@ -25,7 +25,7 @@ LOOKED_AT: Final = 3
 @cache
 def mutants() -> list[Mutant]:
     """Return all mutants of the protocol with every mechanism enabled."""
-    return [fate.mutant for module in MODULES for fate in mutants_of(module)]
+    return [result.mutant for module in MODULES for result in mutants_of(module)]
 
 
 class _Mutated:

@@ -61,7 +61,7 @@ def counterexamples(run: Run) -> Iterator[Counterexample]:
     stored = stored_matrix.load()
     for number, finding in FINDINGS.items():
         if finding.repair in RESOLVE_REPAIRS:
-            shown = findings_report.broken_in_the_seed(stored, finding)
+            shown = findings_report.broken_in_the_original(stored, finding)
             drawing = [*drawn(*(shown or findings_report.broken_without(stored, finding)[0]))]
         else:
             drawing = findings_report.stored_trace(finding.repair)

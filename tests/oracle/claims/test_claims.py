@@ -17,7 +17,7 @@ from hammer2_oracle.claims import evidence, ledger
 from hammer2_oracle.claims.evidence import Record
 from hammer2_oracle.claims.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.cli import main
-from hammer2_oracle.reports.claims import ClaimStatus, standings, status_of
+from hammer2_oracle.reports.claims import ClaimStatus, claim_statuses, status_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.protocol import verification
 from hammer2_proofs.schedules.judge import Judge
@@ -226,7 +226,7 @@ def test_where_all_has_passed_the_claims_stand_and_say_how() -> None:
     for step in {it.by for it in every if it.means is not Means.TEST}:
         has_run(step)
     assert run().exit_code == Status.AGREE
-    told = {it.claim: it.sentence for it in standings()}
+    told = {it.claim: it.sentence for it in claim_statuses()}
     assert told["C36"] == (
         "violated by the original (F01), checked with all repairs; "
         "passed: properties (proved for all inputs); 3 mutants killed"
@@ -239,7 +239,7 @@ def test_what_was_explored_is_known_before_the_tests_have_run_and_how_far() -> N
     for step in {check.by for its in known().values() for check in its if check.means is not Means.TEST}:
         has_run(step, said=f"{step}: 5 states")
     by_tests = {claim for claim, its in known().items() if {check.means for check in its} == {Means.TEST}}
-    assert {it.claim for it in standings() if it.outcome is Outcome.NOT_RUN} == by_tests
+    assert {it.claim for it in claim_statuses() if it.outcome is Outcome.NOT_RUN} == by_tests
     assert len(by_tests) < 20
     shown = run("C96")
     assert shown.exit_code == Status.AGREE

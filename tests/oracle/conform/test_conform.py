@@ -30,7 +30,7 @@ from hammer2_oracle.conform.judging import CaseResult, Judgement, Tally, inferre
 from hammer2_oracle.conform.messages import Answer, Question, answer, question
 from hammer2_oracle.conform.operation_questions import fault_free_cases
 from hammer2_oracle.conform.operations import OperationJudgement
-from hammer2_oracle.conform.random_questions import life, search
+from hammer2_oracle.conform.random_questions import run_call_sequence, search
 from hammer2_oracle.conform.report import AnyJudgement
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.conform.shrinking import smallest
@@ -363,7 +363,7 @@ def test_a_life_goes_on_with_what_was_left() -> None:
         return judge(configuration, answer(resolve(*configuration, SEED)), SEED)
 
     one = Configuration((ABSENT, master), 1, None, 4)
-    life([(one, False), (one, True), (one._replace(slots=(master, ABSENT)), True), (one, False)], ask)
+    run_call_sequence([(one, False), (one, True), (one._replace(slots=(master, ABSENT)), True), (one, False)], ask)
     flags = resolve(*one, SEED).flags
     assert [it.prior for it in asked] == [None, 1, FOREIGN, None]
     assert [it.flags for it in asked] == [4, flags, flags, 4]

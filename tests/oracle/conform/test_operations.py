@@ -19,7 +19,7 @@ from hammer2_oracle.conform import examination, junit
 from hammer2_oracle.conform.campaigns import smoke
 from hammer2_oracle.conform.divergence import AnyDivergence, OperationDivergence, read, save
 from hammer2_oracle.conform.examination import Examination
-from hammer2_oracle.conform.hypotheses import as_said, said_by
+from hammer2_oracle.conform.hypotheses import normalized_reply, predicted_reply
 from hammer2_oracle.conform.judging import NOBODY, CaseResult
 from hammer2_oracle.conform.messages import (
     ASKED,
@@ -29,7 +29,7 @@ from hammer2_oracle.conform.messages import (
     RunOperation,
 )
 from hammer2_oracle.conform.operation_case import OperationCase, world_of
-from hammer2_oracle.conform.operation_inference import Heard, decision, infer, questions
+from hammer2_oracle.conform.operation_inference import Observation, decision, infer, questions
 from hammer2_oracle.conform.operation_questions import (
     LARGEST_ANSWER,
     MOST_ANSWERS,
@@ -39,7 +39,14 @@ from hammer2_oracle.conform.operation_questions import (
     of_case,
 )
 from hammer2_oracle.conform.operation_rules import rules
-from hammer2_oracle.conform.operations import Below, OperationJudgement, judge_performance, judged, performances, spoken
+from hammer2_oracle.conform.operations import (
+    Below,
+    OperationJudgement,
+    judge_performance,
+    judged,
+    performances,
+    wire_format,
+)
 from hammer2_oracle.conform.page import page, picture
 from hammer2_oracle.conform.replaying import ReplayOutcome, replay
 from hammer2_oracle.conform.report import Report, drawn, lines, records
@@ -122,7 +129,7 @@ class GoodDays:
         told = [it for it in every_case() if (it.program_name, it.world_name) in WHERE_THE_RAREST_SHOW]
         asked = (performance for case in (*every_case()[:60], *told) for performance in of_case(case, [], REPAIRED))
         self.performances = [it for it in asked if not it.asserts]
-        self._said = [said_by(REPAIRED, it) for it in self.performances]
+        self._said = [predicted_reply(REPAIRED, it) for it in self.performances]
 
     def parts(self) -> dict[str, int]:
         return {"operations": self.count()}
@@ -131,7 +138,7 @@ class GoodDays:
         return len(self.performances)
 
     def wrong_in(self, case: int) -> str | None:
-        return None if said_by(REPAIRED, self.performances[case]) == self._said[case] else ""
+        return None if predicted_reply(REPAIRED, self.performances[case]) == self._said[case] else ""
 
 
 @pytest.mark.slow
@@ -305,7 +312,7 @@ FLIPS = EVERY_FLIP if NIGHTLY else [(SEED, "believed_writes"), (REPAIRED, "absta
 @pytest.mark.parametrize(("base", "name"), FLIPS)
 def test_a_repair_that_is_there_or_missing_is_told(base: Semantics, name: str) -> None:
     has = base._replace(**{name: not getattr(base, name)})
-    found = infer([Heard(it, said_by(has, it)) for it in questions()], claimed=base)
+    found = infer([Observation(it, predicted_reply(has, it)) for it in questions()], claimed=base)
     assert found.unexplained == 0
     assert found.semantics == has or (base == SEED and name in found.untold)
     assert len(found.untold) <= (8 if base == SEED else 3)  # some show only where others are mended
@@ -331,7 +338,7 @@ def test_decisions_that_no_repairs_explain_are_told_where_operations_are_asked_t
 
 def test_what_no_answer_tells_is_taken_as_claimed_and_said() -> None:
     claimed = SEED._replace(emptied_slot=True, valid_data=True)
-    found = infer([Heard(it, said_by(SEED, it)) for it in questions()], claimed)
+    found = infer([Observation(it, predicted_reply(SEED, it)) for it in questions()], claimed)
     assert found.semantics == SEED._replace(emptied_slot=True)
     assert "emptied_slot" in found.untold
 
@@ -344,16 +351,16 @@ PORTED_FIRST = (
 
 @pytest.mark.slow
 def test_a_port_of_some_operations_is_judged_by_what_these_show() -> None:
-    heard = [Heard(it, said_by(SEED, it)) for it in questions() if it.question.op in PORTED_FIRST]
+    heard = [Observation(it, predicted_reply(SEED, it)) for it in questions() if it.question.op in PORTED_FIRST]
     found = infer(heard, claimed=REPAIRED).semantics
     assert not found.failed_lock  # which shows where a member fails, and so on no good day
     asked = [it for it in fault_free_cases(found, 1_000) if it.question.op in PORTED_FIRST]
     assert len(asked) > 1_000
-    assert all(said_by(SEED, it).done == it.expected for it in asked if not it.asserts)
+    assert all(predicted_reply(SEED, it).done == it.expected for it in asked if not it.asserts)
 
 
 def test_no_contract_of_the_reference_is_taken_for_what_is_right() -> None:
-    outcomes = {said.done.outcome for it in questions() if (said := said_by(REPAIRED, it)).done}
+    outcomes = {said.done.outcome for it in questions() if (said := predicted_reply(REPAIRED, it)).done}
     assert "ok" in outcomes
     assert not any("contract" in outcome for outcome in outcomes)
 
@@ -361,7 +368,7 @@ def test_no_contract_of_the_reference_is_taken_for_what_is_right() -> None:
 def test_the_operation_resolve_is_asked_as_the_decision_is() -> None:
     for configuration in smoke():
         for semantics in (SEED, REPAIRED):
-            verdict, done = resolve(*configuration, semantics), said_by(semantics, decision(configuration)).done
+            verdict, done = resolve(*configuration, semantics), predicted_reply(semantics, decision(configuration)).done
             assert done is not None
             assert done.outcome == verdict.outcome.text
             after = (done.state.clusters or {}).get(0)
@@ -403,8 +410,8 @@ def test_whatever_happens_below_what_is_expected_is_what_a_right_implementation_
     for case in [*random.sample(every_case(), 60), *random.sample(loads, 30)]:
         picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MOST_ANSWERS)]
         for performance in of_case(case, picks, semantics):
-            calls = [msgspec.convert(spoken(call), ASKED[type(call)]) for call in performance.calls]
-            assert said_by(semantics, performance) == as_said(calls, performance.expected)
+            calls = [msgspec.convert(wire_format(call), ASKED[type(call)]) for call in performance.calls]
+            assert predicted_reply(semantics, performance) == normalized_reply(calls, performance.expected)
             reads += any(isinstance(call, IoGetblk) for call in performance.calls)
     assert reads > 5
 
@@ -414,9 +421,9 @@ def test_a_call_that_is_left_out_is_missed_though_all_else_is_right() -> None:
     for performance in asked:
         below = Below(performance.calls)
         for call in performance.calls[:-1]:
-            below(msgspec.convert(spoken(call), ASKED[type(call)]))
+            below(msgspec.convert(wire_format(call), ASKED[type(call)]))
         judgement = judged(performance, performance.expected, below)
         assert judgement.standing is CaseResult.DIFFERS
         assert judgement.field == f"calls[{len(performance.calls) - 1}]"
-        assert (judgement.expected, judgement.got) == (spoken(performance.calls[-1]), None)
+        assert (judgement.expected, judgement.got) == (wire_format(performance.calls[-1]), None)
     assert len(asked) > 20
