@@ -1,4 +1,4 @@
-"""The command line as a whole: how it ends, whatever happens to it."""
+"""Exit statuses and error messages that all commands share."""
 
 import json
 import os
@@ -35,7 +35,7 @@ def start(*arguments: str | Path, stdout: int = subprocess.PIPE, unbuffered: str
 
 
 def one_line(text: str) -> str:
-    """The only line of a text."""
+    """Assert that a text has one line, and return it."""
     (line,) = text.splitlines()
     return line
 
@@ -67,22 +67,25 @@ BAD_USAGE: dict[str, tuple[Sequence[str], str]] = {
     "no such semantics": (["resolve", "--semantics", "seeds", "--no-pfs"], "expected seed, repaired, "),
     "a misspelt repair": (["resolve", "--semantics", "-majorty_tid", "--no-pfs"], "(-majority_tid?); "),
     "a repair without sign": (["resolve", "--semantics", "sound_votes", "--no-pfs"], "(+sound_votes?); "),
-    "where the repairs are": (["resolve", "--semantics", "+wings", "--no-pfs"], " findings lists the repairs"),
+    "a hint to the list of repairs": (["resolve", "--semantics", "+wings", "--no-pfs"], " findings lists the repairs"),
     "no number of seconds": (["prove", "--timeout", "nan"], "'nan' is not a finite number"),
     "an endless time": (["prove", "--timeout", "inf"], "inf is not in the range 0<x<=1000000"),
     "a time too long to count": (["conform", "--timeout", "1e300", "--", "x"], "is not in the range"),
-    "a silent implementation": (["conform", "--timeout", "nan", "--", "x"], "'nan' is not a finite number"),
-    "a list that is proved": (["prove", "--list", "--timeout", "3"], "--list and --smt2 run no solver"),
-    "a list that is exported": (["prove", "--list", "--smt2", "x"], "expected --list or --smt2, not both"),
+    "a conform timeout of nan": (["conform", "--timeout", "nan", "--", "x"], "'nan' is not a finite number"),
+    "list with a timeout": (["prove", "--list", "--timeout", "3"], "--list and --smt2 run no solver"),
+    "list with smt2": (["prove", "--list", "--smt2", "x"], "expected --list or --smt2, not both"),
     "a solver for scripts": (["prove", "--smt2", "x", "--solver", "z3"], "--list and --smt2 run no solver"),
-    "teeth with a time": (["prove", "--teeth", "--timeout", "3"], "--mutation tests all mutants: it takes no NAME,"),
+    "mutation with a timeout": (
+        ["prove", "--teeth", "--timeout", "3"],
+        "--mutation tests all mutants: it takes no NAME,",
+    ),
     "no such decision": (["check", "--decision", "guess", "x"], "unknown decision 'guess', expected resolve"),
 }
 
 
-@pytest.mark.parametrize("what", BAD_USAGE)
-def test_bad_usage_gets_one_line_that_says_where_to_look(what: str) -> None:
-    arguments, words = BAD_USAGE[what]
+@pytest.mark.parametrize("case", BAD_USAGE)
+def test_bad_usage_gets_a_one_line_error_that_points_to_help(case: str) -> None:
+    arguments, words = BAD_USAGE[case]
     result = run(*arguments)
     assert result.exit_code == Status.BAD_INPUT
     assert result.stdout == ""
@@ -91,7 +94,7 @@ def test_bad_usage_gets_one_line_that_says_where_to_look(what: str) -> None:
     assert "--help)" in result.stderr
 
 
-def test_a_line_is_short_however_long_what_it_speaks_of_is(tmp_path: Path) -> None:
+def test_error_messages_are_short_for_long_inputs(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl"
     path.write_text("\n".join([ROW.replace('"k"', f'"{"k" * 100_000}"'), ROW.replace("516", "9" * 5_000)]))
     for arguments in (
@@ -118,7 +121,7 @@ def test_without_arguments_help_is_shown_and_it_is_bad_usage() -> None:
     assert "Commands:" in result.output
 
 
-def test_the_worst_status_is_the_one_that_outranks_the_others() -> None:
+def test_worst_returns_the_status_with_the_highest_precedence() -> None:
     assert worst() == Status.AGREE
     assert worst(Status.AGREE, Status.UNDECIDED) == Status.UNDECIDED
     assert worst(Status.UNDECIDED, Status.DIFFER) == Status.DIFFER
@@ -139,7 +142,7 @@ def test_a_full_disk_gets_one_line(arguments: list[str], unbuffered: str) -> Non
 
 @pytest.mark.parametrize("unbuffered", ["", "1"])
 @pytest.mark.parametrize("arguments", [["--help"], ["explore", "--list"], ["resolve", "--no-pfs"]])
-def test_whoever_reads_may_stop_at_any_time_and_nothing_is_said(arguments: list[str], unbuffered: str) -> None:
+def test_a_broken_pipe_exits_silently(arguments: list[str], unbuffered: str) -> None:
     reading, writing = os.pipe()
     os.close(reading)
     process = start(*arguments, stdout=writing, unbuffered=unbuffered)
@@ -151,7 +154,7 @@ def test_whoever_reads_may_stop_at_any_time_and_nothing_is_said(arguments: list[
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("redirection", "status"), [(">&-", 2), ("2>&-", 0), ("<&-", 2)])
-def test_closed_standard_streams_are_no_crash(redirection: str, status: int) -> None:
+def test_closed_standard_streams_do_not_crash(redirection: str, status: int) -> None:
     command = f"exec {shlex.quote(str(COMMAND))} check {'-' if '<' in redirection else GOLDEN} {redirection}"
     finished = subprocess.run(["/bin/bash", "-c", command], capture_output=True, text=True, check=False)
     assert finished.returncode == status
@@ -172,7 +175,7 @@ def test_closed_standard_streams_are_no_crash(redirection: str, status: int) -> 
         (ROW.replace("13060", "0"), Status.DIFFER, r"^([0-9]+) records: 0 agreed, \1 diverged$", "Reproduce with: "),
     ],
 )
-def test_an_interrupt_says_what_was_found_by_then(row: str, status: Status, found: str, again: str) -> None:
+def test_interrupt_reports_the_records_checked_so_far(row: str, status: Status, found: str, again: str) -> None:
     process = start("check", "-")
     assert process.stdin is not None
     assert process.stderr is not None
@@ -197,7 +200,7 @@ def test_an_interrupt_says_what_was_found_by_then(row: str, status: Status, foun
         (AssertionError("never"), Status.INTERNAL_ERROR, "AssertionError('never')"),
     ],
 )
-def test_whatever_a_command_raises_ends_with_a_status_and_a_line(
+def test_every_exception_becomes_an_exit_status_and_a_message(
     monkeypatch: pytest.MonkeyPatch, raised: BaseException, status: Status, words: str
 ) -> None:
     @click.command("resolve")
@@ -212,7 +215,7 @@ def test_whatever_a_command_raises_ends_with_a_status_and_a_line(
     assert ("Traceback" in result.stderr) == (status == Status.INTERNAL_ERROR)
 
 
-def test_the_module_is_the_program_too() -> None:
+def test_the_cli_module_runs_with_python_m() -> None:
     module = [sys.executable, "-m", "hammer2_oracle.cli"]
     shown = subprocess.run([*module, "--version"], capture_output=True, text=True, check=True)
     assert shown.stdout == "python -m hammer2_oracle.cli 0.1.0\n"

@@ -1,10 +1,10 @@
 /*
- * A cluster as small as one can be, examined through the harness for C: right, or wrong as it is told.
+ * A minimal cluster behind the C harness, with the bug that HOW names, if any.
  *
  *	cluster [HOW]
  *
- * As small_cluster.py: a node has a version on its media, numbered by a tid. Whoever is in step has the last one; if those
- * are too few, the highest version that a majority of the masters shows is stamped anew, on a majority.
+ * As small_cluster.py: a node has a version on its media, numbered by a tid. The nodes in sync have the latest one.
+ * If they are no majority, the highest version among a majority of the masters gets a new tid and is written to a majority.
  */
 #define _POSIX_C_SOURCE 200809L
 #include "hammer2_conform_cluster.h"
@@ -12,7 +12,7 @@
 enum { FILES = 8, LONGEST = 40 };
 
 struct file {
-	char	name[LONGEST], content[LONGEST];	/* no name: there is none */
+	char	name[LONGEST], content[LONGEST];	/* an empty name marks a free entry */
 };
 
 struct version {
@@ -21,14 +21,14 @@ struct version {
 };
 
 struct node {
-	int	is_master, there, in_step, empty;
+	int	is_master, there, in_sync, empty;
 	char	leaves[8];
 	struct version media;
 };
 
 static const char *how = "";
 static struct node nodes[CONFORM_MAXCLUSTER];
-static struct file remembered[2];			/* by each client: what it has written last */
+static struct file remembered[2];			/* each client's last write */
 static int count, majority, last_tid;
 
 #define HOW(word)	(strcmp(how, word) == 0)
@@ -46,10 +46,10 @@ static void
 leave(struct node *node)
 {
 	node->leaves[0] = '\0';
-	node->there = node->in_step = 0;
+	node->there = node->in_sync = 0;
 }
 
-/* Returns whether the version is on the node's media then. */
+/* Returns whether the version reached the node's media. */
 static int
 flush(struct node *node, const struct version *version)
 {
@@ -68,7 +68,7 @@ bring(struct node *node, const struct version *version)
 	if (strcmp(node->leaves, "resync") == 0)
 		leave(node);
 	else
-		node->in_step = flush(node, version);
+		node->in_sync = flush(node, version);
 }
 
 static int
@@ -77,7 +77,7 @@ voters(void)
 	int n = 0;
 
 	for (int i = 0; i < count; ++i)
-		n += nodes[i].is_master && nodes[i].there && nodes[i].in_step;
+		n += nodes[i].is_master && nodes[i].there && nodes[i].in_sync;
 	return n;
 }
 
@@ -85,11 +85,11 @@ static enum conform_ended
 lose_step(enum conform_ended ended)
 {
 	for (int i = 0; i < count; ++i)
-		nodes[i].in_step = 0;
+		nodes[i].in_sync = 0;
 	return ended;
 }
 
-/* Let a majority be in step. */
+/* Bring a majority in sync. */
 static enum conform_ended
 recover(void)
 {
@@ -118,7 +118,7 @@ static struct version *
 last(void)
 {
 	for (int i = 0; i < count; ++i)
-		if (nodes[i].is_master && nodes[i].there && nodes[i].in_step)
+		if (nodes[i].is_master && nodes[i].there && nodes[i].in_sync)
 			return &nodes[i].media;
 	return NULL;
 }
@@ -141,9 +141,9 @@ change(const char *name, const char *content)
 	snprintf(file->name, LONGEST, "%s", content ? name : "");
 	snprintf(file->content, LONGEST, "%s", content ? content : "");
 	for (int i = 0; i < count; ++i) {
-		if (nodes[i].in_step && nodes[i].is_master)
+		if (nodes[i].in_sync && nodes[i].is_master)
 			done += flush(&nodes[i], &version);
-		nodes[i].in_step &= nodes[i].is_master;		/* slaves are resynchronized */
+		nodes[i].in_sync &= nodes[i].is_master;		/* slaves are resynchronized */
 	}
 	return done < majority && !HOW("early") ? lose_step(CONFORM_UNKNOWN) : CONFORM_DONE;
 }
@@ -158,7 +158,7 @@ begin(int nmasters, int nslaves, int pfs_nmasters)
 	last_tid = 0;
 	for (int i = 0; i < count; ++i) {
 		nodes[i].is_master = i < nmasters;
-		nodes[i].there = nodes[i].in_step = 1;
+		nodes[i].there = nodes[i].in_sync = 1;
 	}
 	return CONFORM_DONE;
 }
@@ -231,7 +231,7 @@ resync(void)
 		return ended;
 	source = *last();
 	for (int i = 0; i < count; ++i)
-		if (nodes[i].there && !nodes[i].in_step)
+		if (nodes[i].there && !nodes[i].in_sync)
 			bring(&nodes[i], &source);
 	return voters() < majority ? CONFORM_REFUSED : CONFORM_DONE;
 }
@@ -240,7 +240,7 @@ static enum conform_ended
 status(const char **states)
 {
 	for (int i = 0; i < count; ++i) {
-		states[i] = nodes[i].in_step ? "synchronized" : nodes[i].there ? "behind" : "away";
+		states[i] = nodes[i].in_sync ? "synchronized" : nodes[i].there ? "behind" : "away";
 		if (HOW("forgets"))
 			states[i] = "synchronized";
 	}

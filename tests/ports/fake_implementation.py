@@ -1,8 +1,8 @@
-"""An implementation of resolve to be examined: a right one, or one that misbehaves in the way that it is told to.
+"""A port of resolve that is correct, or has the fault that its arguments name.
 
     python fake_implementation.py SEMANTICS [CLAIMED [HOW [AFTER]]]
 
-AFTER so many decisions it misbehaves once, in each of its lives.
+HOW names the fault. In each process it occurs once, after AFTER decisions.
 """
 
 import os
@@ -29,15 +29,15 @@ from hammer2_spec.semantics import parse
 semantics_text, claimed, how, after = [*sys.argv[1:], *["seed", "", "", "0"][len(sys.argv) - 1 :]]
 SEMANTICS = parse(semantics_text)
 WRONG: dict[str, Any] = {"outcome": Outcome.KKASSERT_L520, "focus": FOREIGN, "error": 99, "flags": 2**20}
-"""What one field is always said to be."""
+"""For each field, the wrong value that the fault of that name returns."""
 decided = 0
 
 
-def say(message: msgspec.Struct) -> None:
-    say_bytes(msgspec.json.encode(message) + b"\n")
+def send(message: msgspec.Struct) -> None:
+    send_bytes(msgspec.json.encode(message) + b"\n")
 
 
-def say_bytes(text: bytes) -> None:
+def send_bytes(text: bytes) -> None:
     sys.stdout.buffer.write(text)
     sys.stdout.buffer.flush()
 
@@ -59,43 +59,43 @@ def decide(question: Question) -> msgspec.Struct:
     return answer(verdict)
 
 
-def right(run: int, results: list[msgspec.Struct]) -> bytes:
+def correct_reply(run: int, results: list[msgspec.Struct]) -> bytes:
     return msgspec.json.encode(Answered(run, results)) + b"\n"  # type: ignore[arg-type]  # a list of answers
 
 
-def misbehave(run: int, results: list[msgspec.Struct]) -> bytes:
-    text = right(run, results)
+def faulty_reply(run: int, results: list[msgspec.Struct]) -> bytes:
+    text = correct_reply(run, results)
     if how == "announces":
         print("the test is under way", file=sys.stderr)
     if how == "slow":
-        say_bytes(text[:5])
+        send_bytes(text[:5])
     if how in ("silent", "slow"):
         time.sleep(60)
     if how == "drips":
         for _ in range(600):
-            say_bytes(b" ")
+            send_bytes(b" ")
             time.sleep(0.1)
     if how == "exit" or (how == "dies-of-many" and len(results) > 200):
         sys.exit(7)
     if how == "crash":
         os.kill(os.getpid(), signal.SIGSEGV)
-    said = {
+    replies = {
         "split": text[:9] + b"\n" + text[9:],
         "garbled": b"\x00\xff not a message\n",
-        "wrong-number": right(run + 1, results),
-        "earlier-number": right(run - 1, results),
-        "one-less": right(run, results[1:]),
+        "wrong-number": correct_reply(run + 1, results),
+        "earlier-number": correct_reply(run - 1, results),
+        "one-less": correct_reply(run, results[1:]),
         "a-float": b'{"run":%d,"result":[{"o":"ok","F":0.5,"e":0,"g":0}]}\n' % run,
         "two-answers": b'{"run":%d,"skipped":"x","error":"y"}\n' % run,
         "key-twice": b'{"run":%d,"result":[{"o":"ok","F":0,"e":5,"e":0,"g":0}]}\n' % run,
-        "early": text + right(run + 1, results),
+        "early": text + correct_reply(run + 1, results),
         "skip-all": b'{"run":%d,"skipped":"not written yet"}\n' % run,
         "skip": b'{"run":%d,"skipped":"not written yet"}\n' % run,
         "empty-reason": b'{"run":%d,"skipped":" "}\n' % run,
         "fail-always": b'{"run":%d,"error":"out of memory"}\n' % run,
         "fail": b'{"run":%d,"error":"out of memory"}\n' % run,
     }
-    return said.get(how, text)
+    return replies.get(how, text)
 
 
 def main() -> None:
@@ -104,22 +104,22 @@ def main() -> None:
             protocol = 2 if how == "version" else PROTOCOL
             if how == "mute":
                 time.sleep(60)
-            say(Started(Introduction(protocol, "fake", "Python", "1", ["resolve"], claimed or semantics_text)))
+            send(Started(Introduction(protocol, "fake", "Python", "1", ["resolve"], claimed or semantics_text)))
         elif line.startswith(b'{"stop"'):
             if how == "never-stops":
                 time.sleep(60)
             if how == "goes-on":
-                say_bytes(b"one more thing\n")
+                send_bytes(b"one more thing\n")
             sys.exit(3 if how == "ends-badly" else 0)
         else:
             asked = msgspec.json.decode(line, type=RunResolve)
             before = decided
             results = [decide(question) for question in asked.resolve]
             always = how in ("skip-all", "fail-always", "empty-reason", "dies-of-many")
-            strange = before <= int(after) < decided or always
-            say_bytes(misbehave(asked.run, results) if strange else right(asked.run, results))
+            is_faulty = before <= int(after) < decided or always
+            send_bytes(faulty_reply(asked.run, results) if is_faulty else correct_reply(asked.run, results))
 
 
 if __name__ == "__main__":
-    print("what an implementation says on standard error is its own affair", file=sys.stderr)
+    print("diagnostic output of the port", file=sys.stderr)
     main()

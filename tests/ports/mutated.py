@@ -1,8 +1,8 @@
-"""A port in which one module is another one.
+"""Run a port with one module replaced.
 
     mutated.py MODULE FILE PORT [ARGUMENT...]
 
-FILE is run in the place of the module that is called MODULE.
+FILE is loaded instead of MODULE.
 """
 
 import sys

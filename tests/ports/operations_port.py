@@ -1,4 +1,4 @@
-"""The operations to be examined through the harness for Python: this project's own, or wrong ones as it is told.
+"""Our own operations as a port behind the Python harness, with the fault that HOW names, if any.
 
 operations_port.py SEMANTICS [CLAIMED [HOW]]
 """
@@ -38,18 +38,18 @@ class Wired(Recorded):
         self.how = how if op == "load_async" or how in ("wrong-argument", "twice") else ""
 
     def _next(self, call: Any) -> Any:
-        said = wire_format(call)
+        message = wire_format(call)
         if self.how == "wrong-argument" and isinstance(call, records.ChainLock):
-            said["how"] ^= 1
+            message["how"] ^= 1
         if self.how == "silent":
             time.sleep(60)
         if self.how == "no-call":
             self.below({"f": "chain_eat", "chain": 1})
-        fx = self.below(said)
+        fx = self.below(message)
         while self.how == "forever":
             self.below({"f": "tsleep", "ident": None, "ticks": 1})
         if self.how == "twice" and isinstance(call, records.ChainUnlock):
-            self.below(said)
+            self.below(message)
         if hasattr(call, "fx"):
             kind = records.Changes if call.fx is msgspec.UNSET else type(call.fx)
             kind = records.Renamed if isinstance(call, records.ChainRename) else kind
@@ -80,7 +80,7 @@ def decisions(
     return {"result": []} if asked["op"] == "load_async" else performed(run, asked, perform)
 
 
-performed = conform._performed  # noqa: SLF001 - what no port would do by itself
+performed = conform._performed  # noqa: SLF001 - only a patched harness can send this reply
 if how == "decisions":
     conform._performed = decisions  # noqa: SLF001 - the same
 conform.serve("port", "1", claimed or semantics_text, perform=perform)

@@ -1,9 +1,9 @@
 /*
- * A port of hammer2_cluster_resolve() to be examined: the original as it stands, or one that is wrong as it is told.
+ * A port of hammer2_cluster_resolve() that follows the original, or has the bug that HOW names.
  *
  *	port [HOW]
  *
- * Mistakes in the decision are numbered 1.. as in WRONG below; other words say how the protocol is broken.
+ * A number selects a bug in the decision (see WRONG below). A word selects a protocol error.
  */
 #define _POSIX_C_SOURCE 200809L
 #include <signal.h>
@@ -16,7 +16,7 @@ enum {
 	ZFLAGS = 0x3F00
 };
 
-static int wrong;		/* which mistake is made, 0: none */
+static int wrong;		/* the selected bug, or 0 */
 #define WRONG(n, mistake, right)	(wrong == (n) ? (mistake) : (right))
 
 static void

@@ -1,4 +1,4 @@
-# The original's decision in Perl, to be examined.
+# The original's resolve as a Perl port.
 
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-"""A decision to be examined through the harness for Python: this project's own, or a mutant of it.
+"""Our own resolve, or a mutant of it, as a port behind the Python harness.
 
     port.py SEMANTICS [MODULE]
 

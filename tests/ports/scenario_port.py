@@ -1,9 +1,9 @@
-"""This project's own cluster, in simulation on devices in memory, examined through the harness for Python.
+"""Our own cluster, simulated on memory devices, as a port behind the Python harness.
 
-    scenario_port.py [itself] [INGREDIENT]
+    scenario_port.py [itself] [MECHANISM]
 
-A node that comes back is mounted, and is resynchronized when the step says so; with ``itself``, as soon as it is there.
-INGREDIENT is one of the protocol, as the findings name them, that is left out.
+A node that reconnects is resynchronized by the resync step or, with ``itself``, immediately.
+MECHANISM names a protocol mechanism to disable.
 """
 
 import random
@@ -31,46 +31,46 @@ from hammer2_spec.protocol.state import syncing
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import devices_with
 
-BY_ITSELF = "itself" in sys.argv[1:]
-LEFT_OUT = [word for word in sys.argv[1:] if word != "itself"]
+AUTOMATIC_RESYNC = "itself" in sys.argv[1:]
+DISABLED = [word for word in sys.argv[1:] if word != "itself"]
 FAST = Patience(again=False, ticks=200)
 ROUNDS = 3
-"""Sessions that it may take until all is well: one may still be refused by a node that has promised to another."""
+"""Sessions needed to recover. A node that has promised to another client may refuse one."""
 
 
 class Medium(MemoryDevice):
-    """A device that goes away in the middle of a write when it is told to, and loses in a crash what was not synced."""
+    """A device that can disconnect during a write, and that loses unsynced writes in a crash."""
 
-    def __init__(self, image: MemoryDevice, chance: random.Random) -> None:
+    def __init__(self, image: MemoryDevice, rng: random.Random) -> None:
         super().__init__(image.size, image.content)
-        self._chance = chance
+        self._rng = rng
         self._unsynced: list[tuple[int, bytes]] = []
-        self.there = self.keeps = True
-        self.leaves: Callable[[], bool] = lambda: False
+        self.connected = self.keeps_unsynced = True
+        self.should_disconnect: Callable[[], bool] = lambda: False
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
-        if self.there and self.leaves():
-            self.leave()
-        if not self.there:
+        if self.connected and self.should_disconnect():
+            self.disconnect()
+        if not self.connected:
             raise DisconnectedError("disconnected")
         self._unsynced.append((offset, await super().read(offset, len(data))))
         await super().write(offset, data)
 
     async def read(self, offset: int, length: int) -> bytes:
-        if not self.there:
+        if not self.connected:
             raise DisconnectedError("disconnected")
         return await super().read(offset, length)
 
     async def sync(self) -> None:
-        if not self.there:
+        if not self.connected:
             raise DisconnectedError("disconnected")
         self._unsynced.clear()
 
-    def leave(self) -> None:
-        self.there, self.leaves = False, lambda: False
-        while self._unsynced and not self.keeps:
+    def disconnect(self) -> None:
+        self.connected, self.should_disconnect = False, lambda: False
+        while self._unsynced and not self.keeps_unsynced:
             offset, before = self._unsynced.pop()
-            if self._chance.random() < 0.5:  # else it had reached the medium
+            if self._rng.random() < 0.5:  # else it had reached the medium
                 self.content[offset : offset + len(before)] = before
 
 
@@ -78,19 +78,19 @@ async def nothing() -> None:
     """A write that changes nothing."""
 
 
-class Driven:
+class SimulatedCluster:
     def __init__(self, nodes: list[str], pfs_nmasters: int) -> None:
-        masters, self.chance = nodes.count("master"), random.Random(7)
+        masters, self.rng = nodes.count("master"), random.Random(7)
         if pfs_nmasters != masters:
-            raise NotImplementedError("there are as many masters as pfs_nmasters says")
+            raise NotImplementedError("the number of masters must equal pfs_nmasters")
         slaves = len(nodes) - masters
-        self.media = [Medium(image, self.chance) for image in devices_with(masters, {}, slaves=slaves)]
+        self.media = [Medium(image, self.rng) for image in devices_with(masters, {}, slaves=slaves)]
         self.cluster = Cluster(masters, slaves=slaves, clients=2, watched=True, memories=self.media)
         self.failures: Failures = self.cluster.failures
-        if LEFT_OUT:
+        if DISABLED:
             control: Any = self.cluster.control
-            control.setup = control.setup._replace(**dict.fromkeys(LEFT_OUT, False))
-            control._judged = False  # noqa: SLF001 - the oracle is to find it
+            control.setup = control.setup._replace(**dict.fromkeys(DISABLED, False))
+            control._judged = False  # noqa: SLF001 - leave the detection to the oracle
 
     def _perform(self, operation: Callable[[], Coroutine[Any, Any, Any]], c: int = 0) -> Any:
         cluster = self.cluster
@@ -107,10 +107,10 @@ class Driven:
         sim = self.cluster.sim
         sim.exhaust()
         for n, medium in enumerate(self.media):
-            if not medium.there and (n not in self.failures.away or self.failures.is_mounted(n)):
+            if not medium.connected and (n not in self.failures.away or self.failures.is_mounted(n)):
                 self.failures.disconnected(n)
         sim.exhaust()
-        if not LEFT_OUT:
+        if not DISABLED:
             self.cluster.media_agree_with_the_control_state()
 
     def put(self, name: str, content: str, client: int = 0) -> None:
@@ -134,22 +134,22 @@ class Driven:
             state = control.state.nodes[node]
             return state.volatile_tid != state.durable_tid
 
-        medium.keeps = not crashes
+        medium.keeps_unsynced = not crashes
         if at == "now":
-            medium.leave()
-        elif medium.there:
-            medium.leaves = is_unflushed if at == "flush" else lambda: syncing(control.state.nodes[node])
+            medium.disconnect()
+        elif medium.connected:
+            medium.should_disconnect = is_unflushed if at == "flush" else lambda: syncing(control.state.nodes[node])
         self._settle()
 
     def crash(self, node: int, at: str = "now") -> None:
         self.fail(node, at, crashes=True)
 
     def reconnect(self, node: int) -> None:
-        medium, was_there = self.media[node], self.media[node].there
-        medium.there, medium.leaves = True, lambda: False
-        if was_there:
+        medium, was_connected = self.media[node], self.media[node].connected
+        medium.connected, medium.should_disconnect = True, lambda: False
+        if was_connected:
             return
-        if BY_ITSELF:
+        if AUTOMATIC_RESYNC:
             self.failures.returned(node)
         else:
             at_once(self.failures.mount_again(node))
@@ -157,31 +157,33 @@ class Driven:
 
     def replace(self, node: int) -> None:
         if node >= self.cluster.control.setup.masters:
-            raise NotImplementedError("a slave's medium is replaced while nobody uses the store")
-        self.media[node].leave()
+            raise NotImplementedError("a slave's medium can only be replaced while the store is closed")
+        self.media[node].disconnect()
         self._settle()
-        self.media[node] = Medium(MemoryDevice(self.media[node].size), self.chance)
+        self.media[node] = Medium(MemoryDevice(self.media[node].size), self.rng)
         self.cluster.replace_medium(node, self.media[node])
         self._settle()
 
     def resync(self) -> None:
-        there = [n for n, medium in enumerate(self.media) if medium.there]
-        for n in there:
+        connected = [n for n, medium in enumerate(self.media) if medium.connected]
+        for n in connected:
             self.failures.returned(n)
         for _ in range(ROUNDS):
             with suppress(conform.Refused, conform.Unknown):
                 self._perform(lambda: self.cluster.sessions[0].write(nothing))
-        if any(self.media[n].there and not self._is_in_step(n) for n in there):
+        if any(self.media[n].connected and not self._is_in_sync(n) for n in connected):
             raise conform.Refused
 
-    def _is_in_step(self, n: int) -> bool:
+    def _is_in_sync(self, n: int) -> bool:
         return self.failures.is_mounted(n) and not is_out_of_step(self.cluster.control, n)
 
     def status(self) -> list[str]:
         return [
-            "away" if not self.failures.is_mounted(n) else "synchronized" if self._is_in_step(n) else "behind"
+            "away" if not self.failures.is_mounted(n) else "synchronized" if self._is_in_sync(n) else "behind"
             for n in range(len(self.media))
         ]
 
 
-conform.serve("hammer2-cluster in simulation", "1", "repaired", begin=Driven, capabilities=["clients", "replace"])
+conform.serve(
+    "hammer2-cluster in simulation", "1", "repaired", begin=SimulatedCluster, capabilities=["clients", "replace"]
+)

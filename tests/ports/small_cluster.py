@@ -1,10 +1,10 @@
-"""A cluster as small as one can be, examined through the harness for Python: right, or wrong as it is told.
+"""A minimal cluster behind the Python harness, with the bug that HOW names, if any.
 
     small_cluster.py [HOW]
 
-A node has a version on its media, and one in its memory. Versions are numbered by tids. Whoever is in step has the
-last one; if those are too few, the highest version that a majority of the masters shows is stamped anew (P02), on a
-majority.
+A node has a version on its media, and one in its memory. Versions are numbered by tids. The nodes in sync have the
+latest one. If they are no majority, the highest version among a majority of the masters gets a new tid (P02) and is
+written to a majority.
 """
 
 import os
@@ -34,32 +34,32 @@ class Node:
     is_master: bool
     media: Version = EMPTY
     memory: Version = EMPTY
-    there: bool = True
-    in_step: bool = True
+    connected: bool = True
+    in_sync: bool = True
     is_empty: bool = False
-    leaves_at: str = ""
+    fails_at: str = ""
     before: Version = EMPTY
 
-    def leaves(self, at: str) -> bool:
-        """Whether it goes away in the middle of this."""
-        if self.leaves_at != at:
+    def fails_during(self, at: str) -> bool:
+        """Disconnect if a failure is scheduled for this phase, and return whether it was."""
+        if self.fails_at != at:
             return False
-        self.leave()
+        self.disconnect()
         return True
 
-    def leave(self) -> None:
-        self.leaves_at, self.there, self.in_step, self.memory = "", False, False, self.media
+    def disconnect(self) -> None:
+        self.fails_at, self.connected, self.in_sync, self.memory = "", False, False, self.media
 
     def flush(self, version: Version) -> bool:
-        """Whether the version is on the media then."""
+        """Write a version, and return whether it reached the media."""
         self.memory = version
-        if HOW == "torn" and self.leaves_at == "flush":
+        if HOW == "torn" and self.fails_at == "flush":
             self.memory = Version(version.tid, {name: content[:-1] + "?" for name, content in version.files.items()})
             self.before, self.media = self.media, self.memory
-        if self.leaves("flush"):
+        if self.fails_during("flush"):
             return False
         if HOW == "early":
-            self.media, self.before = self.before, version  # what is in memory now is flushed when the next one comes
+            self.media, self.before = self.before, version  # the flush lags by one version
         else:
             self.before, self.media = self.media, version
         self.is_empty = False
@@ -73,52 +73,52 @@ class Cluster:
         self.tid = 0
         self.caches: list[dict[str, str | None]] = [{}, {}]
 
-    def _masters(self, *, in_step: bool) -> list[Node]:
-        return [node for node in self.nodes if node.is_master and node.there and (node.in_step or not in_step)]
+    def _masters(self, *, in_sync: bool) -> list[Node]:
+        return [node for node in self.nodes if node.is_master and node.connected and (node.in_sync or not in_sync)]
 
     def _new_tid(self, seen: list[Node]) -> int:
         self.tid = max(node.media.tid for node in seen) + 1 if HOW == "reused-tid" else self.tid + 1
         return self.tid
 
     def _members(self) -> list[Node]:
-        """The masters that are in step: a majority. Raises Refused."""
-        if HOW == "gives-up" and not all(node.there for node in self.nodes):
+        """Return the masters in sync, which are a majority. Raise Refused."""
+        if HOW == "gives-up" and not all(node.connected for node in self.nodes):
             raise conform.Refused
-        if len(self._masters(in_step=True)) < self.majority:
+        if len(self._masters(in_sync=True)) < self.majority:
             self._recover()
-        return self._masters(in_step=True)
+        return self._masters(in_sync=True)
 
     def _recover(self) -> None:
-        seen = [node for node in self._masters(in_step=False) if not node.is_empty or HOW == "empty-votes"]
+        seen = [node for node in self._masters(in_sync=False) if not node.is_empty or HOW == "empty-votes"]
         if len(seen) < (1 if HOW in ("minority", "stale") else self.majority):
             raise conform.Refused
         best = max((node.media for node in seen), key=lambda version: version.tid)
         if HOW != "reused-tid":
             best = Version(self._new_tid(seen), best.files)
         for node in self.nodes:
-            node.in_step = node.there and not node.leaves("resync") and node.flush(best)
-        if len(self._masters(in_step=True)) < (1 if HOW in ("minority", "stale") else self.majority):
+            node.in_sync = node.connected and not node.fails_during("resync") and node.flush(best)
+        if len(self._masters(in_sync=True)) < (1 if HOW in ("minority", "stale") else self.majority):
             for node in self.nodes:
-                node.in_step = False
+                node.in_sync = False
             raise conform.Refused
 
     def _change(self, name: str, content: str | None) -> None:
-        if HOW == "stale" and len(self._masters(in_step=False)) < self.majority:
+        if HOW == "stale" and len(self._masters(in_sync=False)) < self.majority:
             raise conform.Refused
-        if HOW == "refused-but-done" and len(self._masters(in_step=False)) < self.majority:
-            for node in self._masters(in_step=False):
+        if HOW == "refused-but-done" and len(self._masters(in_sync=False)) < self.majority:
+            for node in self._masters(in_sync=False):
                 self.tid += 1
                 node.flush(Version(self.tid, node.media.files | {name: content or ""}))
             raise conform.Refused
         members = self._members()
         files = {**members[0].memory.files, name: content}
         version = Version(self._new_tid(members), {key: text for key, text in files.items() if text is not None})
-        done = [node.flush(version) for node in self.nodes if node.in_step and node.is_master]
+        done = [node.flush(version) for node in self.nodes if node.in_sync and node.is_master]
         for node in self.nodes:
-            node.in_step &= node.is_master  # slaves are resynchronized
+            node.in_sync &= node.is_master  # slaves are resynchronized
         if sum(done) < self.majority and HOW not in ("early", "unflushed", "minority"):
             for node in self.nodes:
-                node.in_step = False
+                node.in_sync = False
             raise conform.Unknown
 
     def put(self, name: str, content: str, client: int = 0) -> None:
@@ -143,9 +143,9 @@ class Cluster:
 
     def fail(self, node: int, at: str = "now") -> None:
         if at == "now":
-            self.nodes[node].leave()
-        elif self.nodes[node].there:
-            self.nodes[node].leaves_at = at
+            self.nodes[node].disconnect()
+        elif self.nodes[node].connected:
+            self.nodes[node].fails_at = at
 
     def crash(self, node: int, at: str = "now") -> None:
         self.fail(node, at)
@@ -155,32 +155,32 @@ class Cluster:
 
     def reconnect(self, node: int) -> None:
         it = self.nodes[node]
-        it.there, it.leaves_at = True, ""
-        last = max((other.media.tid for other in self._masters(in_step=True)), default=-1)
+        it.connected, it.fails_at = True, ""
+        last = max((other.media.tid for other in self._masters(in_sync=True)), default=-1)
         if HOW == "votes-at-once" or (HOW == "reused-tid" and it.media.tid == last):
-            it.in_step = True
+            it.in_sync = True
 
     def replace(self, node: int) -> None:
-        it = Node(self.nodes[node].is_master, is_empty=True, in_step=HOW == "empty-in-step")
+        it = Node(self.nodes[node].is_master, is_empty=True, in_sync=HOW == "empty-in-sync")
         self.nodes[node] = it
 
     def resync(self) -> None:
         source = self._members()[0].media
-        for node in self.nodes if HOW != "never-in-step" else ():
-            if node.there and not node.in_step:
-                node.in_step = not node.leaves("resync") and node.flush(source)
-        if len(self._masters(in_step=True)) < self.majority:
+        for node in self.nodes if HOW != "never-in-sync" else ():
+            if node.connected and not node.in_sync:
+                node.in_sync = not node.fails_during("resync") and node.flush(source)
+        if len(self._masters(in_sync=True)) < self.majority:
             raise conform.Refused
 
     def status(self) -> list[str]:
         if HOW == "forgets":
             return ["synchronized" for _ in self.nodes]
-        states = [("synchronized" if node.in_step else "behind") if node.there else "away" for node in self.nodes]
+        states = [("synchronized" if node.in_sync else "behind") if node.connected else "away" for node in self.nodes]
         return states[: -1 if HOW == "wrong-count" else None]
 
 
 if HOW == "wrong-ending":
-    conform._stepped = lambda *_: {"result": {"ended": "done"}}  # noqa: SLF001 - what no port would do by itself
+    conform._stepped = lambda *_: {"result": {"ended": "done"}}  # noqa: SLF001 - only a patched harness can send this reply
 conform.serve(
     "small cluster",
     "1",

@@ -15,7 +15,7 @@ from bench.__main__ import main, modules
 
 @pytest.fixture
 def measured(monkeypatch: pytest.MonkeyPatch) -> list[Figure]:
-    """Return the figures of the only benchmark that there is now."""
+    """Replace all benchmarks by one, and return its list of figures."""
     figures: list[Figure] = []
     monkeypatch.setattr("bench.__main__.modules", lambda: ["only"])
     monkeypatch.setattr("bench.__main__.figures_of", {"only": figures}.__getitem__)
@@ -27,7 +27,7 @@ def run(*arguments: str) -> Result:
 
 
 @pytest.mark.parametrize(
-    ("figure", "kept"),
+    ("figure", "met"),
     [
         (Figure("start", 0.2, "s", at_most=0.3), True),
         (Figure("start", 0.4, "s", at_most=0.3), False),
@@ -36,16 +36,16 @@ def run(*arguments: str) -> Result:
         (Figure("size", 10**9, "B"), True),
     ],
 )
-def test_a_broken_bound_is_no_success(measured: list[Figure], tmp_path: Path, figure: Figure, kept: bool) -> None:
+def test_a_missed_target_fails(measured: list[Figure], tmp_path: Path, figure: Figure, met: bool) -> None:
     measured += [figure, Figure("other", 1, "s")]
     finished = run("--json", str(tmp_path / "figures.json"))
-    assert finished.exit_code == (0 if kept else 1)
-    assert finished.stdout.splitlines()[-1] == f"bench: 2 figures, {0 if kept else 1} beyond what is promised"
-    assert [entry["kept"] for entry in json.loads((tmp_path / "figures.json").read_text())] == [kept, True]
+    assert finished.exit_code == (0 if met else 1)
+    assert finished.stdout.splitlines()[-1] == f"bench: 2 figures, {0 if met else 1} beyond what is promised"
+    assert [entry["kept"] for entry in json.loads((tmp_path / "figures.json").read_text())] == [met, True]
 
 
 @pytest.mark.usefixtures("measured")
-def test_a_command_that_fails_has_no_figure(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failing_command_fails_the_benchmark(monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(_: str) -> list[Figure]:
         cost = cost_of([sys.executable, "-c", "import sys; sys.exit('no such file')"])
         return [Figure("start", cost.seconds, "s")]
@@ -78,7 +78,7 @@ def test_every_module_of_bench_has_figures() -> None:
 OWN = exploration.Run("", 3.0, 3.0, 100.0)
 
 
-def test_without_its_archive_tlc_is_not_compared_and_that_is_said(
+def test_missing_comparison_tools_are_reported_and_skipped(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     monkeypatch.delenv("TLA2TOOLS", raising=False)
@@ -90,13 +90,15 @@ def test_without_its_archive_tlc_is_not_compared_and_that_is_said(
     assert "apt-get install default-jre-headless" in capsys.readouterr().err
     assert list(exploration.beside_spin(OWN, tmp_path)) == []
     assert list(exploration.beside_rumur(OWN, tmp_path)) == []
-    said = capsys.readouterr().err.splitlines()
-    assert said == [f"not compared with {name}: apt-get install {name} gcc" for name in ("spin", "rumur")]
+    messages = capsys.readouterr().err.splitlines()
+    assert messages == [f"not compared with {name}: apt-get install {name} gcc" for name in ("spin", "rumur")]
 
 
 @pytest.mark.parametrize(("states", "agrees"), [(exploration.STATES, True), (exploration.STATES - 1, False)])
-def test_tlc_must_count_the_same(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, states: int, agrees: bool) -> None:
-    """A program in the place of java finds the model where it runs, and prints the last line of TLC."""
+def test_tlc_must_report_the_same_state_count(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, states: int, agrees: bool
+) -> None:
+    """Replace java by a script that checks for the model files and prints TLC's last line."""
     java = tmp_path / "java"
     closing = f"{exploration.TRANSITIONS + 1} states generated, {states} distinct states found, 0 states left on queue."
     java.write_text(f"#!/bin/sh\nset -e\ngrep -q SPECIFICATION quorum.cfg\ngrep -q Lock quorum.tla\necho '{closing}'\n")

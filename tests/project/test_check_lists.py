@@ -123,7 +123,7 @@ EXPLORED = [
 FAMILY_NAMES = {"equivalence", "induction", "counting", "sizes", "completeness", "properties"}
 
 
-def test_every_step_of_verify_is_there_and_is_documented() -> None:
+def test_every_verify_step_is_listed_and_documented() -> None:
     assert {step.name: " ".join(step.command) for step in (*STEPS, *DEEP_STEPS)}.items() >= COMMANDS.items()
     assert {step.name for step in STEPS} >= COMMANDS.keys() - {"tested-claims"}
     assert {step.name for step in DEEP_STEPS} >= {
@@ -172,14 +172,14 @@ def test_every_step_of_verify_is_there_and_is_documented() -> None:
     assert {*re.findall(r"`([a-z-]+)`", page)} >= {step.name for step in STEPS}
 
 
-def test_every_invariant_of_the_protocol_is_there_and_every_exploration_that_judges_its_mutants() -> None:
+def test_no_protocol_invariant_or_mutation_exploration_is_dropped() -> None:
     assert (len(INVARIANTS), len(INDUCTIVE), len(CONSEQUENCES)) == (7, 20, 5)
     assert len(EXPLORATIONS) - len(TREES) >= 20
     [step] = [step for step in DEEP_STEPS if step.name == "protocol-mutation"]
     assert int(step.command[step.command.index("--sample") + 1]) >= 100
 
 
-def test_every_action_of_the_protocol_is_judged_by_its_proofs() -> None:
+def test_the_protocol_proofs_cover_every_action() -> None:
     every = {action.name for action in protocol_induction.ACTIONS}
     judged = (*ACTIONS, *PARTITION, ELECT_FREELY, BEGIN_AGAIN, *SOFT_MASTER)
     assert {action.name for action in judged} - every == {"BeginReplacement"}
@@ -197,7 +197,7 @@ def test_every_action_of_the_protocol_is_judged_by_its_proofs() -> None:
     ]
 
 
-def test_every_exploration_is_there_and_verify_checks_every_invariant() -> None:
+def test_no_exploration_is_dropped_and_every_invariant_is_checked() -> None:
     assert [run.name for run in verification.STANDARD[2:]] == EXPLORED  # after two that compare symmetry
     assert len(verification.DEEP) == 19
     assert [run.name for run in verification.STANDARD if run.live] == [
@@ -213,11 +213,11 @@ def test_every_exploration_is_there_and_verify_checks_every_invariant() -> None:
     }
 
 
-def test_every_property_is_there() -> None:
+def test_no_property_is_dropped() -> None:
     assert [prop.name for prop in PROPERTIES] == PROPERTY_NAMES
 
 
-def test_every_family_of_obligations_is_there_and_verify_asks_for_all() -> None:
+def test_verify_proves_every_family_of_obligations() -> None:
     assert set(FAMILIES) >= FAMILY_NAMES
     [proofs] = [step for step in STEPS if step.name == "proofs"]
     assert {*proofs.command[2:], "properties"} >= FAMILY_NAMES  # those are the step of that name
@@ -232,7 +232,7 @@ def test_every_law_of_counting_is_proved() -> None:
 
 
 @pytest.mark.slow
-def test_both_solvers_prove_what_is_promised_of_both() -> None:
+def test_induction_and_equivalence_are_assigned_to_both_solvers() -> None:
     assert SOLVERS == ("z3", "cvc5")
     assert {obligation.solvers for obligation in induction.obligations()} == {SOLVERS}
     assert equivalence.CVC5 >= 2
@@ -278,7 +278,7 @@ def test_every_property_is_proved_for_eight_slots() -> None:
         assert names == {"0 slots", "8 slots"} or needs_a_slot or len(by_exchange) > 10, prop.name
 
 
-def test_the_second_decision_shares_nothing_with_the_first_but_words() -> None:
+def test_the_naive_reference_imports_only_data_definitions() -> None:
     tree = ast.parse(Path(str(naive.__file__)).read_text())
     modules = {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
     assert {it for it in modules if it and it.startswith("hammer2")} == {
@@ -287,11 +287,11 @@ def test_the_second_decision_shares_nothing_with_the_first_but_words() -> None:
     assert not any(isinstance(node, ast.Import) for node in ast.walk(tree))
 
 
-def test_no_choice_is_left_for_any_size() -> None:
+def test_completeness_is_proved_for_every_cluster_size() -> None:
     assert offered(completeness.obligations) == [f"{count} slots" for count in range(9)]
 
 
-def test_the_mutator_makes_as_many_mutants_as_ever() -> None:
+def test_mutation_thresholds_are_not_lowered() -> None:
     assert LEAST_MUTANTS >= 900
     assert 0 < SAMPLE <= 45
     assert LEAST_ASKED >= 10

@@ -1,4 +1,4 @@
-"""The commands of the how-to for CI, run as they stand there (the night is a short one)."""
+"""Run the commands of the CI how-to, with smaller sizes for the nightly ones."""
 
 import json
 import os
@@ -31,7 +31,7 @@ def commands() -> list[str]:
     return shown
 
 
-def ran(command: str, where: Path) -> subprocess.CompletedProcess[str]:
+def run_shell(command: str, where: Path) -> subprocess.CompletedProcess[str]:
     for long, short in SHORT.items():
         command = command.replace(long, short)
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
@@ -42,8 +42,8 @@ def ran(command: str, where: Path) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Path:
-    """A directory with a port that takes members with an error for sound, and one for what is kept."""
+def workspace(tmp_path: Path) -> Path:
+    """Return a directory with a port that ignores member errors, and a directory for results."""
     assert "slot.error == 0" in RIGHT
     (tmp_path / "decision.py").write_text(RIGHT.replace("slot.error == 0", "slot.error >= 0"))
     (tmp_path / "port").write_text(f"#!/bin/bash\nexec {sys.executable} {PORT} seed decision.py\n")
@@ -53,35 +53,35 @@ def place(tmp_path: Path) -> Path:
 
 
 @pytest.mark.slow
-def test_the_commands_for_every_change_find_a_mistake_and_say_when_it_is_fixed(place: Path) -> None:
+def test_the_per_commit_commands_detect_a_bug_and_confirm_its_fix(workspace: Path) -> None:
     examine, again, *_ = commands()
-    assert ran(examine, place).returncode == Status.DIFFER
-    assert (place / "conform.xml").read_text().count("<failure") > 1
-    assert "<svg" in (place / "conform.html").read_text() or "<table" in (place / "conform.html").read_text()
-    assert ran(again, place).returncode == Status.DIFFER
-    (place / "decision.py").write_text(RIGHT)
-    fixed = ran(again, place)
+    assert run_shell(examine, workspace).returncode == Status.DIFFER
+    assert (workspace / "conform.xml").read_text().count("<failure") > 1
+    assert "<svg" in (workspace / "conform.html").read_text() or "<table" in (workspace / "conform.html").read_text()
+    assert run_shell(again, workspace).returncode == Status.DIFFER
+    (workspace / "decision.py").write_text(RIGHT)
+    fixed = run_shell(again, workspace)
     assert fixed.returncode == Status.AGREE
     assert " FIXED" in fixed.stdout
 
 
 @pytest.mark.slow
-def test_the_commands_for_every_night_keep_a_record_and_what_was_found(place: Path) -> None:
+def test_the_nightly_commands_save_a_record_and_the_divergences(workspace: Path) -> None:
     _, _, night, begin, _ = commands()
-    assert ran(begin, place).returncode == Status.AGREE  # the first night
-    assert ran(night, place).returncode == Status.DIFFER
-    [line] = (place / "kept" / "campaigns.jsonl").read_text().splitlines()
+    assert run_shell(begin, workspace).returncode == Status.AGREE  # the first night
+    assert run_shell(night, workspace).returncode == Status.DIFFER
+    [line] = (workspace / "kept" / "campaigns.jsonl").read_text().splitlines()
     assert json.loads(line)["status"] == Status.DIFFER
     assert "--seed" in json.loads(line)["reproduce"]
-    assert ran(begin, place).returncode == Status.DIFFER
-    (place / "decision.py").write_text(RIGHT)
-    assert ran(begin, place).returncode == Status.AGREE
-    assert ran(night, place).returncode == Status.AGREE
-    assert len((place / "kept" / "campaigns.jsonl").read_text().splitlines()) == 2
+    assert run_shell(begin, workspace).returncode == Status.DIFFER
+    (workspace / "decision.py").write_text(RIGHT)
+    assert run_shell(begin, workspace).returncode == Status.AGREE
+    assert run_shell(night, workspace).returncode == Status.AGREE
+    assert len((workspace / "kept" / "campaigns.jsonl").read_text().splitlines()) == 2
 
 
 @pytest.mark.slow
-def test_the_adapter_keeps_what_it_has_found(tmp_path: Path) -> None:
+def test_the_pytest_adapter_saves_its_failing_example(tmp_path: Path) -> None:
     [block] = re.findall(r"(?ms)^    # test_my_port\.py\n(.*?)^(?=\S)", HOW_TO.read_text())
     decision, quickly = "Verdict(*Verdict(Outcome.OK, None, 77, 0))", "phases=[Phase.reuse, Phase.generate], database="
     text = textwrap.dedent(block).replace("...  # call your port", decision).replace("database=", quickly)
@@ -97,19 +97,19 @@ def test_the_adapter_keeps_what_it_has_found(tmp_path: Path) -> None:
     assert "1 failed" in again.stdout, again.stdout
 
 
-def test_the_command_for_logs_fails_if_one_of_them_is_illegal(place: Path) -> None:
+def test_the_command_for_logs_fails_if_one_of_them_is_illegal(workspace: Path) -> None:
     *_, judge = commands()
-    (place / "logs").mkdir()
+    (workspace / "logs").mkdir()
     for name, actions in (("monday", ["Begin"]), ("tuesday", ["Begin", "Acknowledge"])):
         trace = ProtocolTrace(name, Cluster(masters=3, writes=8), [Event(it, [0]) for it in actions])
-        (place / "logs" / f"{name}.jsonl").write_bytes(msgspec.json.encode(trace) + b"\n")
-    lines = [(place / "logs" / "monday.jsonl").read_bytes().strip()]
+        (workspace / "logs" / f"{name}.jsonl").write_bytes(msgspec.json.encode(trace) + b"\n")
+    lines = [(workspace / "logs" / "monday.jsonl").read_bytes().strip()]
     part = Part("protocol-accept.jsonl", "protocol trace", accept=True, lines=lines, coverage={})
-    (place / "manifest.json").write_bytes(manifest([part], SEED, 0, "quick"))
-    (place / part.name).write_bytes(text_of(part))
-    assert ran("hammer2-cluster check --vectors .", place).returncode == Status.AGREE
-    judged = ran(judge, place)
+    (workspace / "manifest.json").write_bytes(manifest([part], SEED, 0, "quick"))
+    (workspace / part.name).write_bytes(text_of(part))
+    assert run_shell("hammer2-cluster check --vectors .", workspace).returncode == Status.AGREE
+    judged = run_shell(judge, workspace)
     assert judged.returncode == Status.DIFFER
     assert "3 records: 2 agreed, 1 diverged" in judged.stdout
-    shutil.rmtree(place / "logs")
-    assert ran(judge, place).returncode == Status.BAD_INPUT  # there must be logs
+    shutil.rmtree(workspace / "logs")
+    assert run_shell(judge, workspace).returncode == Status.BAD_INPUT  # there must be logs

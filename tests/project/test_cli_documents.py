@@ -1,4 +1,4 @@
-"""What the documents show is what the commands print."""
+"""The commands print the output that the documents show."""
 
 import json
 import re
@@ -18,18 +18,18 @@ BLOCK = re.compile(r"(?m)^    \$ .*\n(?:(?:    .*)?\n)*?(?=^\S|\Z)")
 
 
 def examples(document: Path) -> list[tuple[str, str]]:
-    """Every command that a document shows, with what it says that the command prints."""
+    """Return each command in a document with its documented output."""
     blocks = [textwrap.dedent(block).strip() for block in BLOCK.findall(document.read_text())]
     return [(command.removeprefix("$ "), output) for command, _, output in (block.partition("\n") for block in blocks)]
 
 
 def without_lines(text: str) -> str:
-    """The text without the numbers of lines of the specification, which move."""
+    """Remove the specification's line numbers, which change often."""
     return re.sub(r"\.py:\d+", ".py:N", text)
 
 
 @pytest.mark.parametrize(("name", "commands"), [("check-recorded-calls.md", 4), ("check-an-event-log.md", 3)])
-def test_the_examples_print_what_they_show(name: str, commands: int, tmp_path: Path, monkeypatch) -> None:
+def test_examples_print_the_documented_output(name: str, commands: int, tmp_path: Path, monkeypatch) -> None:
     shown = examples(HOW_TO / name)
     assert len(shown) == commands
     (first, rows), *rest = shown
@@ -44,7 +44,7 @@ def test_the_examples_print_what_they_show(name: str, commands: int, tmp_path: P
         assert finished.stderr == ""
 
 
-def test_the_reference_describes_every_key_of_the_object() -> None:
+def test_every_json_key_is_documented() -> None:
     text = (ROOT / "docs" / "reference" / "check.md").read_text()
     printed = json.loads(CliRunner().invoke(main, ["check", "--json", "nothing"]).stdout)
     assert [key for key in printed if f"`{key}`" not in text] == []

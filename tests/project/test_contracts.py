@@ -36,7 +36,7 @@ OPERATIONS: dict[str, Callable[..., Any]] = {
         data.rdata, data.wdata, data.load_async,
     )
 }  # fmt: skip
-PLANTED = '''
+SAMPLE_SOURCE = '''
 import icontract
 
 @icontract.require(lambda size: size > 0)
@@ -47,7 +47,7 @@ def zones(size: int) -> int:
 
 @icontract.ensure(lambda text, result: result == text[::-1])
 def turned(text: list[int]) -> list[int]:
-    """Too much for CrossHair: there is no end of lists."""
+    """CrossHair cannot confirm this, because lists are unbounded."""
     return list(reversed(text))
 '''
 SQUARE = """
@@ -83,7 +83,7 @@ def test_every_listed_checker_of_a_contract_exists() -> None:
     assert {checker for checker in checkers if checker not in steps and not (ROOT / checker).exists()} == set()
 
 
-def test_most_contracted_functions_that_are_no_coroutines_are_confirmed() -> None:
+def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:
     others = {name for name, entry in listed().items() if "checked_by" in entry}
     coroutines = {
         name for name in others if inspect.iscoroutinefunction(inspect.unwrap(resolve_name(f"hammer2_cluster.{name}")))
@@ -112,14 +112,16 @@ def test_flag_words_compute_as_integers_do(a: int, b: int, n: int) -> None:
         assert z3.simplify(computed.var).as_long() == expected
 
 
-IN_LESS_TIME = "from hammer2_proofs.contracts import check; check.CONFIRM_SECONDS = check.EASY_SECONDS; check.main()"
+WITH_SHORT_TIMEOUT = (
+    "from hammer2_proofs.contracts import check; check.CONFIRM_SECONDS = check.EASY_SECONDS; check.main()"
+)
 
 
 def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[str]:
     """Run the command, with a directory first on the import path."""
     paths = os.pathsep.join([str(directory), os.environ.get("PYTHONPATH", "")])
     return subprocess.run(
-        [sys.executable, "-c", IN_LESS_TIME, *arguments],
+        [sys.executable, "-c", WITH_SHORT_TIMEOUT, *arguments],
         env=os.environ | {"PYTHONPATH": paths},
         cwd=ROOT,
         capture_output=True,
@@ -129,14 +131,14 @@ def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[
 
 
 @pytest.mark.slow
-def test_the_store_keeps_what_small_functions_require() -> None:
+def test_the_store_satisfies_the_slow_contracts() -> None:
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:xdist", "tests/cluster/store/test_parts.py"]
     environment = os.environ | {"ICONTRACT_SLOW": "1"}
     done = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout
 
 
-class Planted:
+class SamplePackage:
     """A package of one module, and the list of its contracts."""
 
     def __init__(self, directory: Path) -> None:
@@ -144,7 +146,7 @@ class Planted:
         self.source = directory / "planted" / "__init__.py"
         self.list = directory / "list.toml"
         self.source.parent.mkdir()
-        self.source.write_text(PLANTED)
+        self.source.write_text(SAMPLE_SOURCE)
 
     def run(self, *arguments: str) -> tuple[int, str]:
         """Exit status and output."""
@@ -159,32 +161,32 @@ class Planted:
 
 
 @pytest.fixture(scope="module")
-def planted_list(tmp_path_factory: pytest.TempPathFactory) -> str:
+def sample_list(tmp_path_factory: pytest.TempPathFactory) -> str:
     """Return a list in which a step checks the function that CrossHair cannot confirm."""
-    made = Planted(tmp_path_factory.mktemp("list"))
+    made = SamplePackage(tmp_path_factory.mktemp("list"))
     assert made.run("--write")[0] == 0
-    status, said = made.run()
+    status, output = made.run()
     assert status == 1
-    assert "turned: CrossHair does not confirm it, and nobody checks it instead" in said
+    assert "turned: CrossHair does not confirm it, and nobody checks it instead" in output
     return made.list.read_text().replace('"nobody"', '"properties"')
 
 
 @pytest.fixture
-def planted(tmp_path: Path, planted_list: str) -> Planted:
+def sample(tmp_path: Path, sample_list: str) -> SamplePackage:
     """The package and its list."""
-    made = Planted(tmp_path)
-    made.list.write_text(planted_list)
+    made = SamplePackage(tmp_path)
+    made.list.write_text(sample_list)
     return made
 
 
 @pytest.mark.slow
-def test_what_is_confirmed_passes_and_the_last_line_says_so(planted: Planted) -> None:
-    status, said = planted.run()
+def test_confirmed_contracts_pass_with_a_summary_line(sample: SamplePackage) -> None:
+    status, output = sample.run()
     assert status == 0
     assert re.search(
         r"^1 contracts of 1 functions confirmed over all paths, 0 functions refuted, "
         r"1 not confirmed and checked otherwise; the list is right$",
-        said,
+        output,
         re.MULTILINE,
     )
 
@@ -205,22 +207,24 @@ def test_what_is_confirmed_passes_and_the_last_line_says_so(planted: Planted) ->
     ids=["a wrong body", "wrong for few", "a wrong body of what is not confirmed", "a contract deleted",
          "a contract weakened", "a contract that is new", "a contract that nobody can keep", "not confirmed in time"],
 )  # fmt: skip
-def test_it_fails_for(planted: Planted, before: str, after: str, status: int, expected: str) -> None:
-    planted.change(before, after)
-    found, said = planted.run()
-    assert found == status, said
-    assert expected in said
+def test_a_change_to_code_or_contracts_fails_the_check(
+    sample: SamplePackage, before: str, after: str, status: int, expected: str
+) -> None:
+    sample.change(before, after)
+    found, output = sample.run()
+    assert found == status, output
+    assert expected in output
 
 
-def test_a_function_whose_contracts_are_all_gone_is_missed(planted: Planted) -> None:
-    planted.change("@icontract.ensure(lambda text, result: result == text[::-1])\n", "")
-    status, said = planted.run()
+def test_removing_all_contracts_of_a_function_is_detected(sample: SamplePackage) -> None:
+    sample.change("@icontract.ensure(lambda text, result: result == text[::-1])\n", "")
+    status, output = sample.run()
     assert status == 1
-    assert "turned: it is on the list and has no contract any more" in said
+    assert "turned: it is on the list and has no contract any more" in output
 
 
 @pytest.mark.parametrize("arguments", [("no.such.function",), ("--list", "/no/such/list")])
-def test_bad_usage_is_told(arguments: tuple[str, ...]) -> None:
+def test_bad_usage_names_the_argument(arguments: tuple[str, ...]) -> None:
     done = run(*arguments)
     assert done.returncode == 2
     assert arguments[-1] in done.stderr

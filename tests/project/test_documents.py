@@ -38,7 +38,7 @@ def broken_links(document: Path, text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
-def test_links_lead_somewhere(document: Path) -> None:
+def test_all_links_resolve(document: Path) -> None:
     assert broken_links(document, document.read_text()) == []
 
 
@@ -49,7 +49,7 @@ def test_python_examples_print_what_the_page_shows(page: str) -> None:
     assert not results.failed
 
 
-def test_a_link_that_leads_nowhere_is_noticed(tmp_path: Path) -> None:
+def test_a_broken_link_is_detected(tmp_path: Path) -> None:
     text = "# One thing\n[a](document.md) [b](absent.md) [c](#one-thing) [d](#another) [e](https://example.org/)"
     document = tmp_path / "document.md"
     document.write_text(text)

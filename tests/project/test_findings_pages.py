@@ -34,12 +34,12 @@ def test_every_page_has_all_parts() -> None:
         assert f"$ hammer2-cluster findings {number} --reproduce\n" in text
 
 
-def test_every_invariant_that_the_original_breaks_is_told_in_words() -> None:
+def test_every_invariant_that_the_original_violates_has_a_description() -> None:
     broken = {row["sentence"] for number, row in protocol_rows().items() if number not in PROTOCOL_FINDINGS}
     assert broken == {*LITERAL_FINDINGS}
 
 
-def test_what_fails_without_a_repair_is_known_of_each_and_has_what_its_page_draws() -> None:
+def test_every_repair_has_a_stored_list_of_affected_properties() -> None:
     assert list(stored_needs()) == needs.numbers(), "python tools/needs.py"
     for number, kept in stored_needs().items():
         assert any(efforts()[number]["breaks"].startswith(name) for name in kept["fail"]) or number in PROTOCOL_FINDINGS
@@ -49,12 +49,12 @@ def test_what_fails_without_a_repair_is_known_of_each_and_has_what_its_page_draw
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", ["F31", "P22", "P26"])
-def test_what_fails_without_a_repair_is_found_again(number: str) -> None:
+def test_the_stored_affected_properties_are_reproduced(number: str) -> None:
     assert needs.search_needs(number) | {"sources": ""} == stored_needs()[number] | {"sources": ""}
 
 
 @pytest.mark.parametrize(("changes", "status"), [({}, 0), ({"fail": ["something else"]}, 1)])
-def test_what_is_found_otherwise_than_it_is_stored_is_told_and_not_stored(
+def test_needs_check_reports_a_difference_without_writing(
     monkeypatch: pytest.MonkeyPatch, changes: dict[str, list[str]], status: int
 ) -> None:
     before = needs.STORED.read_text()
@@ -63,31 +63,31 @@ def test_what_is_found_otherwise_than_it_is_stored_is_told_and_not_stored(
     assert needs.STORED.read_text() == before
 
 
-def test_a_way_of_the_original_is_closed_by_what_it_lacks_and_by_nothing_else() -> None:
+def test_a_counterexample_of_the_original_is_blocked_only_by_its_missing_mechanism() -> None:
     row = protocol_rows()["V01"]
     assert {"P05", "P06"} <= {*findings_needed_by(row["sentence"])}
     assert closes(row, "flush_before_ack")
     assert not closes(row, "exclusive_pass")
 
 
-def test_every_finding_was_found_again() -> None:
+def test_every_finding_has_a_stored_search_effort() -> None:
     assert list(efforts()) == list(titles()), f"python tools/findings.py --measure writes {EFFORT}"
 
 
 @pytest.mark.parametrize("number", ["F05", "F20", "P08", "P16", "P24", "V05"])
-def test_it_is_found_again_where_the_page_says(number: str) -> None:
+def test_the_search_reproduces_the_stored_effort(number: str) -> None:
     kept, found = dict(efforts()[number]), find_again(number)._asdict()
     assert kept.pop("cpu_seconds") > 0
     assert found == kept
 
 
-def test_what_is_needed_no_more_is_not_measured(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reproducing_a_redundant_repair_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reproduce, "evidence", lambda _: None)
     with pytest.raises(click.ClickException, match="believed_writes is not needed any more"):
         find_again("F20")
 
 
-def test_another_example_than_the_stored_one_is_not_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_counterexample_that_differs_from_the_stored_one_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     stored = findings_report.broken_without(findings_report.current_matrix(), FINDINGS["F05"])
     other = stored[0]._replace(example=stored[-1].example)
     assert other != stored[0]

@@ -16,7 +16,7 @@ from tests.support.image_kit import Sample
 @pytest.mark.parametrize(
     ("name", "images"), [("check-a-history.md", []), ("compare-images.md", ["mx1", "mx2", "baddata"])]
 )
-def test_the_examples_print_what_they_show(name, images, tmp_path, monkeypatch):
+def test_examples_print_the_documented_output(name, images, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
     for image in images:

@@ -45,7 +45,7 @@ def make(directory: Path, *arguments: str, path: Path | None = None) -> subproce
     )
 
 
-def python_that_says(version: str) -> str:
+def python_with_version(version: str) -> str:
     """Return a script that runs Python but reports another version."""
     numbers = tuple(int(part) for part in version.split("."))
     pretend = (
@@ -55,7 +55,7 @@ def python_that_says(version: str) -> str:
     return f'exec "{sys.executable}" -c "{pretend}" "$@"'
 
 
-def test_what_is_compiled_is_kept_whatever_the_shell_says(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_make_enables_bytecode_caching_despite_the_environment(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
     python = script(clone / "bin" / "python3", 'echo "told: <$PYTHONDONTWRITEBYTECODE>"')
     assert "told: <>" in make(clone, "environment", f"PYTHON={python}").stdout
@@ -63,7 +63,7 @@ def test_what_is_compiled_is_kept_whatever_the_shell_says(clone: Path, monkeypat
 
 @pytest.mark.parametrize("target", TARGETS)
 def test_a_python_that_is_too_old_gets_one_clear_line(clone: Path, target: str) -> None:
-    old = script(clone / "bin" / "python3.9", python_that_says("3.9.18"))
+    old = script(clone / "bin" / "python3.9", python_with_version("3.9.18"))
     finished = make(clone, target, f"PYTHON={old}")
     assert finished.returncode == 2
     assert finished.stdout == ""
@@ -72,15 +72,15 @@ def test_a_python_that_is_too_old_gets_one_clear_line(clone: Path, target: str) 
     assert not (clone / ".venv").exists()
 
 
-def test_a_python_that_is_not_there_gets_one_clear_line(clone: Path) -> None:
+def test_a_missing_python_gets_one_clear_line(clone: Path) -> None:
     finished = make(clone, "test", "PYTHON=no-such-python")
     assert (finished.returncode, finished.stdout) == (2, "")
     assert finished.stderr.count("\n") == 1
     assert 'needs Python 3.11 or newer, and "no-such-python" is not there' in finished.stderr
 
 
-def test_python3_is_what_is_asked_when_nothing_is_said(clone: Path) -> None:
-    script(clone / "bin" / "python3", python_that_says("3.10.2"))
+def test_python3_is_the_default_interpreter(clone: Path) -> None:
+    script(clone / "bin" / "python3", python_with_version("3.10.2"))
     finished = make(clone, "test", path=clone / "bin")
     assert 'and "python3" is Python 3.10.2' in finished.stderr
 
@@ -89,7 +89,7 @@ def test_the_python_in_a_broken_environment_is_not_used(clone: Path) -> None:
     broken = clone / ".venv" / "bin" / "python"
     broken.parent.mkdir(parents=True)
     broken.symlink_to("/nonexistent/python3.11")
-    script(clone / "bin" / "python3", python_that_says("3.10.2"))
+    script(clone / "bin" / "python3", python_with_version("3.10.2"))
     assert 'and "python3" is Python 3.10.2' in make(clone, "test", path=clone / "bin").stderr
 
 
@@ -101,7 +101,7 @@ def test_help_needs_no_python_and_names_every_target(clone: Path) -> None:
 
 
 @pytest.mark.parametrize("target", TARGETS)
-def test_what_a_target_runs_is_there(target: str) -> None:
+def test_every_program_that_a_target_runs_exists(target: str) -> None:
     dry = make(ROOT, "--dry-run", target, f"PYTHON={sys.executable}").stdout
     steps = [line for line in dry.splitlines() if line.startswith(".venv/bin/")]
     assert steps, f"make {target} runs nothing"
@@ -149,7 +149,7 @@ def test_a_missing_environment_is_made_and_a_current_one_left_alone(commands: li
 
 
 @pytest.mark.parametrize("name", ["requirements-dev.lock", "pyproject.toml"])
-def test_a_change_of_what_is_installed_updates_the_environment(commands: list[str], clone: Path, name: str) -> None:
+def test_a_dependency_change_updates_the_environment(commands: list[str], clone: Path, name: str) -> None:
     environment.main()
     commands.clear()
     with (clone / name).open("a") as file:
@@ -172,7 +172,7 @@ def move_directory(clone: Path, _: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("change", [change_python, remove_stamp, move_directory])
-def test_an_environment_that_cannot_be_updated_is_made_anew(
+def test_an_environment_that_cannot_be_updated_is_recreated(
     commands: list[str],
     clone: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -200,7 +200,7 @@ def test_a_failed_installation_says_so_and_is_repeated_next_time(
     assert kinds(commands) == ["make", "install", "link"]
 
 
-def test_after_a_failed_update_nothing_that_was_installed_is_believed(
+def test_a_failed_update_invalidates_the_environment(
     commands: list[str], clone: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     environment.main()
@@ -233,7 +233,7 @@ RECIPES = {
 
 
 @pytest.mark.parametrize("target", RECIPES)
-def test_a_target_does_what_it_is_for_and_swallows_no_failure(target: str) -> None:
+def test_each_target_runs_its_recipe_and_propagates_failures(target: str) -> None:
     text = (ROOT / "Makefile").read_text()
     rule = text.split(f"\n{target}: environment\n")[1]
     lines = [line.removeprefix("\t") for line in takewhile(lambda line: line.startswith("\t"), rule.splitlines())]

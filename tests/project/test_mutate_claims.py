@@ -13,12 +13,12 @@ from hammer2_spec.claims import CLAIMS
 from mutate_claims import removals
 
 
-def test_every_claim_on_the_front_end_failures_and_resynchronization_is_taken_away() -> None:
+def test_every_claim_about_the_front_end_failures_and_resync_has_a_mutant() -> None:
     wanted = {f"C{n:02}" for n in (*range(2, 9), 23, 31, 32, 33, *range(70, 98))} & CLAIMS.keys()
     assert {it.claim for it in removals()} == wanted
 
 
-def test_each_mutant_can_be_made_and_its_test_is_a_check_of_its_claim() -> None:
+def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
     every = checks()
     for removal in removals():
         compile(removal.mutant().text, removal.module, "exec")
@@ -35,7 +35,7 @@ def test_each_mutant_can_be_made_and_its_test_is_a_check_of_its_claim() -> None:
         ({"old": "what stood there once"}, 2, "0 times"),
     ],
 )
-def test_a_mutant_is_noticed_only_if_its_test_runs_and_fails(
+def test_a_mutant_is_killed_only_if_its_test_runs_and_fails(
     changes: dict[str, str], status: int, said: str, tmp_path: Path
 ) -> None:
     [entry] = [it._asdict() | changes for it in removals() if it.claim == "C71"]

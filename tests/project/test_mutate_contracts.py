@@ -29,7 +29,7 @@ def ends():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("what", "found"),
+    ("expression", "expected"),
     [
         ("within(1, loops).verdict is Verdict.OUT_OF_TIME", "True"),
         ("0.9 < within(1, loops).seconds < 3", "True"),
@@ -37,8 +37,10 @@ def ends():
         ("within(5, ends) == CONFIRMED", "True"),
     ],
 )
-def test_a_mutant_that_loops_or_dies_is_undecided_and_one_that_ends_says_what_it_found(what: str, found: str) -> None:
+def test_a_looping_or_crashing_mutant_is_undecided_and_others_return_their_result(
+    expression: str, expected: str
+) -> None:
     """Use a subprocess, because loading CrossHair disables icontract."""
-    program = f"{BEGIN}print(repr({what}))"
+    program = f"{BEGIN}print(repr({expression}))"
     ended = subprocess.run([sys.executable, "-c", program], cwd=TOOLS, capture_output=True, text=True, check=True)
-    assert ended.stdout.strip() == found
+    assert ended.stdout.strip() == expected

@@ -96,11 +96,11 @@ def test_imports_point_one_way(package: str) -> None:
         ("hammer2_oracle", "def f():\n    import pytest", ["pytest"]),
     ],
 )
-def test_a_wrong_import_is_noticed(package: str, source: str, expected: list[str]) -> None:
+def test_a_forbidden_import_is_detected(package: str, source: str, expected: list[str]) -> None:
     assert [found.package for found in forbidden(package, source)] == expected
 
 
-def test_the_packages_are_all_there_and_there_are_no_others() -> None:
+def test_the_list_of_packages_is_exact() -> None:
     found = {
         path.parent for root in ("spec", "impl", "proofs", "oracle") for path in ROOT.glob(f"{root}/*/__init__.py")
     }
@@ -148,14 +148,14 @@ def test_the_lock_file_satisfies_pyproject() -> None:
         assert all(version in requirement.specifier for version in versions), requirement.name
 
 
-def test_everything_in_the_lock_file_has_a_hash_and_no_place_of_origin() -> None:
+def test_every_locked_requirement_has_a_hash_and_no_url() -> None:
     entries = re.split(r"^(?=\S)", re.sub(r"^ *#.*\n", "", LOCK, flags=re.MULTILINE), flags=re.MULTILINE)[1:]
     assert len(entries) == sum(len(pins) for pins in locked().values())
     assert [entry for entry in entries if "--hash=sha256:" not in entry] == []
     assert re.findall(r"://|@|^-", LOCK, re.MULTILINE) == []
 
 
-def test_the_recorded_data_is_as_it_was_recorded() -> None:
+def test_the_recorded_data_is_unchanged() -> None:
     lines = (ROOT / "data" / "SHA256SUMS").read_text().splitlines()
     sums = {name: digest for digest, name in (line.split() for line in lines)}
     files = [*(ROOT / "data" / "golden").glob("*.xz")]
@@ -198,7 +198,7 @@ def test_no_check_is_switched_off_without_a_reason() -> None:
         ("# pragma: no cover", False),
     ],
 )
-def test_an_exception_without_a_reason_is_noticed(comment: str, accepted: bool) -> None:
+def test_a_suppression_without_a_reason_is_detected(comment: str, accepted: bool) -> None:
     assert (exceptions_without_reason(f"x = 1  {comment}\n") == []) == accepted
 
 

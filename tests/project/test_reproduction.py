@@ -45,7 +45,7 @@ def run(command: str, directory: Path) -> str:
 
 @pytest.fixture
 def suite(tmp_path: Path) -> Path:
-    """Return a directory with tests of its own, three of which fail, under the rules of this project."""
+    """Return a directory with our pytest configuration and a few tests, three of which fail."""
     for name in ("tests/conftest.py", "pyproject.toml"):
         (tmp_path / Path(name).name).write_text((ROOT / name).read_text())
     (tmp_path / "test_planted.py").write_text(SUITE)
@@ -54,7 +54,7 @@ def suite(tmp_path: Path) -> Path:
 
 
 @pytest.mark.slow
-def test_every_failure_has_a_command_that_repeats_it_and_nothing_else(suite: Path) -> None:
+def test_every_failure_prints_a_command_that_reruns_only_that_test(suite: Path) -> None:
     options = "--hypothesis-seed=7 --hypothesis-profile=fuzz"
     printed = run(f"{sys.executable} -m pytest test_planted.py {options}", suite)
     lines = [line for line in printed.splitlines() if line.startswith("Reproduce with: ")]
@@ -71,7 +71,7 @@ def draws(printed: str) -> list[str]:
 
 
 @pytest.mark.slow
-def test_the_seed_is_printed_and_decides_what_is_drawn(suite: Path) -> None:
+def test_the_seed_is_printed_and_determines_the_examples(suite: Path) -> None:
     first, second, other = (
         run(f"{sys.executable} -m pytest test_planted.py -k drawn -s {seed}", suite)
         for seed in ("", "", "--hypothesis-seed=8")
@@ -94,7 +94,7 @@ def test_cut_short(number):
 """
 
 
-def test_what_ctrl_c_cuts_short_has_not_failed(suite: Path) -> None:
+def test_an_interrupted_test_is_not_reported_as_failed(suite: Path) -> None:
     (suite / "test_cut_short.py").write_text(CUT_SHORT)
     printed = run(f"{sys.executable} -m pytest test_cut_short.py", suite)
     assert "! KeyboardInterrupt !" in printed

@@ -16,14 +16,14 @@ from hammer2_oracle.verify.steps import STEPS
 from tests.support.paths import ROOT
 
 
-class Plant(NamedTuple):
+class Bug(NamedTuple):
     """A bug, the step's command narrowed to where the bug shows, and the expected output."""
 
     file: str
     before: str
     after: str
     command: Sequence[str]
-    said: str
+    expected: str
 
 
 def program(*words: str) -> list[str]:
@@ -44,26 +44,24 @@ DECISION = "impl/hammer2_cluster/decision/resolve.py", "nmasters >= nquorum", "n
 CREATE = "impl/hammer2_cluster/operations/topology.py", "cluster.refs = 1", "cluster.refs = 2"
 CHECK, XOP = "impl/hammer2_cluster/decision/cluster_check.py", "impl/hammer2_cluster/decision/xop.py"
 VOTE = ["-m", "hammer2_proofs.vote"]
-PLANTS = {
-    "recorded-votes": Plant(CHECK, "flags |= NOSOFT", "flags |= 0", program("check", "check.jsonl"), " diverged"),
-    "check-proofs": Plant(
-        CHECK, "return repairs.wait_for_pending or slot", "return slot", [*VOTE, "prove"], ": refuted"
-    ),
-    "collect-interleavings": Plant(
+BUGS = {
+    "recorded-votes": Bug(CHECK, "flags |= NOSOFT", "flags |= 0", program("check", "check.jsonl"), " diverged"),
+    "check-proofs": Bug(CHECK, "return repairs.wait_for_pending or slot", "return slot", [*VOTE, "prove"], ": refuted"),
+    "collect-interleavings": Bug(
         XOP, "if gone and not flags", "if gone and flags", [*VOTE, "explore"], "Reproduce with"
     ),
-    "collect-random": Plant(XOP, "chain.key < cursor:", "chain.key <= cursor:", [*VOTE, "random"], "Reproduce with"),
-    "recorded-calls": Plant(*DECISION, program("check", "--records", "300", "resolve.jsonl"), " diverged"),
-    "recorded-traces": Plant(*CREATE, program("check", "--records", "300", "traces.jsonl"), "refs"),
-    "every-small-configuration": Plant(
+    "collect-random": Bug(XOP, "chain.key < cursor:", "chain.key <= cursor:", [*VOTE, "random"], "Reproduce with"),
+    "recorded-calls": Bug(*DECISION, program("check", "--records", "300", "resolve.jsonl"), " diverged"),
+    "recorded-traces": Bug(*CREATE, program("check", "--records", "300", "traces.jsonl"), "refs"),
+    "every-small-configuration": Bug(
         *DECISION,
         narrowed(
             "hammer2_proofs.decision.enumeration", "m.CAMPAIGNS = (m.Campaign('tiny', 2, (0,), (m.SEED,), 7824),)"
         ),
         "Reproduce with: ",
     ),
-    "proofs": Plant(*DECISION, program("prove", "equivalence: quorum, 1 slots: reached"), "refuted "),
-    "properties": Plant(
+    "proofs": Bug(*DECISION, program("prove", "equivalence: quorum, 1 slots: reached"), "refuted "),
+    "properties": Bug(
         *DECISION,
         narrowed(
             "hammer2_proofs.decision.matrix",
@@ -74,14 +72,14 @@ PLANTS = {
         ),
         "a_majority_of_sound_masters_at_one_tid_is_enough: ",
     ),
-    "mutation": Plant(
+    "mutation": Bug(
         "proofs/hammer2_proofs/mutation/mutants.py",
         "in _functions(statement):",
         "in list(_functions(statement))[1:]:",
         program("prove", "--mutation"),
         "expected",
     ),
-    "operations": Plant(
+    "operations": Bug(
         *CREATE,
         narrowed(
             "hammer2_proofs.operations.__main__",
@@ -92,20 +90,20 @@ PLANTS = {
         ),
         "create on ",
     ),
-    "contracts": Plant(
+    "contracts": Bug(
         "impl/hammer2_cluster/operations/accessors.py",
         "chain.flags &= ~flags",
         "chain.flags &= ~flags | 1 << 10",
         ["tools/contracts.py", "operations.accessors.clr_chainflags"],
         "refuted",
     ),
-    "calibration": Plant(
+    "calibration": Bug(
         "proofs/hammer2_proofs/explorer/calibration.py", "m.masters // 2 + 1", "m.masters // 2", first_run(1), "broken"
     ),
-    "protocol": Plant(
+    "protocol": Bug(
         "spec/hammer2_spec/protocol/state.py", "m.masters // 2 + 1", "m.masters // 2", first_run(3), "broken"
     ),
-    "schedules": Plant(
+    "schedules": Bug(
         "impl/hammer2_cluster/replication/control.py",
         "tids[client.prior_tid] + 1",
         "tids[client.prior_tid]",
@@ -116,21 +114,21 @@ PLANTS = {
         ),
         "Reproduce with: ",
     ),
-    "state-machine": Plant(
+    "state-machine": Bug(
         "impl/hammer2_cluster/store/promises.py",
         "epoch.to_bytes",
         "(0).to_bytes",
         ["-m", "hammer2_proofs.stateful", "--depth", "1", "--runs", "0"],
         "Reproduce with:",
     ),
-    "findings": Plant(
+    "findings": Bug(
         "impl/hammer2_cluster/operations/locking.py",
         "if on.semantics.cleared_access:",
         "if False:",
         narrowed("hammer2_oracle.verify.defects", "m.FINDINGS = {'F46': m.FINDINGS['F46']}"),
         "still fails with the repair",
     ),
-    "tested-claims": Plant(
+    "tested-claims": Bug(
         "impl/hammer2_cluster/replication/tree_diff.py",
         "self.check == entry.check != NO_CHECK",
         "True",
@@ -140,7 +138,7 @@ PLANTS = {
 }
 
 
-TAKES_LONG = (
+SLOW_STEPS = (
     "check-proofs",
     "collect-interleavings",
     "collect-random",
@@ -151,8 +149,8 @@ TAKES_LONG = (
 """Too slow to also run without the bug. Their expected output can only come from it."""
 
 
-def test_there_is_a_mistake_for_every_step() -> None:
-    assert list(PLANTS) == [*(step.name for step in STEPS), "tested-claims"]
+def test_every_step_has_an_injected_bug() -> None:
+    assert list(BUGS) == [*(step.name for step in STEPS), "tested-claims"]
 
 
 @pytest.fixture(scope="module")
@@ -182,19 +180,19 @@ def run(copy: Path, command: Sequence[str]) -> tuple[int, str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("step", PLANTS)
-def test_a_mistake_in_what_it_looks_at_turns_the_step_red(copy: Path, step: str) -> None:
-    plant = PLANTS[step]
-    file = copy / plant.file
+@pytest.mark.parametrize("step", BUGS)
+def test_an_injected_bug_fails_its_step(copy: Path, step: str) -> None:
+    bug = BUGS[step]
+    file = copy / bug.file
     text = file.read_text(encoding="utf-8")
-    assert text.count(plant.before) == 1
-    if step not in TAKES_LONG:
-        status, said = run(copy, plant.command)
-        assert status == 0, said
-    file.write_text(text.replace(plant.before, plant.after), encoding="utf-8")
+    assert text.count(bug.before) == 1
+    if step not in SLOW_STEPS:
+        status, output = run(copy, bug.command)
+        assert status == 0, output
+    file.write_text(text.replace(bug.before, bug.after), encoding="utf-8")
     try:
-        status, said = run(copy, plant.command)
+        status, output = run(copy, bug.command)
     finally:
         file.write_text(text, encoding="utf-8")
-    assert status == 1, said
-    assert plant.said in said
+    assert status == 1, output
+    assert bug.expected in output

@@ -1,4 +1,4 @@
-"""The tutorial's commands, run in an empty directory as they are printed, print what is printed there."""
+"""The tutorial's commands, run in an empty directory, print the documented output."""
 
 import os
 import re
@@ -14,7 +14,7 @@ TUTORIAL = ROOT / "docs" / "tutorial" / "test-cluster-resolve.md"
 TUTORIALS = {TUTORIAL.name: "a C compiler with json-c", "test-cluster-check.md": "a C compiler"}
 BLOCK = re.compile(r"(?:`([\w.]+)`:\n)?\n((?: {4}.*\n)(?: {4}.*\n|\n(?= {4}))*)")
 COUNT = re.compile(r"\b\d{1,3}(?:,\d{3})*(?= (?:decisions|agreed|differed)\b)")
-"""How many questions there are depends on how many mistakes are known."""
+"""Matches the counts of test cases, which change when cases are added."""
 
 
 def script(text: str) -> tuple[str, str]:
@@ -36,7 +36,7 @@ def script(text: str) -> tuple[str, str]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", TUTORIALS)
-def test_what_the_tutorial_prints_is_what_happens(name: str, tmp_path: Path) -> None:
+def test_the_tutorial_commands_print_the_documented_output(name: str, tmp_path: Path) -> None:
     needs(TUTORIALS[name])
     commands, expected = script(TUTORIAL.with_name(name).read_text())
     environment = {**os.environ, "CLONE": str(ROOT)}
@@ -48,7 +48,7 @@ def test_what_the_tutorial_prints_is_what_happens(name: str, tmp_path: Path) -> 
     assert COUNT.sub("N", finished.stdout) == COUNT.sub("N", expected)
 
 
-def test_the_tutorial_is_read_whole() -> None:
+def test_every_tutorial_command_is_extracted() -> None:
     text = TUTORIAL.read_text()
     commands, expected = script(text)
     assert commands.count("hammer2-cluster ") == text.count("    $ hammer2-cluster ") > 8

@@ -24,9 +24,9 @@ def _works(*command: str) -> bool:
     )
 
 
-def here(what: str) -> bool:
+def here(tool: str) -> bool:
     """Return whether a tool is installed."""
-    match what:
+    match tool:
         case "a C compiler with json-c":
             return _works("cc", "--version") and _works("pkg-config", "--exists", "json-c >= 0.14")
         case "perl with JSON::PP":
@@ -34,15 +34,15 @@ def here(what: str) -> bool:
         case "a C compiler":
             return _works("cc", "--version")
         case "chromium" | "etcd":
-            return shutil.which(what) is not None
-    raise ValueError(f"nobody knows how to look for {what}")
+            return shutil.which(tool) is not None
+    raise ValueError(f"unknown tool {tool}; add it to PACKAGES and here()")
 
 
-def needs(what: str) -> None:
+def needs(tool: str) -> None:
     """Skip the test if a tool is missing, or fail if it is required."""
-    if here(what):
+    if here(tool):
         return
-    message = f"{what} is missing: apt-get install {PACKAGES[what]}"
+    message = f"{tool} is missing: apt-get install {PACKAGES[tool]}"
     if os.environ.get("REQUIRE_TOOLS"):
         pytest.fail(f"{message} (REQUIRE_TOOLS is set: nothing is skipped)")
     pytest.skip(message)

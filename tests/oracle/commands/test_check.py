@@ -1,4 +1,4 @@
-"""`hammer2-cluster check`: the recorded calls agree, and no change to an answer goes unnoticed."""
+"""`hammer2-cluster check` accepts the recorded calls and detects every changed answer."""
 
 import fcntl
 import json
@@ -55,7 +55,7 @@ def run(*arguments: str | Path, stdin: str = "") -> Result:
     return CliRunner().invoke(main, ["check", *map(str, arguments)], input=stdin)
 
 
-def judged(*arguments: str | Path, stdin: str = "") -> dict[str, Json]:
+def json_report(*arguments: str | Path, stdin: str = "") -> dict[str, Json]:
     result = run(*arguments, "--json", stdin=stdin)
     summary: dict[str, Json] = json.loads(result.stdout)
     assert summary["status"] == result.exit_code
@@ -63,8 +63,8 @@ def judged(*arguments: str | Path, stdin: str = "") -> dict[str, Json]:
     return summary
 
 
-def another(field: str, row: dict[str, Json], random_choice: random.Random) -> Json:
-    """Another answer than the one in a row, of a kind that its type can hold."""
+def different_value(field: str, row: dict[str, Json], rng: random.Random) -> Json:
+    """Return a valid value of a field that differs from the row's."""
     now = row[KEYS[field]]
     number = now if isinstance(now, int) else 0
     candidates: dict[str, list[Json]] = {
@@ -73,33 +73,33 @@ def another(field: str, row: dict[str, Json], random_choice: random.Random) -> J
         "error": [0, 1, -1, number ^ 1, -(2**31), 2**31 - 1],
         "flags": [number ^ 1 << bit for bit in range(32)],
     }
-    return random_choice.choice([one for one in candidates[field] if one != now])
+    return rng.choice([one for one in candidates[field] if one != now])
 
 
 @pytest.mark.slow
-def test_the_recorded_calls_agree_with_the_seed() -> None:
+def test_recorded_calls_agree_with_the_original() -> None:
     result = run(GOLDEN)
     assert result.exit_code == Status.AGREE
     assert result.stdout == "90,992 records: 90,992 agreed, 0 diverged\n"
     assert result.stderr == ""
-    summary = judged(GOLDEN)
+    summary = json_report(GOLDEN)
     assert (summary["records"], summary["agreed"], summary["diverged"], summary["skipped"]) == (ROWS, ROWS, 0, 0)
     assert summary["divergences"] == []
 
 
 @pytest.mark.parametrize("count", [FEW, 20_000], ids=["by CPython", "in machine code"])
-def test_any_changed_answer_is_noticed_at_its_row_and_field(tmp_path: Path, count: int) -> None:
-    random_choice = random.Random(20150330)
-    rows = [json.loads(line) for line in random_choice.sample(golden(), count)]
+def test_a_changed_answer_is_reported_with_its_row_and_field(tmp_path: Path, count: int) -> None:
+    rng = random.Random(20150330)
+    rows = [json.loads(line) for line in rng.sample(golden(), count)]
     expected = []
     for line, row in enumerate(rows, 1):
-        if random_choice.random() < 0.3:
-            for field in random_choice.sample(list(KEYS), random_choice.choice([1, 1, 1, 2, 4])):
-                right, row[KEYS[field]] = row[KEYS[field]], another(field, row, random_choice)
+        if rng.random() < 0.3:
+            for field in rng.sample(list(KEYS), rng.choice([1, 1, 1, 2, 4])):
+                right, row[KEYS[field]] = row[KEYS[field]], different_value(field, row, rng)
                 expected.append((line, field, right, row[KEYS[field]]))
     path = tmp_path / "rows.jsonl"
     path.write_text("".join(json.dumps(row) + "\n" for row in rows))
-    summary = judged(path, "--max-divergences", "0")
+    summary = json_report(path, "--max-divergences", "0")
     found = [(entry["line"], entry["field"], entry["expected"], entry["got"]) for entry in summary["divergences"]]
     assert sorted(found, key=repr) == sorted(expected, key=repr)
     assert {(entry["file"], entry["id"], entry["step"]) for entry in summary["divergences"]} == {
@@ -110,12 +110,12 @@ def test_any_changed_answer_is_noticed_at_its_row_and_field(tmp_path: Path, coun
     assert summary["status"] == Status.DIFFER
 
 
-def test_every_record_that_differs_is_counted_but_not_every_one_is_listed(tmp_path: Path) -> None:
+def test_all_divergences_are_counted_but_the_list_is_limited(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl"
     rows = [json.loads(line) | {"e": 77, "g": 1} for line in golden()[:100]]
     path.write_text("".join(json.dumps(row) + "\n" for row in rows))
     for limit, listed in (([], 20), (["--max-divergences", "7"], 7), (["--max-divergences", "0"], 200)):
-        summary = judged(path, *limit)
+        summary = json_report(path, *limit)
         assert summary["diverged"] == 100
         assert len(summary["divergences"]) == listed
     assert "... and 90 more records not listed" in run(path).stdout
@@ -173,7 +173,7 @@ def test_the_line_to_reproduce_a_divergence_can_be_pasted(
         assert again.stdout == result.stdout
 
 
-def test_unreadable_input_outranks_a_difference_and_loses_nothing(tmp_path: Path) -> None:
+def test_unreadable_input_decides_the_status_and_divergences_are_still_reported(tmp_path: Path) -> None:
     good, bad, empty = tmp_path / "good.jsonl", tmp_path / "bad.jsonl", tmp_path / "empty.jsonl"
     good.write_text("\n".join(golden()[:10]))
     bad.write_text("\n".join([golden()[0].replace('"e":0', '"e":5'), "{}", golden()[1], "7", golden()[2]]))
@@ -190,7 +190,7 @@ def test_unreadable_input_outranks_a_difference_and_loses_nothing(tmp_path: Path
         f"hammer2-cluster: {tmp_path}: Is a directory",
         f"hammer2-cluster: {empty}: is empty, expected at least one record",
     ]
-    summary = judged(*files)
+    summary = json_report(*files)
     assert [(place["file"], place["line"], place["field"]) for place in summary["unreadable"]] == [
         (str(bad), 2, None),
         (str(bad), 4, None),
@@ -201,19 +201,19 @@ def test_unreadable_input_outranks_a_difference_and_loses_nothing(tmp_path: Path
     assert [(entry["line"], entry["field"]) for entry in summary["divergences"]] == [(1, "error")]
 
 
-def test_noise_is_described_briefly_and_counted_fully(tmp_path: Path) -> None:
+def test_unreadable_lines_are_all_counted_but_only_a_few_are_listed(tmp_path: Path) -> None:
     path = tmp_path / "noise.jsonl"
     path.write_text("noise\n" * 1000)
-    summary = judged(path)
+    summary = json_report(path)
     assert len(summary["unreadable"]) == check.UNREADABLE_KEPT
     assert summary["unreadable_places"] == 1000
     assert "(and 999 more lines of this file)" in run(path).stderr
 
 
-def test_a_file_cut_short_is_judged_as_far_as_it_goes(tmp_path: Path) -> None:
+def test_a_truncated_file_is_checked_up_to_the_truncation(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl.xz"
     path.write_bytes(GOLDEN.read_bytes()[:300_000])
-    summary = judged(path)
+    summary = json_report(path)
     assert summary["agreed"] == summary["records"] > 40_000
     assert [place["line"] for place in summary["unreadable"]] == [summary["records"] + 1]
     assert summary["status"] == Status.BAD_INPUT
@@ -225,33 +225,33 @@ def test_vectors_and_traces_may_be_mixed(tmp_path: Path) -> None:
         traces = file.read().splitlines()[:20]
     mixed = [line for pair in zip(golden()[:20], traces, strict=True) for line in pair]
     path.write_text("\n".join(mixed))
-    assert judged(path)["agreed"] == 40
+    assert json_report(path)["agreed"] == 40
 
 
-def test_standard_input_is_judged_too() -> None:
-    assert judged("-", stdin="\n".join(golden()[:30]))["agreed"] == 30
+def test_records_are_read_from_standard_input() -> None:
+    assert json_report("-", stdin="\n".join(golden()[:30]))["agreed"] == 30
 
 
-def test_what_was_read_when_an_interrupt_came_is_judged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupt_reports_the_records_read_so_far(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lines = golden()[:20]
     lines[2] = lines[2].replace('"e":0', '"e":5')
     path = tmp_path / "rows.jsonl"
     path.write_text("\n".join(lines) + "\n")
-    whole = Lines.__iter__
+    original = Lines.__iter__
 
     def stopped(self: Lines) -> Iterator[bytes]:
-        yield from islice(whole(self), 10)
+        yield from islice(original(self), 10)
         raise KeyboardInterrupt
 
     monkeypatch.setattr(Lines, "__iter__", stopped)
-    summary = judged(path, GOLDEN)
+    summary = json_report(path, GOLDEN)
     assert (summary["records"], summary["agreed"], summary["diverged"]) == (10, 9, 1)
     assert summary["interrupted"]
     assert summary["status"] == Status.DIFFER
 
 
 @pytest.mark.slow
-def test_xz_is_recognised_however_it_comes_in() -> None:
+def test_xz_is_recognised_when_its_header_arrives_in_pieces() -> None:
     command = [*PROGRAM, "check", "--records", "90992", "-"]
     with GOLDEN.open("rb") as file, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as judge:
         assert judge.stdin is not None
@@ -260,32 +260,32 @@ def test_xz_is_recognised_however_it_comes_in() -> None:
             pipe.write(file.read(size))
             pipe.flush()
             wait_until(lambda: fcntl.ioctl(pipe, termios.FIONREAD, bytes(4)) == bytes(4))  # the piece has been read
-        said, _ = judge.communicate()
+        output, _ = judge.communicate()
     assert judge.returncode == Status.AGREE
-    assert said == b"90,992 records: 90,992 agreed, 0 diverged\n"
+    assert output == b"90,992 records: 90,992 agreed, 0 diverged\n"
 
 
-def test_a_file_with_records_missing_is_noticed_if_their_number_is_known(tmp_path: Path) -> None:
+def test_missing_records_are_detected_when_the_count_is_given(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl"
     path.write_text("\n".join(golden()[:20]))
-    assert judged("--records", "20", path)["status"] == Status.AGREE
-    short = judged("--records", "21", path)
+    assert json_report("--records", "20", path)["status"] == Status.AGREE
+    short = json_report("--records", "21", path)
     assert short["status"] == Status.BAD_INPUT
     assert [place["reason"] for place in short["unreadable"]] == ["20 records, expected 21"]
     assert " --records 21 " in str(short["reproduce"])
 
 
 @pytest.mark.parametrize("stdin", ["{}\n", golden()[0] + "\n"])
-def test_what_came_from_standard_input_and_cannot_be_shown_again_is_to_be_kept(tmp_path: Path, stdin: str) -> None:
+def test_a_failure_on_standard_input_prints_how_to_save_the_input(tmp_path: Path, stdin: str) -> None:
     options = ["--records", "2", "-"]
     result = run(*options, stdin=stdin)
     assert result.exit_code == Status.BAD_INPUT
-    said = result.stdout.splitlines()[-1]
-    assert said.startswith("Standard input cannot be replayed; save it with: ... | tee records.jsonl | ")
-    assert said.endswith(" check --semantics seed --records 2 -")
-    assert judged(*options, stdin=stdin)["reproduce"] is None
+    output = result.stdout.splitlines()[-1]
+    assert output.startswith("Standard input cannot be replayed; save it with: ... | tee records.jsonl | ")
+    assert output.endswith(" check --semantics seed --records 2 -")
+    assert json_report(*options, stdin=stdin)["reproduce"] is None
     kept = tmp_path / "records.jsonl"
-    keeps = said.partition("... | ")[2].replace("records.jsonl", shlex.quote(str(kept)))
+    keeps = output.partition("... | ")[2].replace("records.jsonl", shlex.quote(str(kept)))
     again = subprocess.run(
         ["/bin/bash", "-c", keeps],
         input=stdin,
@@ -298,14 +298,14 @@ def test_what_came_from_standard_input_and_cannot_be_shown_again_is_to_be_kept(t
     assert kept.read_text() == stdin
 
 
-def test_an_outcome_ends_where_it_ends(tmp_path: Path) -> None:
+def test_an_outcome_with_a_trailing_newline_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl"
     path.write_text(golden()[0].replace('"o":"ok"', '"o":"ok\\n"'))
     assert "\\n" in path.read_text()
-    assert [place["field"] for place in judged(path)["unreadable"]] == ["o"]
+    assert [place["field"] for place in json_report(path)["unreadable"]] == ["o"]
 
 
-def test_the_exit_status_is_right_even_where_nobody_can_be_told(tmp_path: Path) -> None:
+def test_the_exit_status_is_correct_when_stderr_is_full(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl"
     path.write_text("nonsense\n")
     with Path("/dev/full").open("w") as full:
@@ -314,17 +314,17 @@ def test_the_exit_status_is_right_even_where_nobody_can_be_told(tmp_path: Path) 
 
 
 @pytest.mark.slow
-def test_the_seed_is_not_the_repaired_decision() -> None:
-    summary = judged("--semantics", "repaired", GOLDEN)
+def test_recorded_calls_diverge_from_the_repaired_semantics() -> None:
+    summary = json_report("--semantics", "repaired", GOLDEN)
     assert summary["semantics"] == "repaired"
     assert 0 < summary["agreed"] < summary["diverged"]
 
 
 @pytest.mark.parametrize("kind", [vectors, traces])
-def test_an_interrupt_within_a_batch_loses_nothing_that_was_found(
+def test_interrupt_within_a_batch_keeps_the_divergences_found(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: ModuleType
 ) -> None:
-    """Twenty records, the third of them wrong; Ctrl-C strikes after the tenth."""
+    """Check twenty records, of which the third is wrong, and interrupt after the tenth."""
     if kind is vectors:
         lines = golden()[:20]
         lines[2] = lines[2].replace('"e":0', '"e":5')
@@ -334,15 +334,15 @@ def test_an_interrupt_within_a_batch_loses_nothing_that_was_found(
         lines[2] = lines[2].replace('"result":1,', '"result":0,')
     path = tmp_path / "rows.jsonl"
     path.write_text("\n".join(lines))
-    whole = kind.KIND.judge
+    original = kind.KIND.judge
 
     def stopped(*arguments: Json) -> Iterator[tuple[int, list[Difference]]]:
-        yield from islice(whole(*arguments), 10)
+        yield from islice(original(*arguments), 10)
         raise KeyboardInterrupt
 
     monkeypatch.setattr(kind, "KIND", kind.KIND._replace(judge=stopped))
     kind_named.cache_clear()
-    summary = judged(path)
+    summary = json_report(path)
     kind_named.cache_clear()
     assert summary["interrupted"]
     assert (summary["agreed"], summary["diverged"], summary["skipped"]) == (9, 1, 10)
@@ -350,7 +350,7 @@ def test_an_interrupt_within_a_batch_loses_nothing_that_was_found(
     assert summary["status"] == Status.DIFFER
 
 
-def test_what_cannot_be_read_on_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_fatal_read_error_says_that_the_rest_was_not_checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     damaged = tmp_path / "damaged.jsonl.xz"
     text = bytearray(GOLDEN.read_bytes())
     text[300_000] ^= 255
@@ -359,7 +359,7 @@ def test_what_cannot_be_read_on_says_so(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(reading, "LINE_LIMIT", 100)
     long = tmp_path / "long.jsonl"
     long.write_text("\n".join([golden()[0], " " * 101, golden()[1]]))
-    assert judged(long)["agreed"] == 1
+    assert json_report(long)["agreed"] == 1
     assert run(long).stderr.endswith("MiB; the rest of the file was not checked\n")
 
 
@@ -378,7 +378,7 @@ def test_machine_code_that_contradicts_cpython_is_an_internal_error(monkeypatch:
         list(judge(rows, DECISIONS["resolve"], SEED))
 
 
-def test_few_vectors_need_no_machine_code(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_small_inputs_are_checked_without_compiling(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(kernel, "decide_all", None)
     rows = [vectors.KIND.decode(line.encode()) for line in golden()[:FEW]]
     assert not any(differences for _, differences in judge(rows, DECISIONS["resolve"], SEED))

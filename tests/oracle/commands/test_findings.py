@@ -1,4 +1,4 @@
-"""`hammer2-cluster findings`: every finding in full, with the example that machines found, and nothing out of date."""
+"""`hammer2-cluster findings` shows each finding with its counterexample, and warns of stale results."""
 
 import json
 import re
@@ -24,7 +24,7 @@ from hammer2_spec.properties import PROPERTIES
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED
 
-OF_THE_DECISION = [number for number, finding in FINDINGS.items() if finding.repair in RESOLVE_REPAIRS]
+DECISION_FINDINGS = [number for number, finding in FINDINGS.items() if finding.repair in RESOLVE_REPAIRS]
 
 
 def run(*arguments: str) -> Result:
@@ -37,7 +37,7 @@ def printed(*arguments: str) -> str:
     return result.stdout
 
 
-OF_THE_PROTOCOL = [*PROTOCOL_FINDINGS, *(f"V{number:02}" for number in range(1, 12))]
+PROTOCOL_NUMBERS = [*PROTOCOL_FINDINGS, *(f"V{number:02}" for number in range(1, 12))]
 
 
 def in_one_line(text: str) -> str:
@@ -54,7 +54,7 @@ def test_the_overview_names_every_finding_and_every_property() -> None:
 
 
 @pytest.mark.parametrize("number", FINDINGS)
-def test_a_finding_shows_the_claim_it_breaks_with_its_lines_and_what_goes_wrong(number: str) -> None:
+def test_a_finding_shows_its_claims_lines_defect_and_repair(number: str) -> None:
     finding = FINDINGS[number]
     text = in_one_line(printed(number.lower()))
     assert f"lines {finding.lines}; fixed by the repair {finding.repair}" in text
@@ -64,20 +64,20 @@ def test_a_finding_shows_the_claim_it_breaks_with_its_lines_and_what_goes_wrong(
     assert in_one_line(finding.mended) in text
 
 
-@pytest.mark.parametrize("number", OF_THE_DECISION)
-def test_the_command_that_a_finding_prints_decides_its_example_again(number: str) -> None:
+@pytest.mark.parametrize("number", DECISION_FINDINGS)
+def test_the_printed_command_reproduces_the_example(number: str) -> None:
     text = printed(number)
     commands = [line.split("$ ")[1] for line in text.splitlines() if line.strip().startswith(f"$ {program()} ")]
-    told = [line for line in text.splitlines() if re.match(r" +(pfs_nmasters \d+|no PFS): ", line)]
+    results = [line for line in text.splitlines() if re.match(r" +(pfs_nmasters \d+|no PFS): ", line)]
     assert commands
-    for command, line in zip(commands, told, strict=True):
+    for command, line in zip(commands, results, strict=True):
         again = json.loads(CliRunner().invoke(main, [*shlex.split(command)[1:], "--json"]).stdout)
         assert f": {again['outcome']}, " in line
         assert f"error {again['error']}, flags {again['flags']:#x}" in line
 
 
-@pytest.mark.parametrize("number", OF_THE_DECISION)
-def test_the_original_breaks_a_claim_of_the_finding_and_this_repair_alone_mends_it(number: str) -> None:
+@pytest.mark.parametrize("number", DECISION_FINDINGS)
+def test_the_original_violates_a_property_and_the_repair_alone_fixes_it(number: str) -> None:
     finding = FINDINGS[number]
     text = printed(number)
     assert f"With all repairs but this one, semantics -{finding.repair}, resolve violates " in text
@@ -94,13 +94,13 @@ def test_the_original_breaks_a_claim_of_the_finding_and_this_repair_alone_mends_
 
 def test_most_findings_of_the_decision_have_an_example_of_the_original() -> None:
     found = json.loads(printed("--json"))["findings"]
-    assert sum(found[number]["seed_example"] is not None for number in OF_THE_DECISION) >= len(OF_THE_DECISION) - 1
+    assert sum(found[number]["seed_example"] is not None for number in DECISION_FINDINGS) >= len(DECISION_FINDINGS) - 1
 
 
-OF_THE_OPERATIONS = [number for number in FINDINGS if number not in OF_THE_DECISION]
+OPERATION_FINDINGS = [number for number in FINDINGS if number not in DECISION_FINDINGS]
 
 
-@pytest.mark.parametrize("number", [OF_THE_OPERATIONS[0], OF_THE_OPERATIONS[-1]])
+@pytest.mark.parametrize("number", [OPERATION_FINDINGS[0], OPERATION_FINDINGS[-1]])
 def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(number: str) -> None:
     (command,) = [line.strip()[2:] for line in printed(number).splitlines() if line.strip().startswith("$ ")]
     without = command.partition("--semantics ")[2].split()[0]
@@ -111,7 +111,7 @@ def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(numb
         assert (finished.returncode, finished.stderr) == (status, ""), asked
 
 
-def test_the_object_for_machines_holds_what_is_printed() -> None:
+def test_json_output_contains_every_finding() -> None:
     everything: dict[str, Any] = json.loads(printed("--json"))
     assert set(everything["findings"]) == set(FINDINGS)
     assert everything["matrix"] == stored_matrix.load()
@@ -134,7 +134,7 @@ def test_a_number_may_be_written_without_its_zero(number: str) -> None:
     assert printed(number) == printed(f"{number[0].upper()}0{number[-1]}")
 
 
-def test_a_matrix_of_other_sources_is_shown_as_out_of_date(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_stale_matrix_prints_a_warning(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     other = tmp_path / "resolve.json"
     other.write_text(json.dumps(stored_matrix.load() | {"sources": "0" * 64}))
     monkeypatch.setattr(stored_matrix, "STORED", other)
@@ -158,7 +158,7 @@ def test_the_overview_names_every_finding_of_the_protocol_and_its_matrix() -> No
     assert "disable_on_disconnect     one client                 holds" in text
 
 
-@pytest.mark.parametrize("number", OF_THE_PROTOCOL)
+@pytest.mark.parametrize("number", PROTOCOL_NUMBERS)
 def test_a_finding_of_the_protocol_shows_its_shortest_counterexample(number: str) -> None:
     text = printed(number)
     row = json.loads(printed(number, "--json"))["finding"]["counterexample"]
@@ -170,7 +170,7 @@ def test_a_finding_of_the_protocol_shows_its_shortest_counterexample(number: str
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", ["F12", "P24", "V08"])
-def test_a_finding_is_found_again_by_its_search(number: str) -> None:
+def test_reproduce_finds_the_stored_counterexample(number: str) -> None:
     found = json.loads(printed(number, "--again", "--json"))["again"]
     assert found.pop("number") == number
     assert found == {name: what for name, what in efforts()[number].items() if name != "cpu_seconds"}
@@ -180,15 +180,15 @@ def test_a_finding_is_found_again_by_its_search(number: str) -> None:
     ]
 
 
-def test_finding_again_needs_a_number() -> None:
+def test_reproduce_requires_a_finding_number() -> None:
     result = run("--again")
     assert result.exit_code == Status.BAD_INPUT
     assert "--reproduce needs the number of a finding, such as F01" in result.stderr
 
 
 @pytest.mark.parametrize("finding", LITERAL_FINDINGS.values(), ids=lambda finding: finding.title)
-def test_what_the_comments_break_is_told_with_its_claims_and_lines(finding: LiteralFinding) -> None:
-    number = next(number for number in OF_THE_PROTOCOL if printed(number).startswith(f"{number}  {finding.title}\n"))
+def test_a_defect_in_the_comments_is_shown_with_its_claims_and_lines(finding: LiteralFinding) -> None:
+    number = next(number for number in PROTOCOL_NUMBERS if printed(number).startswith(f"{number}  {finding.title}\n"))
     text = in_one_line(printed(number))
     assert f"lines {finding.lines} " in text
     assert in_one_line(finding.story) in text
@@ -196,13 +196,13 @@ def test_what_the_comments_break_is_told_with_its_claims_and_lines(finding: Lite
         assert in_one_line(f"{name} ({CLAIMS[name].lines or 'derived'}): {CLAIMS[name].promise}") in text
 
 
-def test_the_object_for_machines_has_the_protocol() -> None:
+def test_json_output_contains_the_protocol_findings() -> None:
     found = json.loads(printed("--json"))["protocol"]
-    assert list(found["findings"]) == OF_THE_PROTOCOL
+    assert list(found["findings"]) == PROTOCOL_NUMBERS
     assert found["matrix"] == protocol_findings.load()
 
 
-def test_counterexamples_of_another_protocol_are_shown_as_out_of_date(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stale_protocol_counterexamples_print_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol_findings, "digest", lambda: "another")
     result = run("P01")
     assert result.exit_code == Status.AGREE

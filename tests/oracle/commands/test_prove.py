@@ -1,4 +1,4 @@
-"""`hammer2-cluster prove`: what it prints, how it ends, and that nothing passes that was not proved."""
+"""`hammer2-cluster prove`: its output and exit status. Only proved obligations pass."""
 
 import json
 import signal
@@ -27,7 +27,7 @@ X = z3.Int("x")
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 
 
-def of_seven(read: Read) -> str:
+def describe_model(read: Read) -> str:
     return f"slot 0\nx is {read(X)}"
 
 
@@ -42,15 +42,15 @@ def hard() -> Obligation:
 
 KINDS = {
     "true": Obligation("true", (X > 0,), X >= 1, solvers=("z3", "cvc5")),
-    "false": Obligation("false", (X > 0,), X != 7, of_seven),
-    "vacuous": Obligation("vacuous", (X > 0, X < 0), X == 3, of_seven),
+    "false": Obligation("false", (X > 0,), X != 7, describe_model),
+    "vacuous": Obligation("vacuous", (X > 0, X < 0), X == 3, describe_model),
     "hard": hard(),
 }
 
 
 @pytest.fixture
-def made(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> None:
-    """The obligations are those of these kinds."""
+def fake_obligations(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> None:
+    """Replace the obligations by those that the parameter names in KINDS."""
 
     def obligations(*_: object) -> Iterator[Obligation]:
         return iter([KINDS[kind] for kind in request.param])
@@ -62,7 +62,7 @@ def run(*arguments: str) -> Result:
     return CliRunner().invoke(main, ["prove", *arguments])
 
 
-def answered(*arguments: str) -> dict[str, Any]:
+def json_report(*arguments: str) -> dict[str, Any]:
     result = run("--json", *arguments)
     answers: dict[str, Any] = json.loads(result.stdout)
     assert answers["status"] == result.exit_code
@@ -74,9 +74,9 @@ def answered(*arguments: str) -> dict[str, Any]:
     return answers
 
 
-@pytest.mark.parametrize("made", [["true"]], indirect=True)
-@pytest.mark.usefixtures("made")
-def test_what_is_proved_agrees_and_shows_its_time() -> None:
+@pytest.mark.parametrize("fake_obligations", [["true"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
+def test_a_proved_obligation_passes_and_shows_its_time() -> None:
     result = run()
     assert result.exit_code == Status.AGREE
     *lines, last = result.stdout.splitlines()
@@ -86,9 +86,9 @@ def test_what_is_proved_agrees_and_shows_its_time() -> None:
     assert last.endswith(" CPU-seconds")
 
 
-@pytest.mark.parametrize("made", [["true", "false"]], indirect=True)
-@pytest.mark.usefixtures("made")
-def test_what_is_refuted_differs_and_shows_its_counterexample() -> None:
+@pytest.mark.parametrize("fake_obligations", [["true", "false"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
+def test_a_refuted_obligation_fails_and_shows_its_counterexample() -> None:
     result = run()
     assert result.exit_code == Status.DIFFER
     assert "    slot 0\n    x is 7\n" in result.stdout
@@ -96,34 +96,34 @@ def test_what_is_refuted_differs_and_shows_its_counterexample() -> None:
     assert result.stdout.endswith(f"\nReproduce with: {program()} prove --timeout {TIMEOUT_SECONDS:g} 'made: false'\n")
 
 
-@pytest.mark.parametrize("made", [["vacuous"]], indirect=True)
-@pytest.mark.usefixtures("made")
-def test_what_is_vacuous_is_no_proof() -> None:
-    answers = answered()
+@pytest.mark.parametrize("fake_obligations", [["vacuous"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
+def test_a_vacuous_obligation_fails() -> None:
+    answers = json_report()
     assert (answers["status"], answers["vacuous"], answers["proved"]) == (Status.DIFFER, 1, 0)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("made", [["true", "hard"]], indirect=True)
-@pytest.mark.usefixtures("made")
+@pytest.mark.parametrize("fake_obligations", [["true", "hard"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
 @pytest.mark.parametrize("solver", ["z3", "cvc5", "both"])
 def test_a_solver_that_gives_up_is_undecided(solver: str) -> None:
-    answers = answered("--timeout", "2", "--solver", solver)
+    answers = json_report("--timeout", "2", "--solver", solver)
     expected = 2 if solver == "both" else 1
     assert (answers["status"], answers["undecided"], answers["proved"]) == (Status.UNDECIDED, expected, expected)
     assert answers["reproduce"] == f"{program()} prove --solver {solver} --timeout 2 'made: too hard'"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("made", [["hard", "false"]], indirect=True)
-@pytest.mark.usefixtures("made")
+@pytest.mark.parametrize("fake_obligations", [["hard", "false"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
 def test_refuted_outranks_undecided() -> None:
     assert run("--timeout", "2").exit_code == Status.DIFFER
 
 
-@pytest.mark.parametrize("made", [["false"]], indirect=True)
-@pytest.mark.usefixtures("made")
-def test_a_counterexample_that_python_does_not_confirm_is_a_defect_of_this_project(
+@pytest.mark.parametrize("fake_obligations", [["false"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
+def test_a_counterexample_that_python_does_not_confirm_is_an_internal_error(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def deny(read: Read) -> str:
@@ -135,17 +135,17 @@ def test_a_counterexample_that_python_does_not_confirm_is_a_defect_of_this_proje
     assert "7 is fine" in result.stderr
 
 
-def test_a_family_that_has_lost_obligations_is_no_proof(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_family_with_missing_obligations_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(proving, "FAMILIES", {"induction": lambda *_: iter([KINDS["true"]] * 699)})
     result = run("induction")
     assert result.exit_code == Status.BAD_INPUT
     assert "induction has lost obligations: 699, where there were 700" in result.stderr
 
 
-@pytest.mark.parametrize("made", [["true", "false", "hard"]], indirect=True)
-@pytest.mark.usefixtures("made")
+@pytest.mark.parametrize("fake_obligations", [["true", "false", "hard"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
 def test_names_select_obligations() -> None:
-    assert [answer["name"] for answer in answered("true")["answers"]] == ["made: true", "made: true"]
+    assert [answer["name"] for answer in json_report("true")["answers"]] == ["made: true", "made: true"]
     listed = run("--list", "made: t").stdout.splitlines()
     assert [line.split() for line in listed] == [["z3+cvc5", "made:", "true"], ["z3", "made:", "too", "hard"]]
     assert json.loads(run("--list", "--json", "false").stdout) == {
@@ -153,10 +153,10 @@ def test_names_select_obligations() -> None:
     }
 
 
-@pytest.mark.parametrize("made", [["true"]], indirect=True)
-@pytest.mark.usefixtures("made")
+@pytest.mark.parametrize("fake_obligations", [["true"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
 @pytest.mark.parametrize(
-    ("arguments", "complaint"),
+    ("arguments", "message"),
     [
         (["nonsense"], "no obligation's name contains 'nonsense'; --list shows them all"),
         (["true", "nonsense"], "no obligation's name contains 'nonsense'"),
@@ -168,22 +168,22 @@ def test_names_select_obligations() -> None:
         (["--teeth", "--list"], "--mutation tests all mutants"),
     ],
 )
-def test_bad_usage_is_one_line(arguments: list[str], complaint: str) -> None:
+def test_bad_usage_is_one_line(arguments: list[str], message: str) -> None:
     result = run(*arguments)
     assert result.exit_code == Status.BAD_INPUT
-    assert complaint in result.stderr
+    assert message in result.stderr
     assert result.stderr.count("\n") == 1
     assert not result.stdout
 
 
-@pytest.mark.parametrize("made", [["true", "false"]], indirect=True)
-@pytest.mark.usefixtures("made")
-def test_scripts_for_another_solver_ask_the_same(tmp_path: Path) -> None:
+@pytest.mark.parametrize("fake_obligations", [["true", "false"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
+def test_exported_smt2_scripts_give_the_same_results(tmp_path: Path) -> None:
     directory = tmp_path / "new" / "scripts"
     result = run("--smt2", str(directory))
     assert result.exit_code == Status.AGREE
     assert result.stdout == f"2 scripts in {directory}: unsat is proved\n"
-    said = {}
+    results = {}
     for file in sorted(directory.iterdir()):
         answer = ""
         solver = cvc5.Solver(cvc5.TermManager())
@@ -191,21 +191,23 @@ def test_scripts_for_another_solver_ask_the_same(tmp_path: Path) -> None:
         parser.setFileInput(cvc5.InputLanguage.SMT_LIB_2_6, str(file))
         while not (command := parser.nextCommand()).isNull():
             answer = command.invoke(solver, parser.getSymbolManager()).strip()
-        said[file.name] = answer
-    assert said == {"0001-made-true.smt2": "unsat", "0002-made-false.smt2": "sat"}
+        results[file.name] = answer
+    assert results == {"0001-made-true.smt2": "unsat", "0002-made-false.smt2": "sat"}
     assert (directory / "0001-made-true.smt2").read_text().startswith("; made: true\n")
     assert not any(":status" in file.read_text() for file in directory.iterdir())
     assert json.loads(run("--smt2", str(directory), "--json").stdout)["scripts"] == 2
 
 
-@pytest.mark.parametrize("made", [["true", "false"]], indirect=True)
-@pytest.mark.usefixtures("made")
-def test_ctrl_c_loses_neither_the_names_nor_that_nothing_was_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("fake_obligations", [["true", "false"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
+def test_interrupt_before_the_first_result_is_undecided_and_keeps_the_selection(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     def stop(*_: object) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(proving, "discharge", stop)
-    stopped = answered("made: true", "false")
+    stopped = json_report("made: true", "false")
     assert (stopped["status"], stopped["answers"]) == (Status.UNDECIDED, [])
     assert stopped["reproduce"] == f"{program()} prove --timeout {TIMEOUT_SECONDS:g} 'made: true' false"
     monkeypatch.setattr(proving, "FAMILIES", {"made": stop})
@@ -214,7 +216,7 @@ def test_ctrl_c_loses_neither_the_names_nor_that_nothing_was_asked(monkeypatch: 
     assert result.stderr == "hammer2-cluster: stopped: while lifting the sources; nothing was proved yet\n"
 
 
-def test_what_is_outside_the_dialect_is_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_code_outside_the_dialect_gets_a_one_line_error(monkeypatch: pytest.MonkeyPatch) -> None:
     def family(*_: object) -> Iterator[Obligation]:
         raise Refused(Place("properties.py", 7, 4), "lambda", "has no meaning here")
 
@@ -225,8 +227,8 @@ def test_what_is_outside_the_dialect_is_one_line(monkeypatch: pytest.MonkeyPatch
     assert result.stderr.endswith(": lambda: has no meaning here\n")
 
 
-@pytest.mark.parametrize("made", [["true"]], indirect=True)
-@pytest.mark.usefixtures("made")
+@pytest.mark.parametrize("fake_obligations", [["true"]], indirect=True)
+@pytest.mark.usefixtures("fake_obligations")
 def test_scripts_that_cannot_be_written_are_bad_usage(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     result = run("--smt2", str(tmp_path / "file"))
@@ -247,17 +249,17 @@ def test_every_obligation_has_a_solver_that_must_prove_it() -> None:
 
 
 @pytest.mark.slow
-def test_ctrl_c_says_what_was_found_by_then_and_in_a_pipe_there_is_no_progress() -> None:
+def test_interrupt_reports_the_results_so_far_without_progress_in_a_pipe() -> None:
     process = subprocess.Popen(
         [PROGRAM, "prove", "equivalence"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     )
     assert process.stdout
     first = process.stdout.readline()
     process.send_signal(signal.SIGINT)
-    output, complaint = process.communicate()
+    output, message = process.communicate()
     assert first.startswith("proved ")
     assert process.returncode == Status.UNDECIDED
-    assert complaint == "hammer2-cluster: stopped before all obligations were tried\n"
+    assert message == "hammer2-cluster: stopped before all obligations were tried\n"
     assert " not asked, " in output.splitlines()[-2]
     assert output.splitlines()[-1].startswith(f"Reproduce with: {program()} prove")
 

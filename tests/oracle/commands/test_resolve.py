@@ -1,4 +1,4 @@
-"""`hammer2-cluster resolve` decides one configuration and says why, truthfully."""
+"""`hammer2-cluster resolve` decides one configuration and explains the result correctly."""
 
 import json
 import shlex
@@ -29,14 +29,14 @@ def run(command: str) -> Result:
     return CliRunner().invoke(main, ["resolve", *shlex.split(command)])
 
 
-def decided(command: str) -> dict[str, Json]:
+def json_report(command: str) -> dict[str, Json]:
     result = run(f"--json {command}")
     assert result.exit_code == Status.AGREE
     answer: dict[str, Json] = json.loads(result.stdout)
     return answer
 
 
-def test_the_example_of_the_manual() -> None:
+def test_the_example_in_the_manual_prints_the_documented_output() -> None:
     result = run("--nmasters 3 master:6 master:5 slave:5/1")
     assert result.exit_code == Status.AGREE
     assert result.stdout.splitlines() == [
@@ -133,7 +133,7 @@ WRITABLE = "access    readable and writable"
         ("--nmasters 3 soft_master:1/2", ["error     2 CHECK: that of slot 0, the focus", WRITABLE]),
     ],
 )  # fmt: skip
-def test_it_says_why(command: str, lines: list[str]) -> None:
+def test_the_explanation_gives_the_reason_for_each_result(command: str, lines: list[str]) -> None:
     result = run(command)
     assert result.exit_code == Status.AGREE
     assert [line for line in lines if line not in result.stdout.splitlines()] == []
@@ -177,8 +177,8 @@ def test_a_bad_argument_is_refused_with_field_value_and_range(command: str) -> N
 
 
 @given(configurations(), ANY_SEMANTICS)
-def test_the_command_answers_what_the_decision_answers(configuration: Configuration, semantics: Semantics) -> None:
-    answer = decided(f"--semantics={describe(semantics)} {shlex.join(arguments(configuration))}")
+def test_the_command_agrees_with_the_resolve_function(configuration: Configuration, semantics: Semantics) -> None:
+    answer = json_report(f"--semantics={describe(semantics)} {shlex.join(arguments(configuration))}")
     verdict = resolve(*configuration, semantics)
     names = {"foreign": FOREIGN}
     assert answer["outcome"] == verdict.outcome.text
@@ -192,14 +192,14 @@ def test_the_command_answers_what_the_decision_answers(configuration: Configurat
 
 def test_there_is_no_quorum_without_a_pfs_and_no_tid_without_votes() -> None:
     for semantics in ("seed", "repaired"):
-        assert decided(f"--no-pfs --semantics {semantics} master:6")["quorum"] is None
-    assert decided("--nmasters 1 slave:6")["quorum"]["tid"] is None
-    assert decided("--nmasters 2 --semantics repaired master:6")["quorum"]["tid"] is None
-    assert decided("--nmasters 2 master:0")["quorum"]["tid"] == 0
+        assert json_report(f"--no-pfs --semantics {semantics} master:6")["quorum"] is None
+    assert json_report("--nmasters 1 slave:6")["quorum"]["tid"] is None
+    assert json_report("--nmasters 2 --semantics repaired master:6")["quorum"]["tid"] is None
+    assert json_report("--nmasters 2 master:0")["quorum"]["tid"] == 0
 
 
 @given(configurations(), ANY_SEMANTICS)
-def test_whatever_is_withheld_or_wrong_has_a_reason(configuration: Configuration, semantics: Semantics) -> None:
+def test_every_error_and_denied_access_has_a_reason(configuration: Configuration, semantics: Semantics) -> None:
     explanation = explain(configuration, semantics)
     verdict = explanation.verdict
     assert bool(explanation.error_why) == (verdict.error != 0)
@@ -212,15 +212,13 @@ def test_whatever_is_withheld_or_wrong_has_a_reason(configuration: Configuration
 
 
 @given(configurations())
-def test_a_repair_that_is_not_in_force_is_not_named(configuration: Configuration) -> None:
+def test_a_disabled_repair_is_not_mentioned(configuration: Configuration) -> None:
     whole = explain(configuration, SEED)
     assert "repair" not in repr(whole)
 
 
 @given(configurations(), ANY_SEMANTICS)
-def test_the_focus_is_never_left_out_unless_it_is_from_before(
-    configuration: Configuration, semantics: Semantics
-) -> None:
+def test_the_focus_is_a_counted_member_or_the_prior_focus(configuration: Configuration, semantics: Semantics) -> None:
     explanation = explain(configuration, semantics)
     focus = explanation.verdict.focus
     if explanation.verdict.outcome == Outcome.OK and focus not in (None, FOREIGN):
@@ -228,7 +226,7 @@ def test_the_focus_is_never_left_out_unless_it_is_from_before(
 
 
 @given(configurations(), ANY_SEMANTICS)
-def test_the_masters_that_are_counted_are_the_votes(configuration: Configuration, semantics: Semantics) -> None:
+def test_the_counted_masters_equal_the_number_of_votes(configuration: Configuration, semantics: Semantics) -> None:
     explanation = explain(configuration, semantics)
     assume(configuration.pfs_nmasters is not None)
     counted = [
@@ -239,10 +237,10 @@ def test_the_masters_that_are_counted_are_the_votes(configuration: Configuration
 
 
 @given(configurations(), st.sampled_from([SEED, REPAIRED]), st.data())
-def test_who_is_left_out_makes_no_difference_to_focus_and_access(
+def test_an_ignored_member_does_not_affect_focus_or_access(
     configuration: Configuration, semantics: Semantics, data: st.DataObject
 ) -> None:
-    """Take away a member that was left out, other than a master: nothing changes."""
+    """Removing a non-master that the explanation leaves out does not change the result."""
     parts = explain(configuration, semantics).parts
     idle = [
         i

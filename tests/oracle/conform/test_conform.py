@@ -1,4 +1,4 @@
-"""`hammer2-cluster conform`: a right implementation is green, and every bad one is caught for what it does."""
+"""`hammer2-cluster conform` passes a correct port, and reports each kind of faulty port accurately."""
 
 import json
 import re
@@ -44,13 +44,13 @@ from tests.support.paths import PORTS, ROOT
 FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 QUICK = ["--slots", "1", "--examples", "5", "--timeout", "30"]
-IMPATIENT = ["--timeout", "3"]
+SHORT_TIMEOUT = ["--timeout", "3"]
 """For ports that hang. The others get a long timeout, which costs nothing."""
 
 
 @pytest.fixture(autouse=True)
 def empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Where divergences are kept."""
+    """Run in an empty directory, in which divergences are saved."""
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
@@ -60,8 +60,8 @@ def conform(*fake: str, options: list[str] | None = None) -> subprocess.Complete
     return subprocess.run(words, capture_output=True, text=True, check=False, timeout=120)
 
 
-def examined(*fake: str, options: list[str] | None = None) -> dict[str, Any]:
-    """What conform finds, asked in this process: only the implementation is started, which is what takes part."""
+def json_report(*fake: str, options: list[str] | None = None) -> dict[str, Any]:
+    """Run conform in this process, and return its JSON report."""
     finished = CliRunner().invoke(main, ["conform", *QUICK, "--json", *(options or []), "--", *FAKE, *fake])
     found: dict[str, Any] = json.loads(finished.stdout)
     assert found["status"] == finished.exit_code
@@ -71,8 +71,8 @@ def examined(*fake: str, options: list[str] | None = None) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("semantics", ["seed", "repaired", "+majority_tid", "-fresh_focus"])
-def test_a_right_implementation_is_green(semantics: str) -> None:
-    found = examined(semantics)
+def test_a_correct_port_passes(semantics: str) -> None:
+    found = json_report(semantics)
     assert found["status"] == Status.AGREE
     assert found["agrees"] == found["decisions"] > 300
     assert not found["divergences"]
@@ -80,8 +80,8 @@ def test_a_right_implementation_is_green(semantics: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("missing", RESOLVE_REPAIRS)
-def test_claiming_a_repair_that_is_missing_is_found(missing: str) -> None:
-    found = examined(f"-{missing}", "repaired")
+def test_a_claimed_but_missing_repair_is_detected(missing: str) -> None:
+    found = json_report(f"-{missing}", "repaired")
     assert found["status"] == Status.DIFFER
     first = found["divergences"][0]
     asked = msgspec.convert(first["question"], Question)
@@ -92,35 +92,35 @@ def test_claiming_a_repair_that_is_missing_is_found(missing: str) -> None:
 
 
 @pytest.mark.slow
-def test_whose_answers_differ_is_said() -> None:
-    found = examined("repaired", "seed")
+def test_the_report_names_the_semantics_that_wrong_answers_match() -> None:
+    found = json_report("repaired", "seed")
     assert list(found["like"]) == ["the repaired decision"]
     assert {"like"} <= set(found["divergences"][0])
-    assert examined("seed", "repaired")["like"].keys() >= {"the original"}
+    assert json_report("seed", "repaired")["like"].keys() >= {"the original"}
 
 
 @pytest.mark.parametrize("semantics", ["seed", "repaired", "+sound_votes,+ranked_roots", "-honest_access"])
-def test_what_is_mended_is_inferred_from_the_answers(semantics: str) -> None:
-    found = examined(semantics, "seed", options=["--semantics", "auto"])
+def test_repairs_are_inferred_from_the_answers(semantics: str) -> None:
+    found = json_report(semantics, "seed", options=["--semantics", "auto"])
     assert (found["status"], found["semantics"], found["unexplained"]) == (Status.AGREE, semantics, 0)
 
 
-def test_an_implementation_that_dies_of_the_assertions_of_the_original_is_spared_them() -> None:
-    found = examined("seed", "seed", "assert")
+def test_a_port_that_aborts_on_the_original_assertions_is_not_sent_more_of_them() -> None:
+    found = json_report("seed", "seed", "assert")
     assert found["status"] == Status.AGREE
     assert found["not_asked"] > 10
-    assert found["undefined"] > 2  # of the first questions, which tell that it dies
+    assert found["undefined"] > 2  # from the smoke test, which detects that the port aborts
     assert found["agrees"] == found["decisions"] - found["undefined"] > 200
 
 
-def test_what_is_undefined_in_the_original_may_be_anything() -> None:
-    found = examined("repaired", "seed")
+def test_any_answer_is_accepted_where_the_original_is_undefined() -> None:
+    found = json_report("repaired", "seed")
     assert found["undefined"] > 10
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("how", "said"),
+    ("fault", "message"),
     [
         ("exit", "exited: exit status 7"),
         ("crash", "exited: killed by SIGSEGV"),
@@ -138,62 +138,64 @@ def test_what_is_undefined_in_the_original_may_be_anything() -> None:
         ("early", "replied before the request: '{"),
     ],
 )
-def test_every_misbehaviour_has_a_verdict_of_its_own(how: str, said: str) -> None:
-    # Two are told only by who asks one question at a time, as after an accident in the first run of 256.
-    found = examined("repaired", "repaired", how, "200" if how in ("one-less", "early") else "900")
+def test_each_protocol_error_has_its_own_message(fault: str, message: str) -> None:
+    # Two of these show only when cases are sent one at a time, as after an error in the first batch.
+    found = json_report("repaired", "repaired", fault, "200" if fault in ("one-less", "early") else "900")
     assert found["status"] == Status.DIFFER
     assert found["misbehaved"] > 0
     assert found["agrees"] > 200
     details = [it["detail"] for it in found["divergences"] if it["standing"] == "misbehaved"]
-    assert any(it.startswith(said) for it in details), details
+    assert any(it.startswith(message) for it in details), details
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("how", "said"),
+    ("fault", "message"),
     [
         ("silent", "timed out: no line within 3 s"),
         ("slow", "timed out in the middle of a reply: no line"),
         ("drips", "timed out in the middle of a reply: no line"),
     ],
 )
-def test_who_says_nothing_is_not_waited_for(monkeypatch: pytest.MonkeyPatch, how: str, said: str) -> None:
-    monkeypatch.setattr(examination, "RESTARTS", 1)  # each silence takes its seconds
-    report = run_conformance([*FAKE, "repaired", "repaired", how, "210"], Plan(slots=1, lives=0, timeout=3))
+def test_a_port_that_does_not_reply_times_out(monkeypatch: pytest.MonkeyPatch, fault: str, message: str) -> None:
+    monkeypatch.setattr(examination, "RESTARTS", 1)  # each timeout takes seconds
+    report = run_conformance([*FAKE, "repaired", "repaired", fault, "210"], Plan(slots=1, lives=0, timeout=3))
     assert (report.status, report.stopped) == (Status.DIFFER, "the implementation was restarted 1 times")
     assert report.tally.counts[CaseResult.AGREES] > 200
-    assert str(report.tally.first[0].reply).startswith(said)
+    assert str(report.tally.first[0].reply).startswith(message)
 
 
 @pytest.mark.parametrize("twice", ['"protocol":1,"protocol":1', '"protocol":1,"\\u0070rotocol":1'])
-def test_an_introduction_with_a_key_twice_is_none(twice: str) -> None:
-    who = f'{{"started":{{{twice},"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}}}'
+def test_a_handshake_with_a_duplicate_key_is_rejected(twice: str) -> None:
+    handshake = (
+        f'{{"started":{{{twice},"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}}}'
+    )
     with pytest.raises(ProtocolError, match="sent a duplicate key: 'protocol' in"):
-        Implementation([sys.executable, "-c", f"print({who!r}); input()"], 30)
+        Implementation([sys.executable, "-c", f"print({handshake!r}); input()"], 30)
 
 
 @pytest.mark.slow
-def test_an_implementation_that_always_fails_is_given_up_and_what_it_did_is_told() -> None:
-    found = examined("repaired", "repaired", "exit", "0")
+def test_a_port_that_always_exits_is_abandoned_and_reported() -> None:
+    found = json_report("repaired", "repaired", "exit", "0")
     assert found["stopped"] == "the implementation was restarted 20 times"
     assert (found["status"], found["misbehaved"], found["agrees"]) == (Status.DIFFER, 20, 0)
     assert {it["detail"] for it in found["divergences"]} == {"exited: exit status 7"}
     assert {it["stable"] for it in found["divergences"]} == {None}
 
 
-def test_after_a_breach_everything_is_asked_all_the_same() -> None:
-    """Also what was under way when the implementation had to be started anew."""
+def test_all_cases_are_run_despite_a_protocol_error() -> None:
+    """This includes the cases that were in flight when the port was restarted."""
     questions = list(campaigns.edges())
-    with closing(Examination([*FAKE, "seed", "seed", "exit", "500"], 30)) as examined_one:
-        asked = list(examined_one.ask_all(questions))
+    with closing(Examination([*FAKE, "seed", "seed", "exit", "500"], 30)) as connection:
+        asked = list(connection.ask_all(questions))
     assert [it for it, _ in asked] == questions
     assert sum(isinstance(reply, Answer) for _, reply in asked) > 0.9 * len(questions)
     assert any(isinstance(reply, ProtocolError) for _, reply in asked)
 
 
 @pytest.mark.slow
-def test_a_breach_that_nobody_is_to_blame_for_alone_is_a_breach() -> None:
-    found = examined("repaired", "repaired", "dies-of-many", options=["--slots", "1", "--examples", "0"])
+def test_a_protocol_error_that_needs_a_whole_batch_is_reported() -> None:
+    found = json_report("repaired", "repaired", "dies-of-many", options=["--slots", "1", "--examples", "0"])
     assert (found["status"], found["stopped"]) == (Status.DIFFER, None)
     assert 0 < found["misbehaved"] < 12
     assert found["agrees"] == found["decisions"] - found["misbehaved"] > 200
@@ -205,24 +207,26 @@ def test_a_breach_that_nobody_is_to_blame_for_alone_is_a_breach() -> None:
 
 
 @pytest.mark.slow
-def test_a_reason_that_says_nothing_is_none() -> None:
-    found = examined("repaired", "repaired", "empty-reason")
+def test_a_blank_skip_reason_is_rejected() -> None:
+    found = json_report("repaired", "repaired", "empty-reason")
     assert found["status"] == Status.DIFFER
     assert found["skipped"] == 0
     assert found["divergences"][0]["detail"].startswith("sent an invalid reply: Expected `str` matching")
 
 
-def test_what_is_said_after_the_last_answer_is_noticed() -> None:
-    found = examined("repaired", "repaired", "goes-on")
+def test_output_after_the_last_reply_is_an_error() -> None:
+    found = json_report("repaired", "repaired", "goes-on")
     assert found["status"] == Status.DIFFER
     assert found["stopped"] == r"sent a malformed message: after its last reply: 'one more thing\n'"
 
 
-def test_whoever_answers_what_it_never_reads_is_not_believed() -> None:
-    who = '{"started":{"protocol":1,"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}'
-    said = "\n".join([who, *(f'{{"run":{n},"skipped":"x"}}' for n in range(1, 100)), ""]).encode()
-    # one write of less than PIPE_BUF bytes: whoever can read the introduction can read the rest
-    port = f"import os, time; os.write(1, {said!r}); time.sleep(60)"
+def test_replies_sent_before_their_requests_are_rejected() -> None:
+    handshake = (
+        '{"started":{"protocol":1,"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}'
+    )
+    message = "\n".join([handshake, *(f'{{"run":{n},"skipped":"x"}}' for n in range(1, 100)), ""]).encode()
+    # One write of less than PIPE_BUF bytes, so the replies arrive together with the handshake.
+    port = f"import os, time; os.write(1, {message!r}); time.sleep(60)"
     words = [str(PROGRAM), "conform", "--examples", "0", "--timeout", "20", "--json", "--", sys.executable, "-c", port]
     finished = subprocess.run(words, capture_output=True, text=True, check=False, timeout=60)
     found = json.loads(finished.stdout)
@@ -231,12 +235,14 @@ def test_whoever_answers_what_it_never_reads_is_not_believed() -> None:
     assert found["divergences"][0]["detail"].startswith('replied before the request: \'{"run":1,"skipped"')
 
 
-def test_the_numbers_of_runs_cannot_be_foretold() -> None:
+def test_run_numbers_are_unpredictable() -> None:
     echo = (
         r"[print(json.dumps({'run': json.loads(line)['run'], 'error': line[:30]}), flush=True) for line in sys.stdin]"
     )
-    who = '{"started":{"protocol":1,"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}'
-    port = f"import json, sys; input(); print({who!r}, flush=True); {echo}"
+    handshake = (
+        '{"started":{"protocol":1,"name":"x","language":"x","version":"1","parts":["resolve"],"semantics":"seed"}}'
+    )
+    port = f"import json, sys; input(); print({handshake!r}, flush=True); {echo}"
     numbers = []
     for _ in range(2):
         with closing(examination.Examination([sys.executable, "-c", port], 30)) as asked:
@@ -246,30 +252,30 @@ def test_the_numbers_of_runs_cannot_be_foretold() -> None:
 
 
 @pytest.mark.slow
-def test_one_that_has_ended_is_told_from_one_that_is_silent_whoever_holds_its_pipe() -> None:
+def test_an_exit_is_detected_while_a_child_holds_the_pipe_open() -> None:
     port = "import os, sys, time; os.fork() or time.sleep(60); sys.exit(3)"
     finished = CliRunner().invoke(main, ["conform", "--timeout", "2", "--", sys.executable, "-c", port])
     assert finished.stderr.endswith("exited: exit status 3\n")
 
 
 @pytest.mark.parametrize("option", ["--json", "--semantics=seed", "--seed=1", "--html=x"])
-def test_what_says_nothing_of_vectors_is_refused_beside_them(option: str) -> None:
+def test_options_that_do_not_apply_to_vectors_are_rejected(option: str) -> None:
     finished = conform("seed", options=["--vectors", ".", option])
     assert finished.returncode == Status.BAD_INPUT
     assert "does not apply to --vectors" in finished.stderr
 
 
-def test_where_the_original_asserts_failing_is_undefined_too() -> None:
+def test_an_error_reply_is_accepted_where_the_original_asserts() -> None:
     soft = Slot(True, PfsType.SOFT_MASTER, 7, 0)
     judgement = judge(Configuration((soft, soft), 1, None, 4), Failed("I would panic"), SEED)
     assert judgement.standing is CaseResult.UNDEFINED
 
 
-@pytest.mark.parametrize(("how", "standing"), [("skip", "skipped"), ("fail", "failed")])
-def test_skipping_and_failing_are_counted_with_their_reasons(how: str, standing: str) -> None:
-    found = examined("repaired", "repaired", how, "0")
-    assert found[standing] > 0
-    if how == "skip":
+@pytest.mark.parametrize(("fault", "result"), [("skip", "skipped"), ("fail", "failed")])
+def test_skipping_and_failing_are_counted_with_their_reasons(fault: str, result: str) -> None:
+    found = json_report("repaired", "repaired", fault, "0")
+    assert found[result] > 0
+    if fault == "skip":
         assert found["skipped_because"] == {"not written yet": found["skipped"]}
     else:
         assert found["status"] == Status.DIFFER
@@ -277,8 +283,8 @@ def test_skipping_and_failing_are_counted_with_their_reasons(how: str, standing:
 
 
 @pytest.mark.slow
-def test_what_only_random_questions_find_is_shrunk() -> None:
-    found = examined("repaired", "repaired", "high-tids", options=["--seed", "3", "--examples", "300"])
+def test_a_failure_found_by_random_cases_is_shrunk() -> None:
+    found = json_report("repaired", "repaired", "high-tids", options=["--seed", "3", "--examples", "300"])
     [divergence] = found["divergences"]
     assert divergence["fields"] == ["error"]
     assert len(divergence["question"]["s"]) == 3
@@ -288,33 +294,33 @@ def test_what_only_random_questions_find_is_shrunk() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("field", Verdict._fields)
 def test_an_answer_that_is_wrong_in_one_field_alone_is_found(field: str) -> None:
-    found = examined("repaired", "repaired", field)
+    found = json_report("repaired", "repaired", field)
     assert found["status"] == Status.DIFFER
     assert found["divergences"][0]["fields"] == [field]
 
 
-def test_of_semantics_that_fit_alike_the_one_with_the_fewest_repairs_is_inferred() -> None:
+def test_inference_prefers_the_fewest_repairs() -> None:
     assert inferred([]) == (SEED, 0)
 
 
-def test_answers_that_fit_no_semantics_are_not_explained_away() -> None:
-    found = examined("seed", "seed", "error", options=["--semantics", "auto"])
+def test_answers_that_fit_no_semantics_fail_inference() -> None:
+    found = json_report("seed", "seed", "error", options=["--semantics", "auto"])
     assert found["status"] == Status.DIFFER
     assert found["unexplained"] > 0
 
 
-def test_the_semantics_that_are_asked_for_decide_not_the_claimed_ones() -> None:
-    found = examined("seed", "seed", options=["--semantics", "repaired"])
+def test_the_semantics_option_overrides_the_claimed_semantics() -> None:
+    found = json_report("seed", "seed", options=["--semantics", "repaired"])
     assert (found["status"], found["semantics"]) == (Status.DIFFER, "repaired")
 
 
-def test_an_implementation_that_skips_everything_has_passed_nothing() -> None:
-    found = examined("seed", "seed", "skip-all")
+def test_a_port_that_skips_everything_is_undecided() -> None:
+    found = json_report("seed", "seed", "skip-all")
     assert (found["status"], found["agrees"]) == (Status.UNDECIDED, 0)
 
 
 @pytest.mark.slow
-def test_ctrl_c_ends_the_examination_and_says_so() -> None:
+def test_interrupt_ends_the_test_as_undecided() -> None:
     words = [
         str(PROGRAM),
         "conform",
@@ -332,7 +338,7 @@ def test_ctrl_c_ends_the_examination_and_says_so() -> None:
     ]
     process = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     assert process.stderr is not None
-    assert "its own affair" in process.stderr.readline()
+    assert "diagnostic output" in process.stderr.readline()
     assert process.stderr.readline() == "the test is under way\n"
     process.send_signal(signal.SIGINT)
     output, _ = process.communicate(timeout=60)
@@ -340,7 +346,7 @@ def test_ctrl_c_ends_the_examination_and_says_so() -> None:
     assert json.loads(output)["stopped"] == "interrupted"
 
 
-def test_small_questions_are_all_there_are() -> None:
+def test_the_enumeration_of_small_clusters_is_complete() -> None:
     for most, members in ((0, []), (1, [1]), (2, [1, 2])):
         asked = list(campaigns.small(most))
         assert len({it._replace(flags=0) for it in asked}) == len(asked)
@@ -354,7 +360,7 @@ def test_small_questions_are_all_there_are() -> None:
     assert kinds >= set(product(votes, (False, True)))
 
 
-def test_a_life_goes_on_with_what_was_left() -> None:
+def test_a_call_sequence_carries_focus_and_flags_forward() -> None:
     asked: list[Configuration] = []
     master = Slot(True, PfsType.MASTER, 5, 0)
 
@@ -369,54 +375,54 @@ def test_a_life_goes_on_with_what_was_left() -> None:
     assert [it.flags for it in asked] == [4, flags, flags, 4]
 
 
-def test_the_seed_decides_what_is_asked() -> None:
-    def lives(seed: int) -> list[Configuration]:
+def test_the_seed_determines_the_random_cases() -> None:
+    def cases_for(seed: int) -> list[Configuration]:
         asked: list[Configuration] = []
 
-        class Listens:
+        class RecordingPort:
             def ask(self, batch: list[Configuration]) -> list[Answer]:
                 asked.extend(batch)
                 return [answer(resolve(*it, REPAIRED)) for it in batch]
 
-        search(Listens(), REPAIRED, 10, seed, False, lambda _: None)  # type: ignore[arg-type]  # it only asks
+        search(RecordingPort(), REPAIRED, 10, seed, False, lambda _: None)  # type: ignore[arg-type]  # only ask is called
         return asked
 
-    assert lives(1) == lives(1) != lives(2)
+    assert cases_for(1) == cases_for(1) != cases_for(2)
 
 
-def test_an_unstable_answer_is_called_so() -> None:
-    found = examined("seed", "seed", "unstable", "50")
+def test_a_nondeterministic_answer_is_marked_unstable() -> None:
+    found = json_report("seed", "seed", "unstable", "50")
     assert not found["divergences"][0]["stable"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("after", "made_smaller"), [("50", True), ("1500", False)])
-def test_what_goes_wrong_only_after_many_other_questions_is_not_stable(after: str, made_smaller: bool) -> None:
-    """Neither where making it smaller takes as many, nor where it does not: then it is kept as it was asked."""
-    found = examined("seed", "seed", "tires", after, options=["--examples", "0"])
+@pytest.mark.parametrize(("after", "shrunk"), [("50", True), ("1500", False)])
+def test_a_failure_that_needs_many_earlier_requests_is_marked_unstable(after: str, shrunk: bool) -> None:
+    """The case is shrunk only if shrinking sends enough requests to trigger the failure again."""
+    found = json_report("seed", "seed", "tires", after, options=["--examples", "0"])
     assert found["divergences"]
     assert not any(it["stable"] for it in found["divergences"])
-    assert any(it["question"]["s"] == [] for it in found["divergences"]) == made_smaller
+    assert any(it["question"]["s"] == [] for it in found["divergences"]) == shrunk
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("fake", "said"),
+    ("fake", "message"),
     [
         (["seed", "seed", "version"], "uses another protocol version: 2, expected 1"),
         (["seed", "seed", "mute"], "timed out: no line within 3 s"),
         (["seed", "nonsense"], "cannot be tested: semantics 'nonsense'"),
     ],
 )
-def test_who_does_not_introduce_himself_is_not_examined(fake: list[str], said: str) -> None:
-    finished = conform(*fake, options=IMPATIENT if "mute" in fake else [])
+def test_a_failed_handshake_gets_a_one_line_error(fake: list[str], message: str) -> None:
+    finished = conform(*fake, options=SHORT_TIMEOUT if "mute" in fake else [])
     assert finished.returncode == Status.BAD_INPUT
-    [complaint] = [line for line in finished.stderr.splitlines() if line.startswith("hammer2-cluster: ")]
-    assert said in complaint
+    [error] = [line for line in finished.stderr.splitlines() if line.startswith("hammer2-cluster: ")]
+    assert message in error
     assert finished.stdout == ""
 
 
-def test_a_command_that_is_not_there_is_one_line() -> None:
+def test_a_missing_command_gets_a_one_line_error() -> None:
     finished = subprocess.run(
         [PROGRAM, "conform", "--", "/no/such/program"], capture_output=True, text=True, check=False
     )
@@ -427,31 +433,31 @@ def test_a_command_that_is_not_there_is_one_line() -> None:
 
 
 @pytest.mark.slow
-def test_one_that_does_not_stop_has_not_passed() -> None:
-    found = examined("seed", "seed", "never-stops", options=IMPATIENT)
+def test_a_port_that_ignores_stop_fails() -> None:
+    found = json_report("seed", "seed", "never-stops", options=SHORT_TIMEOUT)
     assert found["status"] == Status.DIFFER
     assert found["stopped"] == "timed out: still running 3 s after stop"
 
 
-def test_one_that_ends_badly_has_not_passed() -> None:
-    found = examined("seed", "seed", "ends-badly")
+def test_a_nonzero_exit_after_stop_fails() -> None:
+    found = json_report("seed", "seed", "ends-badly")
     assert found["status"] == Status.DIFFER
     assert found["stopped"] == "exited: after stop: exit status 3"
 
 
 def test_standard_error_passes_through() -> None:
-    assert "is its own affair" in conform("seed").stderr
+    assert "diagnostic output" in conform("seed").stderr
 
 
 @pytest.mark.slow
-def test_a_person_sees_the_slots_and_the_rules_and_can_do_it_again() -> None:
+def test_text_output_shows_slots_rules_and_a_working_reproduction_command() -> None:
     finished = conform("repaired", "seed")
     text = finished.stdout
     assert "expected focus" in text
     assert "this matches the repaired decision" in text
     assert f"    $ {program()} resolve --semantics seed " in text
-    *_, sentence, last = text.splitlines()
-    assert " differed" in sentence
+    *_, summary, last = text.splitlines()
+    assert " differed" in summary
     assert last.startswith(f"Reproduce with: {program()} conform --slots 1 --examples 5 --timeout 30 -- ")
     again = subprocess.run([PROGRAM, *shlex.split(last)[3:]], capture_output=True, text=True, check=False)
     assert again.returncode == Status.DIFFER
@@ -459,19 +465,19 @@ def test_a_person_sees_the_slots_and_the_rules_and_can_do_it_again() -> None:
 
 
 @given(configurations())
-def test_a_question_is_read_as_it_was_written(configuration: Configuration) -> None:
+def test_questions_round_trip_through_json(configuration: Configuration) -> None:
     assert (
         msgspec.json.decode(msgspec.json.encode(question(configuration)), type=Question).configuration == configuration
     )
 
 
 @given(configurations(), semantics())
-def test_an_answer_is_read_as_it_was_written(configuration: Configuration, chosen: Semantics) -> None:
+def test_answers_round_trip_through_json(configuration: Configuration, chosen: Semantics) -> None:
     verdict = resolve(*configuration, chosen)
     assert msgspec.json.decode(msgspec.json.encode(answer(verdict)), type=Answer).verdict == verdict
 
 
-def test_many_wrong_decisions_hide_no_wrong_operation() -> None:
+def test_operation_failures_are_kept_despite_many_decision_failures() -> None:
     tally: Tally[AnyJudgement] = Tally(kept=2)
     decision = judge(Configuration((), 1, None, 0), Failed("no"), SEED)
     performance = next(fault_free_cases(SEED, 1))
@@ -494,9 +500,7 @@ SMALL = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("has", "claimed"), [("seed", "repaired"), ("repaired", "seed"), ("-fresh_focus", "repaired")])
-def test_the_smallest_cluster_that_goes_wrong_in_each_way_is_kept_and_told_how_many_others(
-    has: str, claimed: str
-) -> None:
+def test_the_smallest_case_of_each_failure_class_is_kept_and_the_rest_counted(has: str, claimed: str) -> None:
     port, judged_by = parse(has), parse(claimed)
     least: dict[object, Configuration] = {}
     for configuration in sorted(SMALL, key=campaigns.size):
@@ -511,7 +515,7 @@ def test_the_smallest_cluster_that_goes_wrong_in_each_way_is_kept_and_told_how_m
     assert sum(report.tally.kinds.values()) == report.tally.counts[CaseResult.DIFFERS]
 
 
-def test_numbers_are_made_smaller_until_no_smaller_one_goes_wrong() -> None:
+def test_numbers_shrink_to_the_smallest_failing_value() -> None:
     class Port:
         def ask(self, batch: list[Configuration]) -> list[Answer]:
             right = [answer(resolve(*it, SEED)) for it in batch]
@@ -520,16 +524,16 @@ def test_numbers_are_made_smaller_until_no_smaller_one_goes_wrong() -> None:
 
     large = Configuration((ABSENT, *[Slot(True, PfsType.MASTER, 2**63 + 5, -9)] * 3), 200, 2, 2**32 - 1)
     [reply] = Port().ask([large])
-    found = smallest(judge(large, reply, SEED), Port(), SEED)  # type: ignore[arg-type]  # it only asks
+    found = smallest(judge(large, reply, SEED), Port(), SEED)  # type: ignore[arg-type]  # only ask is called
     assert found.configuration == Configuration((Slot(True, 0, 1001, 0),), 0, None, 0x40)
 
 
-def test_one_that_dies_of_a_single_assertion_is_spared_it() -> None:
+def test_the_smoke_test_reaches_every_assertion() -> None:
     smoke = {resolve(*it, SEED).outcome for it in campaigns.smoke()}
     assert smoke == set(Outcome)
 
 
-def test_the_page_shows_messages_that_are_some() -> None:
+def test_documented_messages_match_the_schema() -> None:
     page = (ROOT / "docs" / "reference" / "conform.md").read_text()
     schema = json.loads((ROOT / "docs" / "reference" / "conform.schema.json").read_text())
     shown = [line.strip() for line in page.splitlines() if line.startswith('    {"')]
@@ -539,13 +543,13 @@ def test_the_page_shows_messages_that_are_some() -> None:
         published.validate(json.loads(line))
 
 
-def test_the_page_describes_every_key_of_the_object() -> None:
+def test_every_json_key_is_documented() -> None:
     page = (ROOT / "docs" / "reference" / "conform.md").read_text()
-    found = examined("repaired", "seed")
+    found = json_report("repaired", "seed")
     assert [key for key in {**found, **found["divergences"][0]} if f"`{key}`" not in page] == []
 
 
-ASKED = """
+PRINT_RANDOM_CASES = """
 import sys
 from importlib import import_module
 from hypothesis import strategies as st
@@ -557,7 +561,7 @@ smallest_bad(st.lists(configurations()), print, 100, 7)
 """
 
 
-def test_what_is_asked_only_to_make_something_smaller_is_not_counted() -> None:
+def test_cases_run_while_shrinking_are_not_counted() -> None:
     noted: list[Judgement] = []
     notes = searching.Notes(noted.append)
     one = Configuration((Slot(True, PfsType.MASTER, 7, 0),), 1, None, 4)
@@ -571,7 +575,7 @@ def test_what_is_asked_only_to_make_something_smaller_is_not_counted() -> None:
 
 
 @pytest.mark.parametrize("port", [["port.py", "seed"], ["operations_port.py", "seed"], ["small_cluster.py"]])
-def test_every_part_is_asked_by_the_seed_that_is_given(monkeypatch: pytest.MonkeyPatch, port: list[str]) -> None:
+def test_every_part_uses_the_given_seed(monkeypatch: pytest.MonkeyPatch, port: list[str]) -> None:
     seed = Mock(wraps=hypothesis.seed)
     monkeypatch.setattr(searching, "seed", seed)
     command = [sys.executable, str(PORTS / port[0]), *port[1:]]
@@ -581,9 +585,9 @@ def test_every_part_is_asked_by_the_seed_that_is_given(monkeypatch: pytest.Monke
 
 
 @pytest.mark.slow
-def test_the_seed_alone_decides_what_is_asked() -> None:
-    """Neither what else is loaded, nor where it lies in memory."""
+def test_random_cases_depend_only_on_the_seed() -> None:
+    """Loaded modules and memory addresses have no effect."""
     loaded = ((), ("hammer2_oracle.store.directory", "hammer2_spec.claims"))
-    asked = [subprocess.check_output([sys.executable, "-c", ASKED, *modules]) for modules in loaded]
+    asked = [subprocess.check_output([sys.executable, "-c", PRINT_RANDOM_CASES, *modules]) for modules in loaded]
     assert asked[0].count(b"\n") >= 100
     assert asked[0] == asked[1]

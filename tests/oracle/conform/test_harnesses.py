@@ -1,4 +1,4 @@
-"""Ports in C, Perl and Python, behind the harnesses for them: right ones are green, wrong ones are caught."""
+"""Test ports through the C, Perl and Python harnesses: correct ones pass and faulty ones fail."""
 
 import inspect
 import json
@@ -29,12 +29,12 @@ from tests.support.toolchain_kit import needs
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 PYTHON_PORT = [sys.executable, str(PORTS / "port.py")]
 QUICK = Plan(slots=1, lives=20, timeout=30)
-MISTAKES = range(1, 16)
-OF_BITS = range(11, 16)
-"""Those that show where numbers are at their edges."""
+BUGS = range(1, 16)
+BOUNDARY_BUGS = range(11, 16)
+"""The bugs that show only at boundary values."""
 
 
-def built(source: str, directory: Path) -> str:
+def compile_port(source: str, directory: Path) -> str:
     needs("a C compiler with json-c")
     program = directory / "port"
     flags = subprocess.run(["pkg-config", "--cflags", "--libs", "json-c"], capture_output=True, text=True, check=True)  # noqa: S607 - where it was installed
@@ -47,7 +47,7 @@ def built(source: str, directory: Path) -> str:
 
 @pytest.fixture(scope="module")
 def c_port(tmp_path_factory: pytest.TempPathFactory) -> str:
-    return built("port.c", tmp_path_factory.mktemp("port"))
+    return compile_port("port.c", tmp_path_factory.mktemp("port"))
 
 
 @pytest.fixture
@@ -56,30 +56,30 @@ def perl_port() -> list[str]:
     return ["perl", str(PORTS / "port.pl")]
 
 
-def assert_green(report: Report) -> None:
+def assert_passes(report: Report) -> None:
     assert report.status == Status.AGREE, report.tally.first
     assert report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() > 300
     assert not report.tally.reasons
 
 
-# ---- right ones
+# ---- correct ports
 
 
 @pytest.mark.slow
-def test_a_right_port_in_c_is_green_in_all_modes(c_port: str) -> None:
+def test_a_correct_c_port_passes_in_all_modes(c_port: str) -> None:
     for plan in (QUICK, QUICK._replace(slots=2, lives=0), QUICK._replace(semantics=SEED), QUICK._replace(infer=True)):
         report = run_conformance([c_port], plan)
-        assert_green(report)
+        assert_passes(report)
         assert report.semantics == SEED
 
 
-def test_a_right_port_in_perl_is_green(perl_port: list[str]) -> None:
-    assert_green(run_conformance(perl_port, QUICK))
+def test_a_correct_perl_port_passes(perl_port: list[str]) -> None:
+    assert_passes(run_conformance(perl_port, QUICK))
 
 
 @pytest.mark.parametrize("semantics", ["seed", "repaired"])
-def test_a_right_port_in_python_is_green(semantics: str) -> None:
-    assert_green(run_conformance([*PYTHON_PORT, semantics], QUICK))
+def test_a_correct_python_port_passes(semantics: str) -> None:
+    assert_passes(run_conformance([*PYTHON_PORT, semantics], QUICK))
 
 
 CLUSTERS = ("cluster.c", "cluster.pl")
@@ -89,12 +89,12 @@ CLUSTERS = ("cluster.c", "cluster.pl")
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> list[str]:
     """A cluster in C and one in Perl."""
     if request.param.endswith(".c"):
-        return [built(request.param, tmp_path_factory.mktemp("cluster"))]
+        return [compile_port(request.param, tmp_path_factory.mktemp("cluster"))]
     needs("perl with JSON::PP")
     return ["perl", str(PORTS / request.param)]
 
 
-def test_a_right_cluster_in_c_or_perl_is_green(cluster: list[str]) -> None:
+def test_a_correct_c_or_perl_cluster_passes(cluster: list[str]) -> None:
     report = run_conformance(cluster, QUICK._replace(lives=40))
     assert (report.status, report.introduction.parts) == (Status.AGREE, ["scenarios"])
     assert report.introduction.capabilities == ["clients", "replace"]
@@ -103,17 +103,17 @@ def test_a_right_cluster_in_c_or_perl_is_green(cluster: list[str]) -> None:
     )
 
 
-# ---- wrong ones
+# ---- faulty ports
 
 
-@pytest.mark.parametrize("how", ["early", "forgets", "cached", "empty-votes"])
-def test_a_wrong_cluster_in_c_or_perl_is_found(cluster: list[str], how: str) -> None:
-    report = run_conformance([*cluster, how], QUICK._replace(lives=0))
+@pytest.mark.parametrize("fault", ["early", "forgets", "cached", "empty-votes"])
+def test_a_faulty_c_or_perl_cluster_fails(cluster: list[str], fault: str) -> None:
+    report = run_conformance([*cluster, fault], QUICK._replace(lives=0))
     assert report.tally.counts[CaseResult.DIFFERS] > 0
     assert report.tally.counts[CaseResult.MISBEHAVED] == 0
 
 
-def test_each_client_is_told_from_the_other_by_every_harness(cluster: list[str]) -> None:
+def test_every_harness_passes_the_client_number(cluster: list[str]) -> None:
     steps = [
         '{"do":"put","name":"a","content":"a1"}',
         '{"do":"put","name":"a","content":"a2","client":1}',
@@ -123,83 +123,83 @@ def test_each_client_is_told_from_the_other_by_every_harness(cluster: list[str])
     begin = '{"run":1,"scenario":{"nodes":["master"],"pfs_nmasters":1}}'
     for port in (cluster, [sys.executable, str(PORTS / "small_cluster.py")]):
         asked = [f'{{"run":{n},"step":{step}}}' for n, step in enumerate(steps, 2)]
-        *_, first, second = talked([*port, "cached"], begin, *asked, '{"stop":true}')
+        *_, first, second = exchange([*port, "cached"], begin, *asked, '{"stop":true}')
         assert first == {"run": 4, "result": {"ended": "read", "content": "a1"}}
         assert second == {"run": 5, "result": {"ended": "read", "content": "a2"}}
 
 
-def test_a_cluster_in_c_is_asked_what_it_declares_and_skips_what_it_does_not_do(
+def test_a_c_cluster_is_tested_on_its_capabilities_and_skips_unsupported_steps(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
-    program = built("cluster.c", tmp_path_factory.mktemp("cluster"))
+    program = compile_port("cluster.c", tmp_path_factory.mktemp("cluster"))
     report = run_conformance([program, "one-client"], QUICK._replace(lives=0))
     assert (report.status, report.introduction.capabilities) == (Status.AGREE, [])
     assert report.tally.counts.total() == len(smoke([]))
     assert "not supported: remove" in run_conformance([program, "skips"], QUICK._replace(lives=0)).tally.reasons
-    who, decided = talked([program], '{"start":{}}', '{"run":1,"resolve":[]}', '{"stop":true}')
+    handshake, decided = exchange([program], '{"start":{}}', '{"run":1,"resolve":[]}', '{"stop":true}')
     assert decided == {"run": 1, "skipped": "this port supports only scenarios"}
-    assert who["started"]["language"] == "C"  # type: ignore[index]  # an object
+    assert handshake["started"]["language"] == "C"  # type: ignore[index]  # an object
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mistake", MISTAKES)
-def test_every_mistake_of_the_port_in_c_is_found(c_port: str, mistake: int) -> None:
-    report = run_conformance([c_port, str(mistake)], QUICK._replace(slots=2, lives=100))
+@pytest.mark.parametrize("bug", BUGS)
+def test_every_injected_bug_of_the_c_port_is_detected(c_port: str, bug: int) -> None:
+    report = run_conformance([c_port, str(bug)], QUICK._replace(slots=2, lives=100))
     assert report.status == Status.DIFFER
     assert report.tally.counts[CaseResult.MISBEHAVED] == 0
     assert report.tally.counts[CaseResult.DIFFERS] > 0
     assert not report.unstable
 
 
-@pytest.mark.parametrize("mistake", OF_BITS)
-def test_what_is_lost_at_the_edge_of_a_number_is_found_without_luck(c_port: str, mistake: int) -> None:
-    report = run_conformance([c_port, str(mistake)], QUICK._replace(slots=0, lives=0))
+@pytest.mark.parametrize("bug", BOUNDARY_BUGS)
+def test_boundary_bugs_are_detected_without_random_cases(c_port: str, bug: int) -> None:
+    report = run_conformance([c_port, str(bug)], QUICK._replace(slots=0, lives=0))
     assert report.tally.campaigns["numbers at their edges"][CaseResult.DIFFERS] > 0
 
 
-def test_all_mistakes_of_the_port_in_c_are_tried() -> None:
+def test_the_list_of_injected_bugs_is_complete() -> None:
     text = (PORTS / "port.c").read_text()
-    assert {n for n in range(1, 100) if re.search(rf"WRONG\({n}, |wrong == {n}\b", text)} == set(MISTAKES)
+    assert {n for n in range(1, 100) if re.search(rf"WRONG\({n}, |wrong == {n}\b", text)} == set(BUGS)
 
 
 @pytest.mark.parametrize(
-    ("how", "said"),
+    ("fault", "output"),
     [
         ("crash", "exited: killed by SIGSEGV"),
         ("garbled", "sent a malformed message: "),
     ],
 )
-def test_a_port_in_c_that_breaks_the_protocol_is_told_how(c_port: str, how: str, said: str) -> None:
-    report = run_conformance([c_port, how], QUICK._replace(lives=0))
+def test_protocol_errors_of_a_c_port_are_reported(c_port: str, fault: str, output: str) -> None:
+    report = run_conformance([c_port, fault], QUICK._replace(lives=0))
     assert report.status == Status.DIFFER
     assert report.tally.counts[CaseResult.MISBEHAVED] > 0
     assert report.tally.counts[CaseResult.AGREES] > 200
-    assert str(report.tally.first[0].reply).startswith(said)
+    assert str(report.tally.first[0].reply).startswith(output)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("how", "said"),
+    ("fault", "output"),
     [("silent", "timed out: "), ("slow", "timed out in the middle of a reply: ")],
 )
-def test_a_port_in_c_that_says_nothing_is_told_how(
-    c_port: str, monkeypatch: pytest.MonkeyPatch, how: str, said: str
+def test_a_c_port_that_does_not_reply_times_out(
+    c_port: str, monkeypatch: pytest.MonkeyPatch, fault: str, output: str
 ) -> None:
-    monkeypatch.setattr(examination, "RESTARTS", 1)  # each silence takes its seconds
-    report = run_conformance([c_port, how], QUICK._replace(lives=0, timeout=2))
+    monkeypatch.setattr(examination, "RESTARTS", 1)  # each timeout takes seconds
+    report = run_conformance([c_port, fault], QUICK._replace(lives=0, timeout=2))
     assert report.status == Status.DIFFER
     assert report.tally.counts[CaseResult.AGREES] > 90
-    assert str(report.tally.first[0].reply).startswith(said)
+    assert str(report.tally.first[0].reply).startswith(output)
 
 
-def test_a_port_in_c_that_lies_about_what_it_has_mended_is_found(c_port: str) -> None:
+def test_a_c_port_that_claims_missing_repairs_fails(c_port: str) -> None:
     report = run_conformance([c_port, "repaired"], QUICK)
     assert report.status == Status.DIFFER
     assert {"the original"} <= set(report.tally.like)
     assert run_conformance([c_port, "repaired"], QUICK._replace(infer=True)).semantics == SEED
 
 
-def test_a_port_in_c_that_speaks_another_version_is_not_examined(c_port: str) -> None:
+def test_a_c_port_with_another_protocol_version_is_rejected(c_port: str) -> None:
     finished = subprocess.run(
         [PROGRAM, "conform", "--", c_port, "version"], capture_output=True, text=True, check=False
     )
@@ -207,7 +207,7 @@ def test_a_port_in_c_that_speaks_another_version_is_not_examined(c_port: str) ->
     assert finished.stderr.endswith("uses another protocol version: 2, expected 1\n")
 
 
-def test_a_port_in_c_that_aborts_where_the_original_asserts_is_spared_that(c_port: str) -> None:
+def test_a_c_port_may_abort_where_the_original_asserts(c_port: str) -> None:
     report = run_conformance([c_port, "abort"], QUICK)
     assert report.status == Status.AGREE
     assert report.tally.not_asked > 10
@@ -223,12 +223,12 @@ def mutants() -> dict[str, list[Mutant]]:
 
 
 def differs(mutant: Mutant, asked: list[Configuration]) -> bool:
-    """Whether a mutant decides otherwise on a question, and comes to an end on all."""
+    """Return whether a mutant gives a different answer in some case, and raises in none."""
     wrong = load(mutant).resolve
     right = hammer2_cluster.decision.resolve.resolve
     try:
         return any([tuple(wrong(*it, REPAIRED)) != right(*it, REPAIRED) for it in asked])  # noqa: C419 - all of them
-    except Exception:  # noqa: BLE001 - a mutant that crashes is another test's
+    except Exception:  # noqa: BLE001 - crashing mutants are tested elsewhere
         return False
 
 
@@ -246,17 +246,17 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path, monkeypatch: pytest
         assert report.tally.counts[CaseResult.MISBEHAVED] == 0, mutant.description
 
 
-OF_SLAVES = ("if focus is None:", "if focus is None or focus_type == PfsType.SLAVE:")
-OF_MASTERS = ("if focus is None or focus_type == PfsType.SLAVE:", "if True:")
-"""A member that takes the focus over from an equal one that stands before it (L484-502)."""
+LAST_SLAVE_WINS = ("if focus is None:", "if focus is None or focus_type == PfsType.SLAVE:")
+LAST_MASTER_WINS = ("if focus is None or focus_type == PfsType.SLAVE:", "if True:")
+"""Edits that let a member take the focus from an earlier, equal one (L484-502)."""
 
 
 @pytest.mark.parametrize(
     ("semantics", "right", "wrong"),
-    [("seed", *OF_SLAVES), ("seed", *OF_MASTERS), ("repaired", *OF_MASTERS)],
+    [("seed", *LAST_SLAVE_WINS), ("seed", *LAST_MASTER_WINS), ("repaired", *LAST_MASTER_WINS)],
     ids=["seed slaves", "seed masters", "repaired masters"],  # with all repairs no slave is the focus beside another
 )
-def test_the_last_of_equal_members_as_the_focus_is_found(
+def test_choosing_the_last_of_equal_members_as_focus_is_detected(
     semantics: str, right: str, wrong: str, tmp_path: Path
 ) -> None:
     text = inspect.getsource(hammer2_cluster.decision.resolve)
@@ -271,35 +271,35 @@ def test_the_last_of_equal_members_as_the_focus_is_found(
 
 @pytest.mark.parametrize("language", FILES)
 def test_the_command_writes_the_file_that_is_tested(language: str, tmp_path: Path) -> None:
-    said = subprocess.run([PROGRAM, "harness", language], capture_output=True, text=True, check=True, cwd=tmp_path)
-    assert said.stdout == f"wrote {FILES[language]}; its opening comment explains how to use it\n"
+    output = subprocess.run([PROGRAM, "harness", language], capture_output=True, text=True, check=True, cwd=tmp_path)
+    assert output.stdout == f"wrote {FILES[language]}; its opening comment explains how to use it\n"
     assert (tmp_path / FILES[language]).read_text() == (DIRECTORY / FILES[language]).read_text()
 
 
-def test_every_harness_is_one_of_a_language() -> None:
+def test_the_command_offers_every_harness_file() -> None:
     assert {path.name for path in DIRECTORY.iterdir() if path.is_file()} == set(FILES.values())
 
 
-def talked(command: list[str], *messages: str) -> Iterator[dict[str, object]]:
+def exchange(command: list[str], *messages: str) -> Iterator[dict[str, object]]:
     finished = subprocess.run(command, input="\n".join(messages) + "\n", capture_output=True, text=True, check=True)
     return map(json.loads, finished.stdout.splitlines())
 
 
-def test_numbers_of_64_bits_and_what_is_unknown_pass_through_every_harness(c_port: str, perl_port: list[str]) -> None:
+def test_every_harness_handles_64_bit_numbers_and_skips_unknown_requests(c_port: str, perl_port: list[str]) -> None:
     top = 2**64 - 1
     members = f"[[6,{top},0],[6,{top - 1},0],[6,{2**63},-2147483648]]"
     question = f'{{"m":3,"f":4294967295,"p":"foreign","s":{members}}}'
     run, other = f'{{"run":{2**53},"resolve":[{question}]}}', '{"run":7,"operation":{}}'
     for command in ([c_port], perl_port, [*PYTHON_PORT, "seed"]):
-        decided, skipped = talked(command, run, other, '{"stop":true}')
+        decided, skipped = exchange(command, run, other, '{"stop":true}')
         assert decided == {"run": 2**53, "result": [{"o": "ok", "F": "foreign", "e": 0, "g": 0xFFFFC0FF | 0x2000}]}
         assert skipped == {"run": 7, "skipped": "this port supports only resolve"}
 
 
-# ---- what is missing
+# ---- missing tools
 
 
-def test_what_is_missing_is_skipped_with_a_reason_or_fails_where_it_must_be(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_tool_skips_the_test_unless_tools_are_required(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(toolchain_kit, "here", lambda _: False)
     monkeypatch.delenv("REQUIRE_TOOLS", raising=False)
     with pytest.raises(pytest.skip.Exception, match="chromium is missing: apt-get install chromium"):
@@ -309,7 +309,7 @@ def test_what_is_missing_is_skipped_with_a_reason_or_fails_where_it_must_be(monk
         needs("chromium")
 
 
-def test_ci_installs_what_would_be_missing() -> None:
+def test_ci_installs_every_tool() -> None:
     script = (PORTS.parent.parent / ".ci" / "run").read_text()
     for packages in toolchain_kit.PACKAGES.values():
         assert packages in script

@@ -1,4 +1,4 @@
-"""Operations over the wire: a right implementation is green, and a wrong one is told at which call it parts."""
+"""Conformance of operations: a correct port passes, and a faulty one is reported at its first wrong call."""
 
 import json
 import subprocess
@@ -70,19 +70,19 @@ SCHEMA = json.loads((ROOT / "docs" / "reference" / "conform.schema.json").read_t
 
 
 @cache
-def examined(*words: str, plan: Plan = QUICK) -> Report:
+def conformance_report(*words: str, plan: Plan = QUICK) -> Report:
     return run_conformance([*PORT, *words], plan)
 
 
-def first(report: Report) -> OperationJudgement:
+def first_failure(report: Report) -> OperationJudgement:
     judgement = report.tally.first[0]
     assert isinstance(judgement, OperationJudgement)
     return judgement
 
 
 @pytest.mark.parametrize("semantics", ["seed", "repaired"])
-def test_a_right_implementation_is_green(semantics: str) -> None:
-    report = examined(semantics)
+def test_a_correct_port_passes(semantics: str) -> None:
+    report = conformance_report(semantics)
     assert report.status == Status.AGREE, list(drawn(report.tally.first[0], report.semantics))
     assert report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() > 100
     assert list(report.tally.campaigns) == [
@@ -93,7 +93,7 @@ def test_a_right_implementation_is_green(semantics: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("how", "field"),
+    ("fault", "field"),
     [
         ("wrong-argument", "calls[0].how"),
         ("twice", "calls["),
@@ -103,12 +103,10 @@ def test_a_right_implementation_is_green(semantics: str) -> None:
         ("wrong-state", "state.clusters["),
     ],
 )
-def test_where_a_wrong_implementation_parts_first_is_said(
-    monkeypatch: pytest.MonkeyPatch, how: str, field: str
-) -> None:
-    monkeypatch.setattr(examination, "RESTARTS", 2)  # for the one that never comes to an end
-    report = examined("repaired", "repaired", how)
-    judgement = first(report)
+def test_the_first_differing_field_is_reported(monkeypatch: pytest.MonkeyPatch, fault: str, field: str) -> None:
+    monkeypatch.setattr(examination, "RESTARTS", 2)  # for the port that loops
+    report = conformance_report("repaired", "repaired", fault)
+    judgement = first_failure(report)
     assert report.status == Status.DIFFER
     assert judgement.standing is CaseResult.DIFFERS
     assert judgement.field.startswith(field)
@@ -116,20 +114,20 @@ def test_where_a_wrong_implementation_parts_first_is_said(
     assert judgement not in report.unstable
 
 
-WHERE_THE_RAREST_SHOW = {("move", "two masters"), ("edit", "two masters with embedded data")}
-"""A program and its world, for the families with few members."""
+RARE_MUTANT_CASES = {("move", "two masters"), ("edit", "two masters with embedded data")}
+"""Programs and worlds that cover the mutant families with few members."""
 
 
-class GoodDays:
-    """The operations of good days as a judge of mutants: each is well that says what the right ones say."""
+class FaultFreeChecker:
+    """Kills the mutants that change the transcript of an operation in a fault-free run."""
 
-    name, semantics, straight = "good days", REPAIRED, True
+    name, semantics, straight = "fault-free runs", REPAIRED, True
 
     def __init__(self) -> None:
-        told = [it for it in every_case() if (it.program_name, it.world_name) in WHERE_THE_RAREST_SHOW]
-        asked = (performance for case in (*every_case()[:60], *told) for performance in of_case(case, [], REPAIRED))
+        rare = [it for it in every_case() if (it.program_name, it.world_name) in RARE_MUTANT_CASES]
+        asked = (performance for case in (*every_case()[:60], *rare) for performance in of_case(case, [], REPAIRED))
         self.performances = [it for it in asked if not it.asserts]
-        self._said = [predicted_reply(REPAIRED, it) for it in self.performances]
+        self._expected = [predicted_reply(REPAIRED, it) for it in self.performances]
 
     def parts(self) -> dict[str, int]:
         return {"operations": self.count()}
@@ -138,12 +136,12 @@ class GoodDays:
         return len(self.performances)
 
     def wrong_in(self, case: int) -> str | None:
-        return None if predicted_reply(REPAIRED, self.performances[case]) == self._said[case] else ""
+        return None if predicted_reply(REPAIRED, self.performances[case]) == self._expected[case] else ""
 
 
 @pytest.mark.slow
 def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
-    judge = GoodDays()
+    judge = FaultFreeChecker()
     coverage = coverage_of(judge)
     families: dict[str, list[Mutant]] = {}
     for mutant in (it for module in (locking, modifying, topology) for it in mutate(module).mutants):
@@ -151,34 +149,34 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
     assert len(families) >= 19
     found = {}
     for family, members in families.items():
-        fates = (fate_of(judge, it, cases_for(it, coverage)) for it in members)
-        mutant, case = next((fate.mutant, fate.case) for fate in fates if fate.case is not None)
+        results = (fate_of(judge, it, cases_for(it, coverage)) for it in members)
+        mutant, case = next((fate.mutant, fate.case) for fate in results if fate.case is not None)
         file = tmp_path / f"{family}.py"
         file.write_text(mutant.text)
         port = [sys.executable, str(MUTATED), mutant.module, str(file), PORT[1], "repaired"]
         with closing(Examination(port, 30)) as examination:
             judgement = judge_performance(judge.performances[case], examination)
         found[family] = judgement.standing
-    assert {*found.values()} == {CaseResult.DIFFERS, CaseResult.MISBEHAVED}  # the latter dies of it
+    assert {*found.values()} == {CaseResult.DIFFERS, CaseResult.MISBEHAVED}  # some mutants crash the port
     assert sum(it is CaseResult.DIFFERS for it in found.values()) > 0.5 * len(families)
 
 
-def test_after_a_wrong_call_the_operation_may_come_to_its_end() -> None:
-    report = examined("repaired", "repaired", "wrong-argument")
+def test_a_wrong_call_does_not_require_a_restart() -> None:
+    report = conformance_report("repaired", "repaired", "wrong-argument")
     assert list(report.tally.like) == [NOBODY]
     assert any(
         it.endswith("differing answers match neither the original nor the repaired code") for it in lines(report, [])
     )
-    assert not report.stopped  # as it would be if it had to be started anew each time
+    assert not report.stopped  # the port did not need a restart for each failure
     assert report.tally.counts[CaseResult.DIFFERS] > 10
 
 
-def test_one_that_lies_about_what_it_has_mended_is_found() -> None:
-    report = examined("seed", "repaired")
+def test_a_port_that_claims_missing_repairs_fails() -> None:
+    report = conformance_report("seed", "repaired")
     assert report.status == Status.DIFFER
     assert report.tally.counts[CaseResult.DIFFERS] > 0
     assert dict(report.tally.like) == {"the original": report.tally.counts[CaseResult.DIFFERS]}
-    assert "    this matches the original" in list(drawn(first(report), report.semantics))
+    assert "    this matches the original" in list(drawn(first_failure(report), report.semantics))
     [record, *_] = records(report, PORT, "conform ...")
     assert isinstance(record, OperationDivergence)
     assert record.like == ["the original"]
@@ -186,46 +184,46 @@ def test_one_that_lies_about_what_it_has_mended_is_found() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("how", "said"),
+    ("fault", "message"),
     [
         ("silent", "timed out: no line within 2 s"),
         ("decisions", "sent an invalid reply: a list of decisions, expected the result of an operation"),
         ("no-call", "sent an invalid reply: Invalid value 'chain_eat'"),
     ],
 )
-def test_what_breaks_the_protocol_is_told_from_what_differs(
-    monkeypatch: pytest.MonkeyPatch, how: str, said: str
+def test_protocol_errors_are_distinguished_from_divergences(
+    monkeypatch: pytest.MonkeyPatch, fault: str, message: str
 ) -> None:
-    monkeypatch.setattr(examination, "RESTARTS", 1)  # each silence takes its seconds
-    report = examined(
-        "repaired", "repaired", how, plan=QUICK._replace(programs=3, timeout=2 if how == "silent" else 30)
+    monkeypatch.setattr(examination, "RESTARTS", 1)  # each timeout takes seconds
+    report = conformance_report(
+        "repaired", "repaired", fault, plan=QUICK._replace(programs=3, timeout=2 if fault == "silent" else 30)
     )
     assert report.status == Status.DIFFER
     assert {it.standing for it in report.tally.first} == {CaseResult.MISBEHAVED}
-    assert str(first(report).reply).startswith(said)
+    assert str(first_failure(report).reply).startswith(message)
 
 
-def test_one_that_dies_where_the_original_does_is_spared_that() -> None:
-    report = examined("seed", "seed", "dies", plan=QUICK._replace(programs=150))
+def test_a_port_may_abort_where_the_original_asserts() -> None:
+    report = conformance_report("seed", "seed", "dies", plan=QUICK._replace(programs=150))
     assert report.status == Status.AGREE
     assert report.tally.counts[CaseResult.UNDEFINED] == 1
     assert report.tally.not_asked > 0
 
 
-def test_what_is_skipped_is_counted_with_its_reason() -> None:
-    report = examined("repaired", "repaired", "skip")
+def test_skipped_operations_are_counted_with_their_reason() -> None:
+    report = conformance_report("repaired", "repaired", "skip")
     assert report.status == Status.AGREE
     assert dict(report.tally.reasons) == {"lookups are not ported yet": report.tally.counts[CaseResult.SKIPPED]}
 
 
-def test_what_only_random_days_find_is_shrunk() -> None:
+def test_a_failure_found_by_random_runs_is_shrunk() -> None:
     plan = QUICK._replace(programs=1, lives=60, seed=1)
-    report = examined("repaired", "repaired", "wrong-state", plan=plan)
+    report = conformance_report("repaired", "repaired", "wrong-state", plan=plan)
     assert report.tally.counts[CaseResult.DIFFERS] == 1
-    assert first(report).performance.question.op == "ref"
+    assert first_failure(report).performance.question.op == "ref"
 
 
-def test_every_operation_is_asked_on_the_world_that_a_replay_has_before_it() -> None:
+def test_each_operation_starts_from_the_state_before_its_step() -> None:
     lines = (ROOT / "data" / "findings" / "operations.jsonl").read_bytes().splitlines()
     for trace in map(decode, lines[:8]):
         asked = iter(performances(trace))
@@ -243,7 +241,7 @@ def test_every_operation_is_asked_on_the_world_that_a_replay_has_before_it() -> 
         assert next(asked, None) is None
 
 
-def test_nothing_is_asked_twice_and_good_days_have_every_operation_that_they_can() -> None:
+def test_fault_free_cases_are_unique_and_cover_the_operations() -> None:
     asked = list(fault_free_cases(REPAIRED, 60))
     assert len({msgspec.json.encode([it.question, it.calls]) for it in asked}) == len(asked)
     assert len({it.question.op for it in asked}) >= 28
@@ -251,14 +249,14 @@ def test_nothing_is_asked_twice_and_good_days_have_every_operation_that_they_can
     assert list(drawn_ahead(REPAIRED, 60)) == asked
 
 
-def kept(*words: str) -> tuple[Report, list[AnyDivergence]]:
-    report = examined(*words)
+def report_and_divergences(*words: str) -> tuple[Report, list[AnyDivergence]]:
+    report = conformance_report(*words)
     return report, records(report, [*PORT, *words], "conform ...")
 
 
 @pytest.mark.slow
-def test_divergences_are_kept_drawn_and_replayed(tmp_path: Path) -> None:
-    report, divergences = kept("repaired", "repaired", "wrong-argument")
+def test_divergences_are_saved_drawn_and_replayed(tmp_path: Path) -> None:
+    report, divergences = report_and_divergences("repaired", "repaired", "wrong-argument")
     schema = json.loads((ROOT / "docs" / "reference" / "divergence.schema.json").read_text())
     paths = save(divergences[:2], tmp_path)
     for path, again in read(tmp_path):
@@ -268,15 +266,15 @@ def test_divergences_are_kept_drawn_and_replayed(tmp_path: Path) -> None:
         drawing = picture(again, str(path))
         assert all(len(step.cells) == len(drawing.columns) for step in drawing.steps)
         assert len(drawing.steps) == len(again.calls) + 1
-    fates = [it.fate for it in replay(read(tmp_path), [], 30)]
-    assert fates == [ReplayOutcome.FAILS] * len(paths)
+    results = [it.fate for it in replay(read(tmp_path), [], 30)]
+    assert results == [ReplayOutcome.FAILS] * len(paths)
     assert [it.fate for it in replay(read(tmp_path), [*PORT, "repaired"], 30)] == [ReplayOutcome.FIXED] * len(paths)
     junit.write(tmp_path / "junit.xml", report, divergences)
     assert page(report, divergences, []).count("<section>") == len(divergences)
 
 
 @pytest.mark.slow
-def test_all_that_is_said_has_the_published_form() -> None:
+def test_messages_match_the_published_schema() -> None:
     performance: OperationCase = next(it for it in fault_free_cases(REPAIRED, 20) if it.calls)
     run = RunOperation(1, performance.question)
     effects = Effects(1, msgspec.to_builtins(getattr(performance.calls[0], "fx", {}) or {}))
@@ -287,9 +285,9 @@ def test_all_that_is_said_has_the_published_form() -> None:
 
 
 @pytest.mark.slow
-def test_what_is_mended_is_inferred_from_operations() -> None:
+def test_repairs_are_inferred_from_operations() -> None:
     plan = QUICK._replace(infer=True, programs=28, lives=5)
-    report = examined("-moved_parent,-fresh_focus", "repaired", plan=plan)
+    report = conformance_report("-moved_parent,-fresh_focus", "repaired", plan=plan)
     assert (report.status, report.described, report.unexplained) == (Status.AGREE, "-fresh_focus,-moved_parent", 0)
     assert report.untold == ()
     assert list(report.tally.campaigns)[1:3] == ["operations that tell repairs apart", "operations on good days"]
@@ -298,7 +296,9 @@ def test_what_is_mended_is_inferred_from_operations() -> None:
 
 @pytest.mark.slow
 def test_an_answer_that_no_repairs_explain_is_a_divergence() -> None:
-    report = examined("repaired", "repaired", "wrong-outcome", plan=QUICK._replace(infer=True, programs=1, lives=0))
+    report = conformance_report(
+        "repaired", "repaired", "wrong-outcome", plan=QUICK._replace(infer=True, programs=1, lives=0)
+    )
     assert (report.status, report.described) == (Status.DIFFER, "repaired")
     assert report.unexplained == report.tally.campaigns["operations that tell repairs apart"][CaseResult.DIFFERS] > 0
     assert "it matches none of the known semantics; the closest is repaired" in "\n".join(lines(report, []))
@@ -310,15 +310,15 @@ FLIPS = EVERY_FLIP if NIGHTLY else [(SEED, "believed_writes"), (REPAIRED, "absta
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("base", "name"), FLIPS)
-def test_a_repair_that_is_there_or_missing_is_told(base: Semantics, name: str) -> None:
+def test_inference_detects_a_single_added_or_missing_repair(base: Semantics, name: str) -> None:
     has = base._replace(**{name: not getattr(base, name)})
     found = infer([Observation(it, predicted_reply(has, it)) for it in questions()], claimed=base)
     assert found.unexplained == 0
     assert found.semantics == has or (base == SEED and name in found.untold)
-    assert len(found.untold) <= (8 if base == SEED else 3)  # some show only where others are mended
+    assert len(found.untold) <= (8 if base == SEED else 3)  # some repairs show only together with others
 
 
-DECIDES_ALONE = """
+PORT_WITHOUT_OPERATIONS = """
 import hammer2_conform as conform
 
 def perform(operation, below):
@@ -328,15 +328,15 @@ conform.serve("port", "1", "seed", lambda question: conform.Answer(None, 99, 0),
 """
 
 
-def test_decisions_that_no_repairs_explain_are_told_where_operations_are_asked_too(
+def test_unexplained_decisions_are_reported_for_a_port_that_offers_operations(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("PYTHONPATH", str(ROOT / "oracle" / "hammer2_oracle" / "harnesses"))
     plan = Plan(slots=0, lives=0, programs=1, infer=True, timeout=30)
-    assert (run_conformance([sys.executable, "-c", DECIDES_ALONE], plan).unexplained or 0) > 0
+    assert (run_conformance([sys.executable, "-c", PORT_WITHOUT_OPERATIONS], plan).unexplained or 0) > 0
 
 
-def test_what_no_answer_tells_is_taken_as_claimed_and_said() -> None:
+def test_an_unobservable_repair_is_taken_as_claimed_and_listed() -> None:
     claimed = SEED._replace(emptied_slot=True, valid_data=True)
     found = infer([Observation(it, predicted_reply(SEED, it)) for it in questions()], claimed)
     assert found.semantics == SEED._replace(emptied_slot=True)
@@ -350,22 +350,22 @@ PORTED_FIRST = (
 
 
 @pytest.mark.slow
-def test_a_port_of_some_operations_is_judged_by_what_these_show() -> None:
-    heard = [Observation(it, predicted_reply(SEED, it)) for it in questions() if it.question.op in PORTED_FIRST]
-    found = infer(heard, claimed=REPAIRED).semantics
-    assert not found.failed_lock  # which shows where a member fails, and so on no good day
+def test_inference_for_a_partial_port_fits_the_ported_operations() -> None:
+    observations = [Observation(it, predicted_reply(SEED, it)) for it in questions() if it.question.op in PORTED_FIRST]
+    found = infer(observations, claimed=REPAIRED).semantics
+    assert not found.failed_lock  # this repair shows only when a member fails
     asked = [it for it in fault_free_cases(found, 1_000) if it.question.op in PORTED_FIRST]
     assert len(asked) > 1_000
     assert all(predicted_reply(SEED, it).done == it.expected for it in asked if not it.asserts)
 
 
-def test_no_contract_of_the_reference_is_taken_for_what_is_right() -> None:
+def test_a_contract_violation_is_never_the_expected_outcome() -> None:
     outcomes = {said.done.outcome for it in questions() if (said := predicted_reply(REPAIRED, it)).done}
     assert "ok" in outcomes
     assert not any("contract" in outcome for outcome in outcomes)
 
 
-def test_the_operation_resolve_is_asked_as_the_decision_is() -> None:
+def test_the_resolve_operation_agrees_with_the_resolve_function() -> None:
     for configuration in smoke():
         for semantics in (SEED, REPAIRED):
             verdict, done = resolve(*configuration, semantics), predicted_reply(semantics, decision(configuration)).done
@@ -404,7 +404,7 @@ def test_every_operation_but_the_plain_sleep_has_a_rule() -> None:
 
 
 @pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=["seed", "repaired"])
-def test_whatever_happens_below_what_is_expected_is_what_a_right_implementation_says(semantics: Semantics) -> None:
+def test_expected_transcripts_match_the_reference_under_random_faults(semantics: Semantics) -> None:
     random, reads = Random(11), 0
     loads = [case for case in every_case() if case.program_name == "load"]
     for case in [*random.sample(every_case(), 60), *random.sample(loads, 30)]:
@@ -416,7 +416,7 @@ def test_whatever_happens_below_what_is_expected_is_what_a_right_implementation_
     assert reads > 5
 
 
-def test_a_call_that_is_left_out_is_missed_though_all_else_is_right() -> None:
+def test_an_omitted_last_call_is_detected() -> None:
     asked = [it for it in fault_free_cases(REPAIRED, 20) if it.calls]
     for performance in asked:
         below = Below(performance.calls)

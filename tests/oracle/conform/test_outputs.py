@@ -1,4 +1,4 @@
-"""What `conform` writes besides what it prints: JUnit XML that adds up, and a page that needs nothing else."""
+"""The files that `conform` writes: JUnit XML with consistent counts, and a self-contained HTML page."""
 
 import re
 import shutil
@@ -25,18 +25,18 @@ from tests.support.toolchain_kit import needs
 
 FAKE = [sys.executable, str(PORTS / "fake_implementation.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
-STRANGE = "<b>port</b> & \x00co\x1b"
+MARKUP_AND_CONTROL_CHARACTERS = "<b>port</b> & \x00co\x1b"
 
 
 @cache
-def found(*fake: str) -> tuple[Report, list[Divergence]]:
+def conformance_result(*fake: str) -> tuple[Report, list[Divergence]]:
     report = run_conformance([*FAKE, *fake], Plan(slots=1, lives=5, timeout=30))
     divergences = records(report, [*FAKE, *fake], "conform ...")
     return report, [it for it in divergences if isinstance(it, Divergence)]
 
 
 def suite_of(path: Path, *fake: str) -> ET.Element:
-    report, divergences = found(*fake)
+    report, divergences = conformance_result(*fake)
     junit.write(path, report, divergences)
     suite = ET.parse(path).getroot().find("testsuite")  # noqa: S314 - written a line above
     assert suite is not None
@@ -47,7 +47,7 @@ def suite_of(path: Path, *fake: str) -> ET.Element:
     return suite
 
 
-def test_a_right_implementation_passes_all_test_cases(tmp_path: Path) -> None:
+def test_a_correct_port_passes_all_junit_cases(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "seed")
     assert (suite.get("failures"), suite.get("errors"), suite.get("skipped")) == ("0", "0", "0")
     names = [case.get("name") for case in suite.findall("testcase")]
@@ -55,14 +55,14 @@ def test_a_right_implementation_passes_all_test_cases(tmp_path: Path) -> None:
         "handshake", "smoke", "all clusters of at most 1 member", "boundary values",
         "ties between members", "5 random call sequences", "shutdown",
     ]  # fmt: skip
-    said = [case.findtext("system-out", "") for case in suite.findall("testcase")]
+    outputs = [case.findtext("system-out", "") for case in suite.findall("testcase")]
     assert (
-        sum(int(re.sub(r"\D", "", text.split()[0])) for text in said if "agreed" in text)
-        == found("seed")[0].tally.counts.total()
+        sum(int(re.sub(r"\D", "", text.split()[0])) for text in outputs if "agreed" in text)
+        == conformance_result("seed")[0].tally.counts.total()
     )
 
 
-def test_every_divergence_is_a_test_case_that_failed(tmp_path: Path) -> None:
+def test_every_divergence_is_a_failed_junit_case(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "repaired", "seed")
     failed = [case for case in suite.findall("testcase") if case.get("classname") == "conform.divergences"]
     assert len(failed) == 7
@@ -73,22 +73,28 @@ def test_every_divergence_is_a_test_case_that_failed(tmp_path: Path) -> None:
     assert JUnitXml.fromfile(str(tmp_path / "junit.xml")).failures == 11  # and four campaigns
 
 
-def test_what_is_skipped_is_skipped_with_its_reason(tmp_path: Path) -> None:
+def test_skipped_cases_keep_their_reason(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "seed", "seed", "skip-all")
     assert [it.get("message") for it in suite.iter("skipped")] == ["not written yet"] * 5
 
 
 @pytest.mark.slow
-def test_what_stopped_it_is_an_error(tmp_path: Path) -> None:
+def test_an_abandoned_run_is_a_junit_error(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "repaired", "repaired", "exit", "0")
     assert [it.get("message") for it in suite.iter("error")] == ["the implementation was restarted 20 times"]
     assert {it.get("message") for it in suite.iter("failure")} >= {"exited: exit status 7"}
 
 
-def test_whatever_an_implementation_says_is_xml_and_no_markup(tmp_path: Path) -> None:
-    report, divergences = found("repaired", "seed")
-    strange = Report(structs.replace(report.introduction, name=STRANGE), report.semantics, None, report.tally)
-    junit.write(tmp_path / "junit.xml", strange, [structs.replace(it, detail=STRANGE) for it in divergences])
+def test_text_from_a_port_is_escaped_in_xml_and_html(tmp_path: Path) -> None:
+    report, divergences = conformance_result("repaired", "seed")
+    strange = Report(
+        structs.replace(report.introduction, name=MARKUP_AND_CONTROL_CHARACTERS), report.semantics, None, report.tally
+    )
+    junit.write(
+        tmp_path / "junit.xml",
+        strange,
+        [structs.replace(it, detail=MARKUP_AND_CONTROL_CHARACTERS) for it in divergences],
+    )
     suite = ET.parse(tmp_path / "junit.xml").getroot().find("testsuite")  # noqa: S314 - written a line above
     assert suite is not None
     assert suite.get("name") == r"conform <b>port</b> & \x00co\x1b 1"
@@ -97,8 +103,8 @@ def test_whatever_an_implementation_says_is_xml_and_no_markup(tmp_path: Path) ->
     assert "&lt;b&gt;port&lt;/b&gt; &amp; " in text
 
 
-def test_the_page_needs_nothing_else_and_draws_every_divergence() -> None:
-    report, divergences = found("repaired", "seed")
+def test_the_page_is_self_contained_and_draws_every_divergence() -> None:
+    report, divergences = conformance_result("repaired", "seed")
     text = page(report, divergences, [Path("divergences") / file_name(it) for it in divergences])
     assert not re.search(r"https?:|src=|<link|<script|url\(|@import", text)
     assert text.count("<section>") == text.count("</section>") == len(divergences) == 7
@@ -109,7 +115,7 @@ def test_the_page_needs_nothing_else_and_draws_every_divergence() -> None:
 
 
 def test_a_picture_has_a_column_for_each_node_and_shows_what_differs() -> None:
-    _, divergences = found("repaired", "seed")
+    _, divergences = conformance_result("repaired", "seed")
     for divergence in divergences:
         drawn = picture(divergence, "")
         configuration = divergence.question.configuration
@@ -125,7 +131,7 @@ def test_a_picture_has_a_column_for_each_node_and_shows_what_differs() -> None:
             assert (value.expected != value.got) == value.differs
 
 
-def test_all_is_written_by_one_command(tmp_path: Path) -> None:
+def test_one_run_writes_junit_and_html(tmp_path: Path) -> None:
     words = ["conform", "--slots", "1", "--examples", "0", "--junit", "j.xml", "--html", "p.html"]
     words += ["--timeout", "60", "--", *FAKE, "seed"]
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, check=False)
@@ -133,7 +139,7 @@ def test_all_is_written_by_one_command(tmp_path: Path) -> None:
     assert {path.name for path in tmp_path.iterdir()} == {"j.xml", "p.html"}
 
 
-def test_a_page_that_cannot_be_written_is_one_line_and_loses_nothing(tmp_path: Path) -> None:
+def test_an_unwritable_page_gets_a_one_line_error_after_the_report(tmp_path: Path) -> None:
     words = [
         "conform",
         "--slots",
@@ -161,9 +167,9 @@ EIGHT = Configuration(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("width", [390, 1200])
-def test_in_a_real_browser_nothing_is_wider_than_the_window(tmp_path: Path, width: int) -> None:
+def test_the_page_fits_the_browser_window(tmp_path: Path, width: int) -> None:
     needs("chromium")
-    report, divergences = found("repaired", "seed")
+    report, divergences = conformance_result("repaired", "seed")
     from hammer2_oracle.conform.messages import question
 
     widest = structs.replace(divergences[0], question=question(EIGHT), rules=["a_rule_of_many_words" * 6])

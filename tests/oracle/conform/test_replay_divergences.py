@@ -1,4 +1,4 @@
-"""`conform` keeps what went wrong, and `replay` asks for it again: it is fixed, or it still fails."""
+"""`conform` saves divergences, and `replay` reports whether each is fixed."""
 
 import json
 import shlex
@@ -31,24 +31,24 @@ QUICK = ["--slots", "1", "--examples", "0", "--timeout", "30"]
 
 @pytest.fixture(autouse=True)
 def empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Where divergences are kept."""
+    """Run in an empty directory, in which divergences are saved."""
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
 
-def called(*words: str) -> Result:
-    """A command in this process; the one that conform prints is pasted into a shell below."""
+def invoke(*words: str) -> Result:
+    """Run a command in this process."""
     return CliRunner().invoke(main, words)
 
 
-def run_conformance(*fake: str) -> list[Path]:
-    """The files that an examination leaves."""
-    assert called("conform", *QUICK, "--", *FAKE, *fake).exit_code == Status.DIFFER
+def saved_divergences(*fake: str) -> list[Path]:
+    """Run conform on a faulty port, and return the saved files."""
+    assert invoke("conform", *QUICK, "--", *FAKE, *fake).exit_code == Status.DIFFER
     return sorted(Path("divergences").iterdir())
 
 
-def replayed(place: Path | str, *fake: str) -> dict[str, Any]:
-    finished = called("replay", "--timeout", "30", "--json", str(place), *(["--", *FAKE, *fake] if fake else []))
+def replay_report(place: Path | str, *fake: str) -> dict[str, Any]:
+    finished = invoke("replay", "--timeout", "30", "--json", str(place), *(["--", *FAKE, *fake] if fake else []))
     found: dict[str, Any] = json.loads(finished.stdout)
     assert found["status"] == finished.exit_code
     assert len(found["divergences"]) == found["fixed"] + found["fails"] + found["open"]
@@ -56,8 +56,8 @@ def replayed(place: Path | str, *fake: str) -> dict[str, Any]:
 
 
 @pytest.mark.slow
-def test_every_divergence_is_one_record_of_the_published_form() -> None:
-    files = run_conformance("repaired", "seed")
+def test_every_divergence_matches_the_published_schema() -> None:
+    files = saved_divergences("repaired", "seed")
     assert len(files) == 7
     schema = json.loads((ROOT / "docs" / "reference" / "divergence.schema.json").read_text())
     for file in files:
@@ -70,26 +70,26 @@ def test_every_divergence_is_one_record_of_the_published_form() -> None:
         assert divergence.stable
 
 
-def test_the_same_divergence_is_kept_once() -> None:
-    files = run_conformance("repaired", "seed")
-    assert files == run_conformance("repaired", "seed")
+def test_the_same_divergence_is_saved_once() -> None:
+    files = saved_divergences("repaired", "seed")
+    assert files == saved_divergences("repaired", "seed")
     divergence = msgspec.json.decode(files[0].read_bytes(), type=Divergence)
     assert file_name(msgspec.structs.replace(divergence, semantics="repaired")) != files[0].name
 
 
 @pytest.mark.slow
-def test_what_still_fails_is_drawn_and_what_is_mended_is_fixed() -> None:
-    files = run_conformance("repaired", "seed")
-    again = called("replay", "divergences")
+def test_replay_draws_remaining_failures_and_reports_fixed_ones() -> None:
+    files = saved_divergences("repaired", "seed")
+    again = invoke("replay", "divergences")
     assert again.exit_code == Status.DIFFER
     assert again.stdout.count(": still failing: ") == again.stdout.count("expected focus") == len(files)
-    mended = called("replay", "divergences", "--", *FAKE, "seed")
-    assert mended.exit_code == Status.AGREE
-    assert mended.stdout.splitlines() == [*(f"{file}: FIXED" for file in files), "7 divergences: 7 FIXED"]
+    fixed = invoke("replay", "divergences", "--", *FAKE, "seed")
+    assert fixed.exit_code == Status.AGREE
+    assert fixed.stdout.splitlines() == [*(f"{file}: FIXED" for file in files), "7 divergences: 7 FIXED"]
 
 
-def test_a_single_one_is_replayed_by_the_command_that_conform_prints() -> None:
-    text = called("conform", *QUICK, "--", *FAKE, "repaired", "seed").stdout
+def test_the_printed_command_replays_one_divergence() -> None:
+    text = invoke("conform", *QUICK, "--", *FAKE, "repaired", "seed").stdout
     line = next(line for line in text.splitlines() if " replay " in line)
     finished = subprocess.run(["bash", "-c", line.strip().removeprefix("$ ")], text=True, capture_output=True)  # noqa: S607, PLW1510 - as pasted
     assert finished.returncode == Status.DIFFER
@@ -100,68 +100,68 @@ def test_a_single_one_is_replayed_by_the_command_that_conform_prints() -> None:
     assert again.stdout == finished.stdout
 
 
-def test_what_broke_the_protocol_is_asked_again_too() -> None:
-    file, *_ = run_conformance("repaired", "repaired", "fail-always")
-    found = replayed(file)
+def test_an_error_reply_is_replayed() -> None:
+    file, *_ = saved_divergences("repaired", "repaired", "fail-always")
+    found = replay_report(file)
     assert (found["fails"], found["divergences"][0]["why"]) == (1, "failed")
-    assert replayed(file, "repaired")["fixed"] == 1
+    assert replay_report(file, "repaired")["fixed"] == 1
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("how", "then"),
+    ("fault", "reason"),
     [("exit", "was never repeated"), ("tires", "failed intermittently")],
 )
-def test_what_may_go_wrong_only_now_and_then_is_not_called_fixed(how: str, then: str) -> None:
-    files = run_conformance("seed", "seed", how, "50")
-    found = replayed(files[0])
+def test_an_intermittent_failure_is_not_reported_as_fixed(fault: str, reason: str) -> None:
+    files = saved_divergences("seed", "seed", fault, "50")
+    found = replay_report(files[0])
     assert (found["status"], found["open"]) == (Status.UNDECIDED, 1)
-    assert found["divergences"][0]["why"] == f"it {then}, and passed 20 tries"
+    assert found["divergences"][0]["why"] == f"it {reason}, and passed 20 tries"
 
 
-def test_what_goes_wrong_now_and_then_is_asked_until_it_does() -> None:
-    file, *_ = run_conformance("seed", "seed", "unstable", "50")
-    found = replayed(file, "seed", "seed", "unstable", "3")
+def test_an_intermittent_failure_is_retried_until_it_recurs() -> None:
+    file, *_ = saved_divergences("seed", "seed", "unstable", "50")
+    found = replay_report(file, "seed", "seed", "unstable", "3")
     assert (found["status"], found["fails"]) == (Status.DIFFER, 1)
 
 
-def test_what_is_skipped_now_is_not_called_fixed() -> None:
-    file, *_ = run_conformance("repaired", "seed")
-    found = replayed(file, "seed", "seed", "skip-all")
+def test_a_skipped_case_is_not_reported_as_fixed() -> None:
+    file, *_ = saved_divergences("repaired", "seed")
+    found = replay_report(file, "seed", "seed", "skip-all")
     assert (found["status"], found["divergences"][0]["why"]) == (Status.UNDECIDED, "skipped: not written yet")
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("", "is empty, expected at least one record"),
         ("{}", "is not a divergence: Object missing required field `part`"),
     ],
 )
-def test_what_is_no_divergence_is_one_line(text: str, said: str) -> None:
+def test_a_malformed_divergence_gets_a_one_line_error(text: str, message: str) -> None:
     file = Path(f"x{ENDING}")
     file.write_text(text)
     for place in (".", str(file)):
-        finished = called("replay", place, "--", *FAKE, "seed")
+        finished = invoke("replay", place, "--", *FAKE, "seed")
         assert finished.exit_code == Status.BAD_INPUT
-        assert finished.stderr == f"hammer2-cluster: {file}: {said}\n"
+        assert finished.stderr == f"hammer2-cluster: {file}: {message}\n"
 
 
-def test_semantics_that_do_not_exist_are_no_divergence() -> None:
-    file, *_ = run_conformance("repaired", "seed")
-    file.write_text(file.read_text().replace('"semantics": "seed",\n "impl', '"semantics": "mended",\n "impl'))
-    assert "is not a divergence: semantics 'mended'" in called("replay", str(file)).stderr
+def test_a_divergence_with_unknown_semantics_is_rejected() -> None:
+    file, *_ = saved_divergences("repaired", "seed")
+    file.write_text(file.read_text().replace('"semantics": "seed",\n "impl', '"semantics": "unknown",\n "impl'))
+    assert "is not a divergence: semantics 'unknown'" in invoke("replay", str(file)).stderr
 
 
-def test_a_directory_without_any_is_one_line() -> None:
-    finished = called("replay", ".")
+def test_a_directory_without_divergences_gets_a_one_line_error() -> None:
+    finished = invoke("replay", ".")
     assert finished.exit_code == Status.BAD_INPUT
     assert finished.stderr == "hammer2-cluster: .: contains no divergences: expected files named *.divergence.json\n"
 
 
-def test_a_directory_that_cannot_be_written_loses_nothing_of_the_report() -> None:
+def test_the_report_is_printed_when_the_save_directory_is_unwritable() -> None:
     Path("file").write_text("")
-    finished = called("conform", *QUICK, "--save", "file/below", "--json", "--", *FAKE, "repaired", "seed")
+    finished = invoke("conform", *QUICK, "--save", "file/below", "--json", "--", *FAKE, "repaired", "seed")
     assert finished.exit_code == Status.BAD_INPUT
     assert len(json.loads(finished.stdout)["divergences"]) == 7
     assert finished.stderr.splitlines()[-1].startswith("hammer2-cluster: cannot write file")
@@ -170,17 +170,17 @@ def test_a_directory_that_cannot_be_written_loses_nothing_of_the_report() -> Non
 MASTER, ERRORED = Slot(True, PfsType.MASTER, 7, 0), Slot(True, PfsType.MASTER, 7, 1)
 
 
-def test_the_sentence_that_an_answer_breaks_is_named() -> None:
+def test_the_violated_property_is_named() -> None:
     configuration = Configuration((ERRORED, MASTER, MASTER), 3, None, 4)
     right = resolve(*configuration, REPAIRED)
-    said = list(rules(configuration, REPAIRED, ["focus"], right._replace(focus=0)))
-    assert said[0].startswith("why focus: slot 1, the first master without error")
-    assert "violated: No errored master is selected. (C35, L470-474)" in said
+    message = list(rules(configuration, REPAIRED, ["focus"], right._replace(focus=0)))
+    assert message[0].startswith("why focus: slot 1, the first master without error")
+    assert "violated: No errored master is selected. (C35, L470-474)" in message
     assert not broken(configuration, right, right)
 
 
 @given(configurations(max_slots=3))
-def test_every_wrong_answer_of_a_repaired_decision_breaks_a_sentence(configuration: Configuration) -> None:
+def test_every_wrong_answer_violates_a_property_of_the_repaired_decision(configuration: Configuration) -> None:
     right = resolve(*configuration, REPAIRED)
     wrong = [
         right._replace(focus=None if right.focus is not None else 0),

@@ -1,4 +1,4 @@
-"""Scenarios over the wire: a right cluster is green, and each wrong one breaks the sentence that it should."""
+"""Conformance of clusters: a correct one passes, and each faulty one violates the expected rule."""
 
 import json
 import re
@@ -54,11 +54,11 @@ PORT = [sys.executable, str(PORTS / "small_cluster.py")]
 CLUSTER = [sys.executable, str(PORTS / "scenario_port.py")]
 PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
 THREE = ScenarioQuestion(["master"] * 3, 3)
-EVERY = smoke(["clients", "replace"])
+SCRIPTED = smoke(["clients", "replace"])
 NIGHTLY = settings.default is not None and settings.default.max_examples > 1000
-SMOKE_ALONE = Plan(lives=0, timeout=30, strict=True)
+SMOKE_ONLY = Plan(lives=0, timeout=30, strict=True)
 
-WRONG = {
+BUGS = {
     "early": "a_hard_read_returns_everything_acknowledged",
     "unflushed": "every_majority_of_intact_media_yields_what_was_acknowledged",
     "reused-tid": "acknowledged_versions_are_nested",
@@ -69,32 +69,32 @@ WRONG = {
     "minority": "C34",
     "refused-but-done": "C33",
     "torn": "a_mixture_of_versions_never_looks_synchronized",
-    "never-in-step": "C97",
+    "never-in-sync": "C97",
     "gives-up": "C05",
     "cached": "a_hard_read_returns_everything_acknowledged",
     "empty-votes": "C34",
-    "empty-in-step": "every_majority_of_intact_media_yields_what_was_acknowledged",
+    "empty-in-sync": "every_majority_of_intact_media_yields_what_was_acknowledged",
 }
-"""Each mistake of a small cluster, and a sentence that it breaks."""
+"""Each bug of small_cluster.py, and a rule that it violates."""
 
 
 @cache
-def examined(*words: str, plan: Plan = SMOKE_ALONE) -> Report:
+def conformance_report(*words: str, plan: Plan = SMOKE_ONLY) -> Report:
     return run_conformance([*PORT, *words], plan)
 
 
-def found(report: Report) -> list[ScenarioJudgement]:
+def failures(report: Report) -> list[ScenarioJudgement]:
     return [it for it in report.tally.first if isinstance(it, ScenarioJudgement)]
 
 
-def broken(judgements: list[ScenarioJudgement]) -> set[str]:
+def violated_rules(judgements: list[ScenarioJudgement]) -> set[str]:
     return {rule.name for it in judgements if it.breach for rule in it.breach.rules}
 
 
-def test_a_right_cluster_is_green() -> None:
-    report = examined(plan=Plan(lives=60, timeout=30))
+def test_a_correct_cluster_passes() -> None:
+    report = conformance_report(plan=Plan(lives=60, timeout=30))
     assert report.status == Exit.AGREE, [*drawn(report.tally.first[0], report.semantics)]
-    assert report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() == len(EVERY) + 60
+    assert report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() == len(SCRIPTED) + 60
     assert [*report.tally.campaigns] == [
         "introduction", "scenarios that tell", "scenarios: 60 random ones", "told to stop",
     ]  # fmt: skip
@@ -104,46 +104,44 @@ def test_a_right_cluster_is_green() -> None:
 @pytest.mark.claims("C05", "C34", "C90", "C97")
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("words", [[], ["itself"]])
-def test_this_cluster_is_green_whether_it_resynchronizes_when_told_or_by_itself(
-    words: list[str], run_seed: str
-) -> None:
+def test_our_cluster_passes_with_manual_or_automatic_resync(words: list[str], run_seed: str) -> None:
     plan = Plan(lives=2000 if NIGHTLY else 12, seed=int(run_seed), timeout=60, strict=True)
     report = run_conformance([*CLUSTER, *words], plan)
     assert report.status == Exit.AGREE, [*drawn(report.tally.first[0], report.semantics)]
-    assert report.tally.counts.total() == len(EVERY) + plan.lives
+    assert report.tally.counts.total() == len(SCRIPTED) + plan.lives
     skipped = report.tally.counts[CaseResult.SKIPPED]
-    assert dict(report.tally.reasons) == {"a slave's medium is replaced while nobody uses the store": skipped}
+    assert dict(report.tally.reasons) == {"a slave's medium can only be replaced while the store is closed": skipped}
     assert report.tally.counts[CaseResult.AGREES] > 0.9 * report.tally.counts.total()
 
 
-def test_this_cluster_is_found_out_when_it_acknowledges_what_is_in_memory_only() -> None:
+def test_our_cluster_fails_if_it_acknowledges_before_flushing() -> None:
     examination = Examination([CLUSTER[0], "-O", CLUSTER[1], "flush_before_ack"], 60)  # -O: without contracts
     judgement = judge_program(SMOKE["nothing is acknowledged before a majority has flushed it"], examination)
     examination.close()
-    assert broken([judgement]) == {"every_majority_of_intact_media_yields_what_was_acknowledged"}
+    assert violated_rules([judgement]) == {"every_majority_of_intact_media_yields_what_was_acknowledged"}
 
 
-@pytest.mark.parametrize("how", WRONG)
-def test_a_wrong_cluster_breaks_its_sentence_and_no_step_can_be_spared(how: str) -> None:
-    report = examined(how)
+@pytest.mark.parametrize("bug", BUGS)
+def test_a_faulty_cluster_violates_its_rule_with_a_minimal_scenario(bug: str) -> None:
+    report = conformance_report(bug)
     assert report.status == Exit.DIFFER
-    assert WRONG[how] in broken(found(report))
+    assert BUGS[bug] in violated_rules(failures(report))
     assert not report.unstable
     assert not report.tally.like
-    examination = Examination([*PORT, how], 30)
-    for judgement in found(report):
+    examination = Examination([*PORT, bug], 30)
+    for judgement in failures(report):
         scenario, steps = judgement.asked
         assert len(judgement.replies) == len(steps)
         for n in range(len(steps)):
             less = judge_program(Program(scenario, steps[:n] + steps[n + 1 :]), examination)
-            assert less.breach is None or less.breach.rules[0] not in judgement.breach.rules[:1]  # type: ignore[union-attr]  # there is one
+            assert less.breach is None or less.breach.rules[0] not in judgement.breach.rules[:1]  # type: ignore[union-attr]  # it is not None
     examination.close()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("how", ["unflushed", "votes-at-once"])
-def test_random_programs_find_it_too(how: str) -> None:
-    examination = Examination([*PORT, how], 30)
+@pytest.mark.parametrize("bug", ["unflushed", "votes-at-once"])
+def test_random_scenarios_detect_and_shrink_a_bug(bug: str) -> None:
+    examination = Examination([*PORT, bug], 30)
     judgement = search(examination, 200, 1, lambda _: None)
     examination.close()
     assert judgement is not None
@@ -153,7 +151,7 @@ def test_random_programs_find_it_too(how: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("how", "said"),
+    ("bug", "message"),
     [
         ("silent", "timed out: no line within 2 s"),
         ("dies", "exited: exit status 3"),
@@ -161,22 +159,26 @@ def test_random_programs_find_it_too(how: str) -> None:
         ("wrong-ending", "sent an invalid reply: done, expected acknowledged or refused or unknown"),
     ],
 )
-def test_what_breaks_the_protocol_is_told_from_what_differs(how: str, said: str) -> None:
-    examination = Examination([*PORT, how], 2 if how == "silent" else 30)
+def test_protocol_errors_are_distinguished_from_divergences(bug: str, message: str) -> None:
+    examination = Examination([*PORT, bug], 2 if bug == "silent" else 30)
     judgement = judge_program(next(iter(SMOKE.values())), examination)
     examination.close()
     assert judgement.standing is CaseResult.MISBEHAVED
-    assert str(judgement.reply) == said
+    assert str(judgement.reply) == message
 
 
-def test_what_goes_wrong_again_and_again_is_counted_but_told_once() -> None:
-    report = examined("dies")
+def test_repeated_failures_are_all_counted_but_reported_once() -> None:
+    report = conformance_report("dies")
     assert report.tally.counts[CaseResult.MISBEHAVED] == len(SMOKE)
-    assert [(len(it.program.scenario.nodes), len(it.asked.steps)) for it in found(report)] == [(1, 1), (3, 1), (3, 1)]
+    assert [(len(it.program.scenario.nodes), len(it.asked.steps)) for it in failures(report)] == [
+        (1, 1),
+        (3, 1),
+        (3, 1),
+    ]
 
 
 @pytest.mark.slow
-def test_what_was_found_before_it_was_given_up_is_told() -> None:
+def test_failures_found_before_the_restart_limit_are_reported() -> None:
     examination = Examination([*PORT, "dies"], 30)
     judgement = search(examination, 20, 1, lambda _: None)
     examination.close()
@@ -187,14 +189,14 @@ def test_what_was_found_before_it_was_given_up_is_told() -> None:
         judge_program(judgement.program, examination)
 
 
-def whoever(*capabilities: str) -> Examination:
-    """An examination of one that is not asked, as its judge is another one."""
-    who = Introduction(1, "nobody", "none", "1", ["scenarios"], "seed", [*capabilities])  # type: ignore[list-item]  # some
-    return cast("Examination", SimpleNamespace(introduction=who))
+def stub_port(*capabilities: str) -> Examination:
+    """Return a stub connection to a port with these capabilities."""
+    handshake = Introduction(1, "stub", "none", "1", ["scenarios"], "seed", [*capabilities])  # type: ignore[list-item]  # valid literals
+    return cast("Examination", SimpleNamespace(introduction=handshake))
 
 
 @pytest.mark.parametrize("capabilities", [[], ["clients"], ["replace"], ["clients", "replace"]])
-def test_only_what_is_declared_is_asked(monkeypatch: pytest.MonkeyPatch, capabilities: list[str]) -> None:
+def test_scenarios_use_only_declared_capabilities(monkeypatch: pytest.MonkeyPatch, capabilities: list[str]) -> None:
     asked: list[Program] = []
 
     def judge(program: Program, *_: object) -> ScenarioJudgement:
@@ -202,20 +204,22 @@ def test_only_what_is_declared_is_asked(monkeypatch: pytest.MonkeyPatch, capabil
         return ScenarioJudgement(program, (), StepResult("done"), CaseResult.AGREES)
 
     monkeypatch.setattr(scenario_questions, "judge_program", judge)
-    search(whoever(*capabilities), 60, 1, lambda _: None)
-    told = smoke(whoever(*capabilities).introduction.capabilities)
-    for programs in (asked, told.values()):
+    search(stub_port(*capabilities), 60, 1, lambda _: None)
+    scripted = smoke(stub_port(*capabilities).introduction.capabilities)
+    for programs in (asked, scripted.values()):
         steps = [step for program in programs for step in program.steps]
         for kind in (Put, Get):
             assert any(isinstance(it, kind) and it.client for it in steps) == ("clients" in capabilities)
         assert any(isinstance(step, Replace) for step in steps) == ("replace" in capabilities)
-    assert len(told) == len(SMOKE) + len(TWO_CLIENTS) * ("clients" in capabilities) + len(NEW_MEDIA) * (
+    assert len(scripted) == len(SMOKE) + len(TWO_CLIENTS) * ("clients" in capabilities) + len(NEW_MEDIA) * (
         "replace" in capabilities
     )
-    assert not any(isinstance(step, Replace) for it in examined("one-client").tally.first for step in it.asked.steps)  # type: ignore[union-attr]  # scenarios
+    assert not any(
+        isinstance(step, Replace) for it in conformance_report("one-client").tally.first for step in it.asked.steps
+    )  # type: ignore[union-attr]  # scenarios
 
 
-def test_a_scenario_without_a_step_is_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_random_scenarios_are_never_empty(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[Program] = []
 
     def judge(program: Program, *_: object) -> ScenarioJudgement:
@@ -223,188 +227,188 @@ def test_a_scenario_without_a_step_is_none(monkeypatch: pytest.MonkeyPatch) -> N
         return ScenarioJudgement(program, (), StepResult("done"), CaseResult.AGREES)
 
     monkeypatch.setattr(scenario_questions, "judge_program", judge)
-    assert search(whoever(), 60, 1, lambda _: None) is None
+    assert search(stub_port(), 60, 1, lambda _: None) is None
     assert asked
     assert all(program.steps for program in asked)
 
 
-def test_what_is_skipped_is_counted_with_its_reason() -> None:
-    report = examined("skip")
+def test_skipped_scenarios_are_counted_with_their_reason() -> None:
+    report = conformance_report("skip")
     assert report.status == Exit.AGREE
     assert dict(report.tally.reasons) == {"files are not removed yet": 3}
     assert report.tally.counts[CaseResult.SKIPPED] == 3
 
 
-def test_a_cluster_that_never_acknowledged_a_put_is_not_called_right() -> None:
-    report = examined("puts-nothing")
+def test_a_cluster_that_acknowledges_no_put_is_undecided() -> None:
+    report = conformance_report("puts-nothing")
     assert report.status == Exit.UNDECIDED
     assert report.stopped == "no put was acknowledged, so safety was not tested"
 
 
-def test_an_implementation_of_one_part_is_asked_nothing_of_the_others() -> None:
-    assert not any("scenarios" in name for name in examined("").tally.campaigns if name == "smoke")
+def test_a_port_is_tested_only_on_the_parts_that_it_offers() -> None:
+    assert not any("scenarios" in name for name in conformance_report("").tally.campaigns if name == "smoke")
     decisions = [sys.executable, str(PORTS / "port.py"), "seed"]
     report = run_conformance(decisions, Plan(slots=0, lives=0, timeout=30))
     assert not any("scenarios" in name for name in report.tally.campaigns)
 
 
-# ---- the judge
+# ---- the scenario checker
 
 
-def judged(*story: tuple[Step, StepResult], scenario: ScenarioQuestion = THREE) -> Violation | None:
-    """Nothing is wrong before the last step; what is there."""
-    ghost = ScenarioChecker(scenario)
-    for step, came in story[:-1]:
-        assert ghost.judge(step, came) is None
-    return ghost.judge(*story[-1])
+def violation_of(*steps: tuple[Step, StepResult], scenario: ScenarioQuestion = THREE) -> Violation | None:
+    """Assert that all steps but the last are legal, and return the violation of the last, if any."""
+    checker = ScenarioChecker(scenario)
+    for step, result in steps[:-1]:
+        assert checker.judge(step, result) is None
+    return checker.judge(*steps[-1])
 
 
 def put(content: str, ended: str = "acknowledged") -> tuple[Step, StepResult]:
-    return Put("a", content), StepResult(ended)  # type: ignore[arg-type]  # one of them
+    return Put("a", content), StepResult(ended)  # type: ignore[arg-type]  # a valid literal
 
 
 def get(content: str | None) -> tuple[Step, StepResult]:
     return Get("a"), StepResult("read", content)
 
 
-def quietly(step: Step) -> tuple[Step, StepResult]:
+def done(step: Step) -> tuple[Step, StepResult]:
     return step, StepResult("done")
 
 
 def shown(*nodes: str) -> tuple[Step, StepResult]:
-    return Status(), StepResult("shown", nodes=[*nodes])  # type: ignore[list-item]  # one of them
+    return Status(), StepResult("shown", nodes=[*nodes])  # type: ignore[list-item]  # a valid literal
 
 
-DOUBTFUL = (quietly(Fail(1, "flush")), quietly(Fail(2, "flush")))
+MAJORITY_FAILS_AT_FLUSH = (done(Fail(1, "flush")), done(Fail(2, "flush")))
 
 
-RETURNED = (quietly(Fail(0)), quietly(Fail(1)), quietly(Reconnect(0)), quietly(Reconnect(1)))
+RETURNED = (done(Fail(0)), done(Fail(1)), done(Reconnect(0)), done(Reconnect(1)))
 
 
-def test_what_came_to_an_unknown_end_may_be_seen_or_not_and_at_any_time() -> None:
-    doubt = (put("1"), *DOUBTFUL, put("2", "unknown"))
-    assert judged(*doubt, get("1")) is None
-    assert judged(*doubt, get("2")) is None
-    assert judged(*doubt, get("1"), get("2")) is None
-    back = judged(*doubt, get("2"), get("1"))
+def test_a_timed_out_write_may_appear_late_but_not_disappear() -> None:
+    prefix = (put("1"), *MAJORITY_FAILS_AT_FLUSH, put("2", "unknown"))
+    assert violation_of(*prefix, get("1")) is None
+    assert violation_of(*prefix, get("2")) is None
+    assert violation_of(*prefix, get("1"), get("2")) is None
+    back = violation_of(*prefix, get("2"), get("1"))
     assert back is not None
     assert (back.expected, back.got) == ("'2'", "'1'")
 
 
-def test_what_a_later_version_was_acknowledged_without_is_never_seen() -> None:
-    doubt = (put("1"), *DOUBTFUL, put("2", "unknown"), (Put("b", "3"), StepResult("acknowledged")))
-    assert judged(*doubt, get("1")) is None
-    assert judged(*doubt, get("2")) is None
-    late = judged(*doubt, get("1"), get("2"))
+def test_a_timed_out_write_cannot_appear_after_a_later_version_omitted_it() -> None:
+    prefix = (put("1"), *MAJORITY_FAILS_AT_FLUSH, put("2", "unknown"), (Put("b", "3"), StepResult("acknowledged")))
+    assert violation_of(*prefix, get("1")) is None
+    assert violation_of(*prefix, get("2")) is None
+    late = violation_of(*prefix, get("1"), get("2"))
     assert late is not None
     assert late.rules[0].name == "acknowledged_versions_are_nested"
 
 
-def test_of_several_doubtful_changes_some_may_be_seen_in_their_order() -> None:
-    doubt = (*DOUBTFUL, put("1", "unknown"), put("2", "unknown"), put("3", "unknown"))
-    assert judged(*doubt, get("2"), get("3")) is None
-    assert judged(*doubt, get(None), get("1"), get("3")) is None
-    assert judged(*doubt, get("2"), get("1")) is not None
-    assert judged(*doubt, get("3"), get("2")) is not None
+def test_timed_out_writes_may_appear_only_in_order() -> None:
+    prefix = (*MAJORITY_FAILS_AT_FLUSH, put("1", "unknown"), put("2", "unknown"), put("3", "unknown"))
+    assert violation_of(*prefix, get("2"), get("3")) is None
+    assert violation_of(*prefix, get(None), get("1"), get("3")) is None
+    assert violation_of(*prefix, get("2"), get("1")) is not None
+    assert violation_of(*prefix, get("3"), get("2")) is not None
 
 
 @pytest.mark.parametrize(
-    ("story", "rule"),
+    ("steps", "rule"),
     [
         ((put("1"), get(None)), "a_hard_read_returns_everything_acknowledged"),
         ((put("1"), put("2"), get("1")), "a_hard_read_returns_everything_acknowledged"),
-        ((put("1"), quietly(Crash(0)), get(None)), "every_majority_of_intact_media_yields_what_was_acknowledged"),
+        ((put("1"), done(Crash(0)), get(None)), "every_majority_of_intact_media_yields_what_was_acknowledged"),
         ((put("1"), (Remove("a"), StepResult("acknowledged")), get("1")),
          "a_hard_read_returns_everything_acknowledged"),
         ((put("1"), get("2")), "a_mixture_of_versions_never_looks_synchronized"),
-        ((quietly(Fail(0)), quietly(Fail(1)), put("1", "refused"), quietly(Reconnect(0)), get("1")), "C33"),
-        ((quietly(Fail(0)), quietly(Fail(1)), put("1")), "C34"),
-        ((quietly(Fail(0)), quietly(Fail(1)), get(None)), "C34"),
-        ((quietly(Fail(0)), put("1", "refused")), "C05"),
-        ((quietly(Fail(0)), put("1", "unknown")), "C05"),
-        ((quietly(Fail(0)), (Get("a"), StepResult("refused"))), "C02"),
-        ((quietly(Fail(0)), (Resync(), StepResult("refused"))), "C97"),
-        ((quietly(Resync()), shown("synchronized", "synchronized", "behind")), "C97"),
-        ((quietly(Fail(0)), quietly(Fail(1)), quietly(Crash(0, "flush")), put("1")), "C34"),
-        ((*RETURNED, quietly(Resync()), quietly(Fail(2)), put("1", "refused")), "C05"),
-        ((quietly(Fail(0)), put("1"), shown(*["synchronized"] * 3)), "a_node_declared_synchronized_is"),
-        ((put("1"), quietly(Replace(0)), get(None)), "every_majority_of_intact_media_yields_what_was_acknowledged"),
-        ((put("1"), quietly(Replace(0)), (Get("a"), StepResult("refused"))), "C02"),
-        ((put("1"), quietly(Replace(0)), put("2", "refused")), "C05"),
-        ((quietly(Fail(1)), quietly(Replace(0)), put("1")), "C34"),
-        ((quietly(Fail(1)), quietly(Fail(2)), quietly(Replace(0)), quietly(Reconnect(1)), get(None)), "C34"),
-        ((quietly(Fail(1)), quietly(Replace(0)), shown("synchronized", "away", "synchronized")),
+        ((done(Fail(0)), done(Fail(1)), put("1", "refused"), done(Reconnect(0)), get("1")), "C33"),
+        ((done(Fail(0)), done(Fail(1)), put("1")), "C34"),
+        ((done(Fail(0)), done(Fail(1)), get(None)), "C34"),
+        ((done(Fail(0)), put("1", "refused")), "C05"),
+        ((done(Fail(0)), put("1", "unknown")), "C05"),
+        ((done(Fail(0)), (Get("a"), StepResult("refused"))), "C02"),
+        ((done(Fail(0)), (Resync(), StepResult("refused"))), "C97"),
+        ((done(Resync()), shown("synchronized", "synchronized", "behind")), "C97"),
+        ((done(Fail(0)), done(Fail(1)), done(Crash(0, "flush")), put("1")), "C34"),
+        ((*RETURNED, done(Resync()), done(Fail(2)), put("1", "refused")), "C05"),
+        ((done(Fail(0)), put("1"), shown(*["synchronized"] * 3)), "a_node_declared_synchronized_is"),
+        ((put("1"), done(Replace(0)), get(None)), "every_majority_of_intact_media_yields_what_was_acknowledged"),
+        ((put("1"), done(Replace(0)), (Get("a"), StepResult("refused"))), "C02"),
+        ((put("1"), done(Replace(0)), put("2", "refused")), "C05"),
+        ((done(Fail(1)), done(Replace(0)), put("1")), "C34"),
+        ((done(Fail(1)), done(Fail(2)), done(Replace(0)), done(Reconnect(1)), get(None)), "C34"),
+        ((done(Fail(1)), done(Replace(0)), shown("synchronized", "away", "synchronized")),
          "a_node_declared_synchronized_is"),
-        ((quietly(Replace(0)), quietly(Resync()), shown("behind", "synchronized", "synchronized")), "C97"),
-        ((put("1"), quietly(Replace(0)), quietly(Resync()), quietly(Replace(1)), get(None)),
+        ((done(Replace(0)), done(Resync()), shown("behind", "synchronized", "synchronized")), "C97"),
+        ((put("1"), done(Replace(0)), done(Resync()), done(Replace(1)), get(None)),
          "every_majority_of_intact_media_yields_what_was_acknowledged"),
-        ((put("1"), quietly(Replace(0)), shown(*["synchronized"] * 3), quietly(Replace(1)), get(None)),
+        ((put("1"), done(Replace(0)), shown(*["synchronized"] * 3), done(Replace(1)), get(None)),
          "every_majority_of_intact_media_yields_what_was_acknowledged"),
-        ((*[quietly(Replace(n)) for n in range(3)], quietly(Fail(0)), quietly(Fail(1)), put("1")), "C34"),
+        ((*[done(Replace(n)) for n in range(3)], done(Fail(0)), done(Fail(1)), put("1")), "C34"),
     ],
 )  # fmt: skip
-def test_each_answer_that_is_wrong_breaks_its_sentence(story: tuple[tuple[Step, StepResult], ...], rule: str) -> None:
-    breach = judged(*story)
-    assert breach is not None
-    assert breach.rules[0].name == rule
+def test_each_wrong_answer_violates_the_expected_rule(steps: tuple[tuple[Step, StepResult], ...], rule: str) -> None:
+    violation = violation_of(*steps)
+    assert violation is not None
+    assert violation.rules[0].name == rule
 
 
 @pytest.mark.parametrize(
-    "story",
+    "steps",
     [
-        (quietly(Fail(0)), shown("synchronized", "synchronized", "synchronized")),
-        (quietly(Fail(0)), put("1"), quietly(Reconnect(0)), shown("synchronized", "synchronized", "synchronized")),
-        (quietly(Fail(0)), put("1"), quietly(Reconnect(0)), shown("behind", "synchronized", "synchronized")),
-        (quietly(Fail(0)), quietly(Fail(1)), put("1", "refused"), (Get("a"), StepResult("refused"))),
-        (quietly(Fail(0)), quietly(Fail(1)), (Resync(), StepResult("refused"))),
-        (quietly(Fail(0)), quietly(Reconnect(0)), quietly(Fail(1)), put("1", "refused")),
-        (quietly(Fail(0, "resync")), quietly(Fail(1, "flush")), put("1", "unknown"), (Get("a"), StepResult("refused"))),
-        (quietly(Fail(0)), quietly(Resync()), quietly(Reconnect(0)), shown("behind", "synchronized", "synchronized")),
-        (quietly(Resync()), put("1"), shown("synchronized", "synchronized", "behind")),
-        (quietly(Fail(0, "resync")), (Resync(), StepResult("refused"))),
-        (quietly(Resync()), quietly(Fail(1)), shown("behind", "away", "synchronized")),
-        (quietly(Fail(0)), quietly(Fail(1)), quietly(Resync()), shown("away", "away", "behind")),
-        (*RETURNED, quietly(Fail(2)), put("1", "refused")),
-        (quietly(Fail(0)), shown(*["synchronized"] * 3), quietly(Reconnect(0)), quietly(Fail(1)), put("1", "refused")),
-        (quietly(Fail(0)), (Remove("a"), StepResult("acknowledged")), shown(*["synchronized"] * 3)),
-        (put("1"), quietly(Replace(0)), quietly(Replace(1)), get(None)),  # too many are lost
-        (put("1"), quietly(Replace(0)), quietly(Replace(1)), (Resync(), StepResult("refused"))),
-        (quietly(Fail(1)), quietly(Replace(0)), (Resync(), StepResult("refused"))),
-        (quietly(Fail(1)), quietly(Replace(0)), (Get("a"), StepResult("refused"))),
-        (quietly(Replace(0)), quietly(Fail(1)), put("1")),  # it may have been filled before
-        (quietly(Replace(0)), quietly(Fail(1)), put("1", "refused")),
-        (quietly(Replace(0)), shown(*["synchronized"] * 3)),
+        (done(Fail(0)), shown("synchronized", "synchronized", "synchronized")),
+        (done(Fail(0)), put("1"), done(Reconnect(0)), shown("synchronized", "synchronized", "synchronized")),
+        (done(Fail(0)), put("1"), done(Reconnect(0)), shown("behind", "synchronized", "synchronized")),
+        (done(Fail(0)), done(Fail(1)), put("1", "refused"), (Get("a"), StepResult("refused"))),
+        (done(Fail(0)), done(Fail(1)), (Resync(), StepResult("refused"))),
+        (done(Fail(0)), done(Reconnect(0)), done(Fail(1)), put("1", "refused")),
+        (done(Fail(0, "resync")), done(Fail(1, "flush")), put("1", "unknown"), (Get("a"), StepResult("refused"))),
+        (done(Fail(0)), done(Resync()), done(Reconnect(0)), shown("behind", "synchronized", "synchronized")),
+        (done(Resync()), put("1"), shown("synchronized", "synchronized", "behind")),
+        (done(Fail(0, "resync")), (Resync(), StepResult("refused"))),
+        (done(Resync()), done(Fail(1)), shown("behind", "away", "synchronized")),
+        (done(Fail(0)), done(Fail(1)), done(Resync()), shown("away", "away", "behind")),
+        (*RETURNED, done(Fail(2)), put("1", "refused")),
+        (done(Fail(0)), shown(*["synchronized"] * 3), done(Reconnect(0)), done(Fail(1)), put("1", "refused")),
+        (done(Fail(0)), (Remove("a"), StepResult("acknowledged")), shown(*["synchronized"] * 3)),
+        (put("1"), done(Replace(0)), done(Replace(1)), get(None)),  # a majority of the media is lost
+        (put("1"), done(Replace(0)), done(Replace(1)), (Resync(), StepResult("refused"))),
+        (done(Fail(1)), done(Replace(0)), (Resync(), StepResult("refused"))),
+        (done(Fail(1)), done(Replace(0)), (Get("a"), StepResult("refused"))),
+        (done(Replace(0)), done(Fail(1)), put("1")),  # node 0 may have been resynchronized already
+        (done(Replace(0)), done(Fail(1)), put("1", "refused")),
+        (done(Replace(0)), shown(*["synchronized"] * 3)),
     ],
 )
-def test_what_nobody_promised_is_not_judged(story: tuple[tuple[Step, StepResult], ...]) -> None:
-    assert judged(*story) is None
+def test_unspecified_behaviour_is_accepted(steps: tuple[tuple[Step, StepResult], ...]) -> None:
+    assert violation_of(*steps) is None
 
 
-def test_new_media_that_are_called_synchronized_have_to_serve() -> None:
-    story = (put("1"), quietly(Replace(0)), shown(*["synchronized"] * 3), quietly(Fail(1)))
-    assert judged(*story, get("1")) is None
-    breach = judged(*story, (Get("a"), StepResult("refused")))
-    assert breach is not None
-    assert [rule.name for rule in breach.rules] == ["C02", "a_node_declared_synchronized_is"]
+def test_new_media_reported_as_synchronized_must_serve() -> None:
+    steps = (put("1"), done(Replace(0)), shown(*["synchronized"] * 3), done(Fail(1)))
+    assert violation_of(*steps, get("1")) is None
+    violation = violation_of(*steps, (Get("a"), StepResult("refused")))
+    assert violation is not None
+    assert [rule.name for rule in violation.rules] == ["C02", "a_node_declared_synchronized_is"]
 
 
-def test_a_node_that_is_called_synchronized_has_to_serve() -> None:
-    story = (quietly(Fail(0)), put("1"), quietly(Reconnect(0)), shown(*["synchronized"] * 3), quietly(Fail(1)))
-    assert judged(*story, get("1")) is None
-    breach = judged(*story, (Get("a"), StepResult("refused")))
-    assert breach is not None
-    assert [rule.name for rule in breach.rules] == ["C02", "a_node_declared_synchronized_is"]
+def test_a_node_reported_as_synchronized_must_serve() -> None:
+    steps = (done(Fail(0)), put("1"), done(Reconnect(0)), shown(*["synchronized"] * 3), done(Fail(1)))
+    assert violation_of(*steps, get("1")) is None
+    violation = violation_of(*steps, (Get("a"), StepResult("refused")))
+    assert violation is not None
+    assert [rule.name for rule in violation.rules] == ["C02", "a_node_declared_synchronized_is"]
 
 
-def test_slaves_are_no_masters() -> None:
+def test_slaves_do_not_count_towards_the_quorum() -> None:
     scenario = ScenarioQuestion(["master", "master", "slave"], 2)
-    assert judged(quietly(Fail(2)), put("1"), scenario=scenario) is None
-    breach = judged(quietly(Fail(1)), put("1"), scenario=scenario)
-    assert breach is not None
-    assert breach.rules[0].name == "C34"
+    assert violation_of(done(Fail(2)), put("1"), scenario=scenario) is None
+    violation = violation_of(done(Fail(1)), put("1"), scenario=scenario)
+    assert violation is not None
+    assert violation.rules[0].name == "C34"
 
 
-def test_what_goes_wrong_in_another_way_is_not_the_smaller_one() -> None:
+def test_shrinking_keeps_the_violated_rule() -> None:
     program = Program(THREE, (Fail(0), Status()))
 
     def judge(smaller: Program) -> ScenarioJudgement:
@@ -419,8 +423,8 @@ def test_what_goes_wrong_in_another_way_is_not_the_smaller_one() -> None:
 # ---- records
 
 
-def test_divergences_are_kept_drawn_and_replayed(tmp_path: Path) -> None:
-    report = examined("reused-tid")
+def test_divergences_are_saved_drawn_and_replayed(tmp_path: Path) -> None:
+    report = conformance_report("reused-tid")
     divergences = records(report, [*PORT, "reused-tid"], "conform ...")
     schema = json.loads((ROOT / "docs" / "reference" / "divergence.schema.json").read_text())
     paths = save(divergences, tmp_path)
@@ -442,7 +446,7 @@ def test_divergences_are_kept_drawn_and_replayed(tmp_path: Path) -> None:
 
 
 def test_a_step_that_is_not_answered_is_drawn_too() -> None:
-    [divergence, *_] = records(examined("dies"), PORT, "conform ...")
+    [divergence, *_] = records(conformance_report("dies"), PORT, "conform ...")
     assert isinstance(divergence, ScenarioDivergence)
     assert picture(divergence, "").steps[-1].name == "put a 'a1'"
     assert picture(divergence, "").what == "exited: exit status 3"
@@ -450,21 +454,25 @@ def test_a_step_that_is_not_answered_is_drawn_too() -> None:
     assert "result changed" in picture(structs.replace(divergence, stable=False), "").what
 
 
-def test_all_that_is_said_has_the_published_form() -> None:
+def test_messages_match_the_published_schema() -> None:
     published = json.loads((ROOT / "docs" / "reference" / "conform.schema.json").read_text())
     schema = jsonschema.Draft202012Validator(published)
     endings = {"read": StepResult("read", None), "shown": StepResult("shown", nodes=["away"])}
-    said: list[msgspec.Struct] = [RunScenario(1, THREE)]
-    said += [RunStep(2, step) for step in {type(step): step for it in EVERY.values() for step in it.steps}.values()]
-    said += [Stepped(3, endings[it] if it in endings else StepResult(it)) for ended in ENDINGS.values() for it in ended]
-    said += [Stepped(4, skipped="not yet"), Stepped(5, error="no memory")]
-    for message in said:
+    messages: list[msgspec.Struct] = [RunScenario(1, THREE)]
+    messages += [
+        RunStep(2, step) for step in {type(step): step for it in SCRIPTED.values() for step in it.steps}.values()
+    ]
+    messages += [
+        Stepped(3, endings[it] if it in endings else StepResult(it)) for ended in ENDINGS.values() for it in ended
+    ]
+    messages += [Stepped(4, skipped="not yet"), Stepped(5, error="no memory")]
+    for message in messages:
         assert schema.is_valid(json.loads(msgspec.json.encode(message)))
     assert not schema.is_valid({"run": 1, "step": {"do": "explode", "node": 1}})
 
 
 @pytest.mark.parametrize(
-    ("came", "why"),
+    ("result", "why"),
     [
         ({"ended": "read"}, "`content`"),
         ({"ended": "acknowledged", "content": "a"}, "`content`"),
@@ -472,35 +480,35 @@ def test_all_that_is_said_has_the_published_form() -> None:
         ({"ended": "done", "nodes": []}, "`nodes`"),
     ],
 )
-def test_an_answer_that_says_too_much_or_too_little_is_refused(came: dict[str, object], why: str) -> None:
+def test_a_result_with_extra_or_missing_fields_is_rejected(result: dict[str, object], why: str) -> None:
     with pytest.raises(msgspec.ValidationError, match=why):
-        msgspec.convert({"run": 1, "result": came}, Stepped)
+        msgspec.convert({"run": 1, "result": result}, Stepped)
 
 
 @pytest.mark.parametrize(("nodes", "pfs_nmasters"), [(["slave", "master"], 1), (["slave"], 1), (["master"] * 2, 1)])
-def test_a_cluster_that_cannot_be_is_refused(nodes: list[str], pfs_nmasters: int) -> None:
+def test_an_invalid_cluster_is_rejected(nodes: list[str], pfs_nmasters: int) -> None:
     with pytest.raises(msgspec.ValidationError, match="Expected"):
         msgspec.convert({"nodes": nodes, "pfs_nmasters": pfs_nmasters}, ScenarioQuestion)
 
 
-def test_a_stored_program_about_a_node_that_is_not_there_is_refused(tmp_path: Path) -> None:
-    [path, *_] = save(records(examined("forgets"), PORT, "conform ..."), tmp_path)
+def test_a_saved_scenario_with_an_unknown_node_is_rejected(tmp_path: Path) -> None:
+    [path, *_] = save(records(conformance_report("forgets"), PORT, "conform ..."), tmp_path)
     path.write_text(path.read_text().replace('"node": 2', '"node": 3').replace('"node": 0', '"node": 3'))
     with pytest.raises(Unreadable, match="Expected steps about nodes that are in `scenario`"):
         list(read(path))
 
 
-def test_replay_says_what_it_got(tmp_path: Path) -> None:
-    [path, *_] = save(records(examined("forgets"), [*PORT, "forgets"], "conform ..."), tmp_path)
+def test_replay_reports_the_actual_answer(tmp_path: Path) -> None:
+    [path, *_] = save(records(conformance_report("forgets"), [*PORT, "forgets"], "conform ..."), tmp_path)
     finished = subprocess.run([PROGRAM, "replay", "--json", path], capture_output=True, text=True, check=False)
     assert finished.returncode == Exit.DIFFER
-    [told] = json.loads(finished.stdout)["divergences"]
-    assert (told["fate"], told["got"]) == ("fails", "synchronized")
+    [entry] = json.loads(finished.stdout)["divergences"]
+    assert (entry["fate"], entry["got"]) == ("fails", "synchronized")
 
 
-def test_every_scenario_that_tells_has_its_own_story_and_ends_with_a_look() -> None:
-    assert len({msgspec.json.encode([*it]) for it in EVERY.values()}) == len(EVERY)
-    for program in EVERY.values():
+def test_scripted_scenarios_are_distinct_and_end_with_an_observation() -> None:
+    assert len({msgspec.json.encode([*it]) for it in SCRIPTED.values()}) == len(SCRIPTED)
+    for program in SCRIPTED.values():
         assert isinstance(program.steps[-1], Get | Status)
         contents = [step.content for step in program.steps if isinstance(step, Put)]
         assert len({*contents}) == len(contents)
@@ -515,19 +523,19 @@ def test_the_command_line_draws_nodes_as_columns_and_steps_as_rows(tmp_path: Pat
     assert "    expected node 2 not synchronized: it is down and missed a change, got synchronized\n" in finished.stdout
 
 
-def test_in_the_page_only_what_differs_is_red() -> None:
-    report = examined("forgets")
+def test_the_page_highlights_only_the_differences() -> None:
+    report = conformance_report("forgets")
     [section] = page(report, records(report, PORT, "conform ...")[:1], []).split("<section>")[1:]
     shown = next(row for row in section.split("<tr") if '<th scope="row">status<' in row)
     cells = re.findall("<td(.*?)>(.*?)</td>", shown)
     assert cells == [("", "synchronized"), ("", "synchronized"), (' class="got"', "synchronized")]
-    read = page(examined("stale"), records(examined("stale"), PORT, "conform ...")[:1], [])
+    read = page(conformance_report("stale"), records(conformance_report("stale"), PORT, "conform ...")[:1], [])
     last = [row for row in read.split("<tr") if '<th scope="row">' in row and "<td" in row]
     assert any(re.search('<td>[^<]*</td><td class="remark got">', row) for row in last)
     assert 'class="got"><th' not in read
 
 
-def test_a_picture_shows_whose_media_are_new_and_which_client_did_it() -> None:
+def test_the_drawing_shows_replaced_media_and_the_client() -> None:
     program = Program(THREE, (Replace(1), Put("a", "a1", 1)))
     drawing = [*rows(program, (StepResult("done"), StepResult("acknowledged")))]
     assert [(row.name, row.cells) for row in drawing] == [
@@ -535,7 +543,7 @@ def test_a_picture_shows_whose_media_are_new_and_which_client_did_it() -> None:
     ]  # fmt: skip
 
 
-def test_a_picture_shows_who_is_there() -> None:
+def test_the_drawing_shows_which_nodes_are_up() -> None:
     program = Program(THREE, (Fail(0), Crash(1, "flush"), Reconnect(0), Get("a")))
     drawing = [*rows(program, (StepResult("done"), StepResult("done"), StepResult("done"), StepResult("read", "1")))]
     assert [row.cells for row in drawing] == [
@@ -544,9 +552,9 @@ def test_a_picture_shows_who_is_there() -> None:
     assert [row.result for row in drawing] == ["", "", "", "'1'"]
 
 
-def test_every_sentence_is_one_of_the_specification() -> None:
-    assert all(it.standing in GOOD for it in found(examined()))
-    rules = {rule for how in WRONG for it in found(examined(how)) if it.breach for rule in it.breach.rules}
+def test_every_violated_rule_cites_a_claim() -> None:
+    assert all(it.standing in GOOD for it in failures(conformance_report()))
+    rules = {rule for bug in BUGS for it in failures(conformance_report(bug)) if it.breach for rule in it.breach.rules}
     for rule in rules:
         assert rule.claims
         assert str(rule).endswith(")")

@@ -1,4 +1,4 @@
-"""`make fuzz`: rounds of property-based tests, each from a seed of its own; one that failed can be repeated."""
+"""`make fuzz` runs rounds of property-based tests, each with its own seed, and can repeat a failed one."""
 
 import os
 import shlex
@@ -115,7 +115,7 @@ def recorded(kept: Path) -> list[records.Campaign]:
 
 @pytest.fixture
 def suite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Return a test file in a place of its own whose property fails for one number in a hundred."""
+    """Return a test file in a separate directory, whose property fails for one number in a hundred."""
     (tmp_path / ".venv").symlink_to(Path(sys.executable).parent.parent)
     monkeypatch.chdir(tmp_path)
     path = tmp_path / "tests" / "test_numbers.py"
@@ -126,7 +126,7 @@ def suite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.slow
-def test_a_failure_is_found_again_by_the_printed_command_and_by_the_next_campaign(suite: Path, tmp_path: Path) -> None:
+def test_a_failure_is_reproduced_by_the_printed_command_and_the_next_campaign(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "kept" / "campaigns.jsonl"
     finished = run_script(kept, "--seed", "5", "-n0", str(suite))
     assert finished.returncode == 1, finished.stdout
@@ -151,35 +151,37 @@ def test_a_failure_is_found_again_by_the_printed_command_and_by_the_next_campaig
 
 
 @pytest.mark.slow
-def test_a_failure_is_mended_when_the_saved_example_passes_and_not_when_something_else_is_drawn(suite: Path) -> None:
+def test_a_failure_is_fixed_only_if_its_saved_example_passes(suite: Path) -> None:
     suite.write_text(MACHINE)
     command = f"{sys.executable} -m pytest {suite} --hypothesis-profile=fuzz --hypothesis-seed=5"
     assert rounds.again(shlex.split(command)[3:], campaign(), 60) == records.FAILS
     saved = Path(".hypothesis/examples").rename("saved")
-    for before, after, came in (
+    for before, after, expected in (
         ("", "", records.FIXED),
-        ("(0, 9)", "(4, 9)", records.CHANGED),  # what draws
-        ("def step", "def another_step", records.CHANGED),  # the test itself, by which Hypothesis looks its examples up
+        ("(0, 9)", "(4, 9)", records.CHANGED),  # the strategy changed
+        (
+            "def step",
+            "def another_step",
+            records.CHANGED,
+        ),  # the test changed, and with it the key of its saved examples
     ):
         shutil.copytree(saved, ".hypothesis/examples", dirs_exist_ok=True)
         suite.write_text(MACHINE.replace("WRONG = 3", "WRONG = -1").replace(before, after))
-        assert rounds.again(shlex.split(command)[3:], campaign(), 60) == came
+        assert rounds.again(shlex.split(command)[3:], campaign(), 60) == expected
 
 
-def test_what_is_mended_or_can_not_be_replayed_is_not_repeated_again(tmp_path: Path) -> None:
+def test_fixed_and_unreplayable_failures_are_not_repeated(tmp_path: Path) -> None:
     kept = tmp_path / "campaigns.jsonl"
-    came = [records.FAILS, records.FIXED, records.CHANGED, records.UNFINISHED]
+    results = [records.FAILS, records.FIXED, records.CHANGED, records.UNFINISHED]
     earlier, later = campaign(), campaign()
-    earlier.failing = [*came, "another"]
-    later.repeated = dict(zip(came, came, strict=True))
+    earlier.failing = [*results, "another"]
+    later.repeated = dict(zip(results, results, strict=True))
     kept.write_bytes(b"".join(msgspec.json.encode(record) + b"\n" for record in (earlier, later)))
     assert records.failing_before(kept) == [records.FAILS, records.UNFINISHED, "another"]
 
 
 @pytest.mark.slow
-def test_the_time_is_kept_to_and_what_could_not_be_repeated_in_it_stays_on_the_list(
-    suite: Path, tmp_path: Path
-) -> None:
+def test_a_replay_that_runs_out_of_time_stays_on_the_list(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(SLOW)
     earlier = campaign()
@@ -196,9 +198,7 @@ def test_the_time_is_kept_to_and_what_could_not_be_repeated_in_it_stays_on_the_l
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", ["5", "6", "7"])
-def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_nothing_has_passed(
-    suite: Path, tmp_path: Path, seed: str
-) -> None:
+def test_a_failure_caused_by_the_time_limit_is_undecided(suite: Path, tmp_path: Path, seed: str) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(INTERRUPTED)
     finished = run_script(
@@ -212,7 +212,7 @@ def test_what_fails_because_the_time_is_up_is_no_failure_and_without_any_result_
 
 
 @pytest.mark.slow
-def test_what_had_failed_when_the_time_was_up_is_reported(suite: Path, tmp_path: Path) -> None:
+def test_a_failure_found_before_the_time_limit_is_reported(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "campaigns.jsonl"
     suite.write_text(FAILS_AND_HANGS)
     finished = run_script(
@@ -226,7 +226,7 @@ def test_what_had_failed_when_the_time_was_up_is_reported(suite: Path, tmp_path:
 
 
 @pytest.mark.slow
-def test_each_round_has_an_order_of_its_own_so_that_every_test_gets_its_turn(suite: Path) -> None:
+def test_each_round_shuffles_the_tests(suite: Path) -> None:
     suite.write_text("".join(f"def test_{number}(): pass\n" for number in range(9)))
 
     def order(seed: int, profile: str) -> list[str]:
@@ -242,9 +242,7 @@ def test_each_round_has_an_order_of_its_own_so_that_every_test_gets_its_turn(sui
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_stopped_from_outside_it_ends_its_tests_and_leaves_a_record(
-    suite: Path, tmp_path: Path, number: signal.Signals
-) -> None:
+def test_a_signal_stops_the_tests_and_records_the_campaign(suite: Path, tmp_path: Path, number: signal.Signals) -> None:
     kept, running = tmp_path / "campaigns.jsonl", tmp_path / "process"
     suite.write_text(SLOW)
     command = [sys.executable, SCRIPT, "--kept", str(kept), "--seed", "5", "-n0", str(suite)]
@@ -260,20 +258,20 @@ def test_stopped_from_outside_it_ends_its_tests_and_leaves_a_record(
     assert (record.seed, record.outcome, record.rounds, record.failing) == (5, "stopped", 0, [])
 
 
-def test_no_property_to_test_is_no_success(suite: Path, tmp_path: Path) -> None:
+def test_selecting_no_property_test_is_a_usage_error(suite: Path, tmp_path: Path) -> None:
     suite.write_text("def test_nothing_random():\n    pass\n")
     finished = run_script(tmp_path / "kept", "-n0", str(suite))
     assert finished.returncode == 2
     assert finished.stderr == "hammer2-cluster: no property-based test was selected\n"
 
 
-def test_a_mistyped_option_is_no_finding(suite: Path, tmp_path: Path) -> None:
+def test_a_mistyped_option_is_not_recorded_as_a_failure(suite: Path, tmp_path: Path) -> None:
     finished = run_script(tmp_path / "kept", "-n0", str(suite), "--sed=3")
     assert (finished.returncode, "--sed" in finished.stderr) == (2, True)
     assert not (tmp_path / "kept").exists()
 
 
-def test_records_of_something_else_are_refused_and_not_written_to(suite: Path, tmp_path: Path) -> None:
+def test_a_malformed_campaign_file_is_rejected_and_left_unchanged(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "kept"
     kept.write_text('{"seed": "five"}\n')
     finished = run_script(kept, "-n0", str(suite))
@@ -287,11 +285,11 @@ Endings = list[int | KeyboardInterrupt | None]
 
 @pytest.fixture
 def statuses(monkeypatch: pytest.MonkeyPatch) -> Iterator[Endings]:
-    """Let rounds end with these statuses, each taking 25 seconds; what is left over was not run."""
+    """Make rounds end with these statuses after 25 simulated seconds each. All statuses must be used."""
     endings: Endings = []
     now = 0
 
-    def pretend(command: list[str], campaign: records.Campaign, _seconds: float) -> rounds.Ending:
+    def fake_run(command: list[str], campaign: records.Campaign, _seconds: float) -> rounds.Ending:
         nonlocal now
         assert f"--hypothesis-seed={campaign.seed + campaign.rounds}" in command
         now += 25
@@ -301,7 +299,7 @@ def statuses(monkeypatch: pytest.MonkeyPatch) -> Iterator[Endings]:
         campaign.passed += 10
         return rounds.Ending(ending, [], replayed=False)
 
-    monkeypatch.setattr(rounds, "run", pretend)
+    monkeypatch.setattr(rounds, "run", fake_run)
     monkeypatch.setattr(campaigns, "time", SimpleNamespace(monotonic=lambda: now))
     yield endings
     assert endings == []
@@ -335,7 +333,7 @@ def test_replays_and_rounds_get_only_the_remaining_time(monkeypatch: pytest.Monk
     assert limits == [30, 30]
 
 
-def test_an_interrupt_says_how_far_it_got(statuses: Endings, capsys: pytest.CaptureFixture[str]) -> None:
+def test_interrupt_reports_the_completed_rounds(statuses: Endings, capsys: pytest.CaptureFixture[str]) -> None:
     statuses += [0, 0, KeyboardInterrupt()]
     stopped = campaign()
     assert campaigns.fuzz(60, stopped) == 3
@@ -343,10 +341,10 @@ def test_an_interrupt_says_how_far_it_got(statuses: Endings, capsys: pytest.Capt
     assert capsys.readouterr().out.splitlines()[-1] == "fuzz: stopped; tests passed: 20, whole rounds: 2"
 
 
-def test_a_round_draws_more_examples_than_the_tests_of_every_day() -> None:
+def test_the_fuzz_profile_draws_more_examples_than_the_default() -> None:
     assert settings.get_profile("fuzz").max_examples > 10 * settings.get_profile("default").max_examples
 
 
-def test_nobody_imports_conftest_and_with_it_another_profile_than_the_one_asked_for() -> None:
+def test_no_test_imports_conftest_which_would_reset_the_profile() -> None:
     tests = TESTS.rglob("*.py")
     assert not [path.name for path in tests if "from tests" + ".conftest" in path.read_text()]

@@ -1,4 +1,4 @@
-"""The recorded traces are replayed exactly, and no change to what was recorded goes unnoticed."""
+"""The recorded traces replay exactly, and every change to a recording is detected."""
 
 import copy
 import json
@@ -22,7 +22,7 @@ from tests.support.paths import ROOT
 GOLDEN = ROOT / "data" / "golden" / "traces-public.jsonl.xz"
 EDITS = 2500
 UNRECORDED = {"relocked_lookup"}
-"""Repairs of something that no public trace does."""
+"""Repairs that no public trace exercises."""
 
 Json: TypeAlias = Any
 
@@ -52,7 +52,7 @@ def test_every_public_trace_agrees_and_they_cover_every_operation() -> None:
 
 
 def leaves(value: Json, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
-    """Where the numbers, strings, booleans and nulls of a JSON value are; the effects of calls are input, no claim."""
+    """Yield the paths of the scalars in a JSON value, except the effects of calls, which are inputs."""
     if isinstance(value, dict):
         for key, inner in value.items():
             if key != "fx":
@@ -103,10 +103,10 @@ def decodable_edit(document: dict[str, Any], path: tuple[Any, ...]) -> bytes | N
 
 
 @pytest.mark.slow
-def test_any_single_change_to_outcome_call_argument_result_or_state_is_noticed_at_that_step() -> None:
+def test_any_single_edit_is_detected_at_its_step() -> None:
     rng = random.Random(20150330)
-    noticed: dict[str, int] = {}
-    while sum(noticed.values()) < EDITS:
+    detected: dict[str, int] = {}
+    while sum(detected.values()) < EDITS:
         document = json.loads(rng.choice(lines()))
         n = rng.randrange(len(document["steps"]))
         step = document["steps"][n]
@@ -119,13 +119,13 @@ def test_any_single_change_to_outcome_call_argument_result_or_state_is_noticed_a
         assert divergence is not None, (document["id"], path)
         assert divergence.step == n, (document["id"], path, divergence)
         assert divergence.field.startswith(part), (document["id"], path, divergence)
-        noticed[part] = noticed.get(part, 0) + 1
-    assert min(noticed[part] for part in ("outcome", "calls", "result", "state")) > EDITS // 20
+        detected[part] = detected.get(part, 0) + 1
+    assert min(detected[part] for part in ("outcome", "calls", "result", "state")) > EDITS // 20
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", ["calls", "state"])
-def test_what_is_left_out_or_comes_twice_is_noticed_at_that_step(part: str) -> None:
+def test_an_omitted_or_duplicated_entry_is_detected_at_its_step(part: str) -> None:
     rng = random.Random(part)
     for line in rng.sample(lines(), 400):
         document = json.loads(line)
@@ -174,7 +174,7 @@ def test_a_divergence_names_trace_step_field_and_both_values_and_draws_the_clust
     assert any(line.startswith("chain 2: inode key") for line in before)
 
 
-def test_the_record_alone_says_what_stands_before_a_step() -> None:
+def test_the_state_before_a_step_is_drawn_from_the_record_alone() -> None:
     from hammer2_oracle.operations.picture import draw, draw_chain
     from hammer2_oracle.operations.replay import Replay
 
@@ -235,7 +235,7 @@ def test_a_record_that_contradicts_itself_is_refused_with_its_field(
         decode(json.dumps(document).encode())
 
 
-def test_nothing_follows_the_end_of_a_trace() -> None:
+def test_steps_after_a_failed_outcome_are_rejected() -> None:
     line = next(line for line in lines() if json.loads(line)["steps"][-1]["outcome"] != "ok")
     document = json.loads(line)
     document["steps"].append(document["steps"][-1])
@@ -243,7 +243,7 @@ def test_nothing_follows_the_end_of_a_trace() -> None:
         decode(json.dumps(document).encode())
 
 
-def test_the_schema_refuses_what_the_records_refuse() -> None:
+def test_the_schema_rejects_unknown_fields() -> None:
     import jsonschema
 
     validator = jsonschema.Draft202012Validator(schema())
@@ -254,12 +254,12 @@ def test_the_schema_refuses_what_the_records_refuse() -> None:
 
 
 @pytest.mark.parametrize("repair", sorted({*Semantics._fields} - UNRECORDED))
-def test_a_trace_is_judged_under_the_semantics_asked_for(repair: str) -> None:
-    """Some recorded trace shows each repair: the recording is of the seed, and no repair leaks into it."""
+def test_each_repair_makes_some_recorded_trace_diverge(repair: str) -> None:
+    """The recordings are of the original, so enabling any one repair makes some trace diverge."""
     semantics = SEED._replace(**{repair: True})
     assert any(check_trace(trace, semantics) for trace in traces()), f"{repair} changes nothing that was recorded"
 
 
-def test_under_repaired_semantics_every_trace_is_judged_too() -> None:
+def test_repaired_semantics_accept_some_recorded_traces_and_reject_others() -> None:
     verdicts = [check_trace(trace, REPAIRED) for trace in traces()[::5]]
     assert 0 < sum(verdict is None for verdict in verdicts) < len(verdicts)

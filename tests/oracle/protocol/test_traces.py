@@ -1,4 +1,4 @@
-"""`check` of protocol traces: what may have happened is accepted, with gaps; what cannot is explained where it is."""
+"""`check` accepts legal protocol traces, even with gaps, and explains where an illegal one fails."""
 
 import cProfile
 import json
@@ -43,7 +43,7 @@ BEGUN = [Event("Begin", [0]), Event("Deliver", [0, 0]), Event("Flush", [0])]
 
 
 @cache
-def walked(name: str, length: int, seed: int = 1) -> ProtocolTrace:
+def random_trace(name: str, length: int, seed: int = 1) -> ProtocolTrace:
     rules = Rules(CLUSTERS[name])
     events, before = [], rules.initial
     for action, index, after in islice(walk(rules, random.Random(seed)), length):
@@ -62,27 +62,27 @@ def check(tmp_path: Path, *traces: ProtocolTrace, options: tuple[str, ...] = ())
     return CliRunner().invoke(main, ["check", str(file), *options])
 
 
-# ---- what is legal is accepted
+# ---- legal traces
 
 
 @pytest.mark.parametrize("name", CLUSTERS)
-def test_a_legal_trace_is_accepted_whatever_of_it_was_forgotten(name: str) -> None:
-    trace, lottery = walked(name, 150), random.Random(7)
+def test_a_legal_trace_is_accepted_with_any_gaps(name: str) -> None:
+    trace, rng = random_trace(name, 150), random.Random(7)
     jsonschema.validate(msgspec.to_builtins(trace), json.loads(text_of("protocol-trace")))
     for action, index, field in ((0, 0, 0), (0, 0.5, 0.5), (0.05, 0.2, 0.7)):
-        gaps = [with_gaps(it, lottery, action=action, index=index, field=field) for it in trace.events]
+        gaps = [with_gaps(it, rng, action=action, index=index, field=field) for it in trace.events]
         stop = stop_of(msgspec.structs.replace(trace, events=gaps))
         assert stop is None or stop.too_many
 
 
-def test_with_one_client_an_action_in_twenty_may_be_open_for_ever() -> None:
-    trace, lottery = walked("one client", 400), random.Random(7)
-    gaps = [with_gaps(it, lottery, action=0.05, index=0.2, field=0.5) for it in trace.events]
+def test_a_long_single_client_trace_with_unnamed_actions_is_decided() -> None:
+    trace, rng = random_trace("one client", 400), random.Random(7)
+    gaps = [with_gaps(it, rng, action=0.05, index=0.2, field=0.5) for it in trace.events]
     assert any(it.action is None for it in gaps)
     assert stop_of(msgspec.structs.replace(trace, events=gaps)) is None
 
 
-def test_the_set_of_states_is_exactly_what_other_orders_of_the_same_actions_leave() -> None:
+def test_unspecified_events_allow_exactly_the_reachable_states() -> None:
     rules = Rules(SMALL)
     open_ends = [*BEGUN[:1], Event("Deliver", [0, None]), Event("Deliver", [0, None]), Event()]
     for last, legal in ((Event(seen={"nodes[2].durable_tid": "0.1"}), True), (Event("Acknowledge"), False)):
@@ -91,18 +91,18 @@ def test_the_set_of_states_is_exactly_what_other_orders_of_the_same_actions_leav
         assert legal or (stop is not None and stop.event == len(open_ends))
 
 
-# ---- one illegal edit is rejected, where it is
+# ---- illegal traces
 
 
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_one_wrong_field_is_rejected_at_its_event(name: str) -> None:
-    trace, lottery = walked(name, 60), random.Random(3)
+    trace, rng = random_trace(name, 60), random.Random(3)
     rules = Rules(trace.cluster)
     for _ in range(15):
-        number = lottery.choice([n for n, it in enumerate(trace.events) if it.seen])
+        number = rng.choice([n for n, it in enumerate(trace.events) if it.seen])
         events = list(trace.events)
-        path = lottery.choice(list(events[number].seen))
-        wrong: Any = other(path, events[number].seen[path])
+        path = rng.choice(list(events[number].seen))
+        wrong: Any = different_value(path, events[number].seen[path])
         events[number] = msgspec.structs.replace(events[number], seen={path: wrong})
         edited = msgspec.structs.replace(trace, events=events)
         stop = follow(rules, edited)
@@ -113,7 +113,7 @@ def test_one_wrong_field_is_rejected_at_its_event(name: str) -> None:
         assert difference.expected == trace.events[number].seen[path]
 
 
-def other(path: str, value: object) -> object:
+def different_value(path: str, value: object) -> object:
     """Another value of a field."""
     if isinstance(value, bool):
         return not value
@@ -127,12 +127,12 @@ def other(path: str, value: object) -> object:
 
 @pytest.mark.parametrize("name", ["one client", "two clients, a slave"])
 def test_an_action_that_cannot_happen_is_rejected_at_its_event_with_its_guard(name: str) -> None:
-    trace, lottery = walked(name, 60), random.Random(5)
+    trace, rng = random_trace(name, 60), random.Random(5)
     rules = Rules(trace.cluster)
     seen = set()
     states = [rules.initial, *(after for _, _, after in islice(walk(rules, random.Random(1)), 59))]
     for number, before in enumerate(states):
-        action, index = lottery.choice([way for way in rules.every_way if rules.take(before, *way) is None])
+        action, index = rng.choice([way for way in rules.every_way if rules.take(before, *way) is None])
         edited = msgspec.structs.replace(trace, events=[*trace.events[:number], Event(action, list(index))])
         stop = follow(rules, edited)
         assert stop is not None
@@ -157,7 +157,7 @@ def test_every_guard_of_every_action_says_why_it_refuses() -> None:
                     assert all(reason.text and reason.place for reason in reasons)
 
 
-def test_the_explanation_names_every_candidate_and_what_was_possible(tmp_path: Path) -> None:
+def test_the_explanation_lists_the_candidates_and_the_enabled_actions(tmp_path: Path) -> None:
     trace = ProtocolTrace("mine", SMALL, [*BEGUN, Event("Acknowledge", [0]), Event("Flush", [1])])
     result = check(tmp_path, trace)
     assert result.exit_code == Status.DIFFER
@@ -169,18 +169,18 @@ def test_the_explanation_names_every_candidate_and_what_was_possible(tmp_path: P
         "    the state before it:",
         "        nodes[0]    durable_tid 0.1, volatile_tid 0.1, durable_content {0}, volatile_content {0}, replies {0}",
     ]
-    said = json.loads(check(tmp_path, trace, options=("--json",)).stdout)
-    [entry] = said["divergences"]
+    report = json.loads(check(tmp_path, trace, options=("--json",)).stdout)
+    [entry] = report["divergences"]
     assert (entry["id"], entry["step"], entry["field"], entry["got"]) == ("mine", 3, "action", "Acknowledge(0)")
     assert entry["expected"]["candidates"][0]["refused"].startswith("replies(c) < needed(c) (1 < 2)")
     assert "Deliver(0, 2)" in entry["expected"]["possible"]
 
 
-def test_an_open_event_lists_what_each_action_would_have_shown(tmp_path: Path) -> None:
+def test_an_unnamed_action_is_explained_with_the_result_of_each_candidate(tmp_path: Path) -> None:
     trace = ProtocolTrace("mine", SMALL, [*BEGUN, Event(seen={"nodes[1].durable_tid": "0.1", "known": [0]})])
     text = check(tmp_path, trace).stdout
     assert "event 3: any action, then nodes[1].durable_tid 0.1, known {0}" in text
-    assert "not Disconnect(0)" not in text  # it is listed behind others that would have shown the same
+    assert "not Disconnect(0)" not in text  # it is grouped with actions that have the same result
     assert "nodes[1].durable_tid expected 0.0, got 0.1, known expected {}, got {0}" in text
     for action in ACTIONS:
         if action.name not in ("Preempt", "SyncRefused", "BeginReplacement"):
@@ -195,14 +195,14 @@ def line_of(function: str, text: str) -> int:
     return next(n for n, line in enumerate(lines[start:], start + 1) if text in line)
 
 
-def test_a_start_that_is_another_is_rejected(tmp_path: Path) -> None:
+def test_a_wrong_initial_state_is_rejected(tmp_path: Path) -> None:
     trace = ProtocolTrace("mine", SMALL, BEGUN, {"clients[0].phase": "IDLE"})
     result = check(tmp_path, trace)
     assert result.exit_code == Status.DIFFER
     assert "the start: clients[0].phase: expected READY, got IDLE" in result.stdout
 
 
-def test_an_ingredient_that_the_cluster_is_without_is_not_asked_for(tmp_path: Path) -> None:
+def test_a_disabled_mechanism_is_not_required(tmp_path: Path) -> None:
     events = [Event("Begin", [0]), Event("Deliver", [0, 0]), Event("Deliver", [0, 1]), Event("Acknowledge", [0])]
     early = msgspec.structs.replace(SMALL, without=["flush_before_ack"])
     assert check(tmp_path, ProtocolTrace("early", early, events)).exit_code == Status.AGREE
@@ -213,7 +213,7 @@ def test_an_ingredient_that_the_cluster_is_without_is_not_asked_for(tmp_path: Pa
 # ---- bounds
 
 
-def test_too_many_states_are_undecided_and_it_is_said_how_far_it_came(
+def test_exceeding_the_state_limit_is_undecided_and_reports_the_step(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(following.follow, "__defaults__", (50,))
@@ -222,14 +222,14 @@ def test_too_many_states_are_undecided_and_it_is_said_how_far_it_came(
     assert result.exit_code == Status.UNDECIDED
     assert "mine: undecided at step 5: more than 10,000 states are possible; 5 events before it agreed" in result.stdout
     assert "2 records: 1 agreed, 0 diverged, 1 not checked" in result.stdout
-    said = json.loads(check(tmp_path, trace, options=("--json",)).stdout)
-    assert (said["skipped"], said["undecided"][0]["step"]) == (1, 5)
+    report = json.loads(check(tmp_path, trace, options=("--json",)).stdout)
+    assert (report["skipped"], report["undecided"][0]["step"]) == (1, 5)
 
 
 @pytest.mark.slow
-def test_ten_times_the_events_take_ten_times_the_time_and_no_more_memory() -> None:
-    trace, lottery = walked("one client", 3_000), random.Random(11)
-    gaps = [with_gaps(it, lottery, action=0, index=0.2, field=0.5) for it in trace.events]
+def test_work_is_linear_and_memory_constant_in_the_trace_length() -> None:
+    trace, rng = random_trace("one client", 3_000), random.Random(11)
+    gaps = [with_gaps(it, rng, action=0, index=0.2, field=0.5) for it in trace.events]
     rules = Rules(trace.cluster)
 
     def measured(length: int) -> tuple[int, int]:
@@ -243,12 +243,12 @@ def test_ten_times_the_events_take_ten_times_the_time_and_no_more_memory() -> No
         tracemalloc.stop()
         return calls, peak
 
-    (little, small), (much, large) = measured(300), measured(3_000)
-    assert much < 25 * little
-    assert large < 2 * small + 200_000
+    (short_calls, short_peak), (long_calls, long_peak) = measured(300), measured(3_000)
+    assert long_calls < 25 * short_calls
+    assert long_peak < 2 * short_peak + 200_000
 
 
-# ---- what is no trace
+# ---- malformed traces
 
 
 @pytest.mark.parametrize(
@@ -282,7 +282,7 @@ def test_ten_times_the_events_take_ten_times_the_time_and_no_more_memory() -> No
         ({"cluster": {"masters": 3, "free_epochs": True}}, None, "expected rank_tids with free_epochs"),
     ],
 )
-def test_what_is_no_trace_is_one_line_that_says_where(
+def test_a_malformed_trace_gets_a_one_line_error_with_its_field(
     tmp_path: Path, changes: dict[str, Any], field: str | None, reason: str
 ) -> None:
     record = {"id": "mine", "cluster": {"masters": 3, "writes": 2}, "events": [], **changes}
@@ -294,10 +294,10 @@ def test_what_is_no_trace_is_one_line_that_says_where(
     assert field is None or f"{field}: " in line
 
 
-# ---- the open format
+# ---- ITF
 
 
-def test_a_counterexample_of_the_explorer_is_read_by_another_tool_and_by_check(tmp_path: Path) -> None:
+def test_an_exported_counterexample_is_read_by_itf_py_and_check(tmp_path: Path) -> None:
     file, again = tmp_path / "found.itf.json", tmp_path / "again.itf.json"
     bounds = ["--masters", "2", "--writes", "1", "--without", "flush_before_ack", "--json", "--itf", str(file)]
     assert CliRunner().invoke(explore, ["protocol", *bounds]).exit_code == Status.DIFFER
@@ -315,8 +315,8 @@ def test_a_counterexample_of_the_explorer_is_read_by_another_tool_and_by_check(t
 
 
 @pytest.mark.parametrize("name", CLUSTERS)
-def test_a_trace_is_the_same_as_it_was_when_it_comes_back_from_the_open_format(name: str) -> None:
-    trace = walked(name, 12)
+def test_a_trace_round_trips_through_itf(name: str) -> None:
+    trace = random_trace(name, 12)
     text = itf.text_of(trace)
     opened = itf_py.trace_from_json(json.loads(text))
     assert len(opened.states) == 13
@@ -328,7 +328,7 @@ def test_a_trace_is_the_same_as_it_was_when_it_comes_back_from_the_open_format(n
     assert follow(Rules(back.cluster), back) is None
 
 
-def test_an_open_trace_has_no_form_in_the_open_format() -> None:
+def test_a_trace_with_unspecified_events_cannot_be_exported() -> None:
     with pytest.raises(ValueError, match="event 0 of mine is unspecified"):
         itf.export(ProtocolTrace("mine", SMALL, [Event()]))
 
@@ -345,16 +345,14 @@ def test_an_open_trace_has_no_form_in_the_open_format() -> None:
         ),
     ],
 )
-def test_a_file_of_that_format_that_is_no_trace_of_the_protocol_is_one_line(
-    tmp_path: Path, itf_text: str, reason: str
-) -> None:
+def test_an_itf_file_of_another_model_is_rejected(tmp_path: Path, itf_text: str, reason: str) -> None:
     (tmp_path / "bad.itf.json").write_text(itf_text)
     result = CliRunner().invoke(main, ["check", str(tmp_path / "bad.itf.json")])
     assert result.exit_code == Status.BAD_INPUT
     assert reason in result.stderr
 
 
-def test_help_does_not_load_it() -> None:
+def test_help_does_not_import_the_proofs_package() -> None:
     before = set(sys.modules)
     CliRunner().invoke(main, ["check", "--help"])
     assert not {it for it in set(sys.modules) - before if it.startswith("hammer2_proofs")}

@@ -1,4 +1,4 @@
-"""Records are strict: what is no record is refused with file, line and field, and what was read before is kept."""
+"""Malformed records are rejected with file, line and field, and the other records are kept."""
 
 import json
 import lzma
@@ -50,7 +50,7 @@ def changed(**fields: Json) -> bytes:
 
 
 def read(path: Path) -> tuple[list[Any], list[Unreadable]]:
-    """The records of a file, and what was unreadable in it."""
+    """Return the records of a file and its errors."""
     records: list[Any] = []
     unreadable: list[Unreadable] = []
     try:
@@ -65,8 +65,8 @@ def read(path: Path) -> tuple[list[Any], list[Unreadable]]:
     return records, unreadable
 
 
-NO_RECORDS: dict[str, tuple[bytes, str | None, str]] = {
-    # what: the line, the field that is named, and words of the reason
+MALFORMED: dict[str, tuple[bytes, str | None, str]] = {
+    # case: the line, the reported field, and part of the reason
     "a float tid": (changed(s=[None, [8, 1.5, 3]]), "s[1].tid", "expected an integer, got 1.5"),
     "an integral float tid": (changed(s=[None, [8, 1.0, 3]]), "s[1].tid", "expected an integer, got 1.0"),
     "a tid with an exponent": (
@@ -100,7 +100,7 @@ NO_RECORDS: dict[str, tuple[bytes, str | None, str]] = {
     "an unknown key": (changed(x=1), "x", "is not a field of the resolve vector"),
     "a missing key": (json.dumps({key: GOOD[key] for key in GOOD if key != "g"}).encode(), "g", "is missing"),
     "a key twice": (json.dumps(GOOD).encode().replace(b'"m": 2', b'"m": 2, "m": 2'), "m", "occurs twice"),
-    "a key twice, once in disguise": (
+    "a key twice, once escaped": (
         json.dumps(GOOD).encode().replace(b'"m": 2', rb'"m": 2, "\u006d": 2'),
         "m",
         "occurs twice",
@@ -127,9 +127,9 @@ NO_RECORDS: dict[str, tuple[bytes, str | None, str]] = {
 }
 
 
-@pytest.mark.parametrize("what", NO_RECORDS)
-def test_what_is_no_record_is_refused_with_line_and_field(tmp_path: Path, what: str) -> None:
-    line, field, reason = NO_RECORDS[what]
+@pytest.mark.parametrize("case", MALFORMED)
+def test_a_malformed_record_is_rejected_with_line_and_field(tmp_path: Path, case: str) -> None:
+    line, field, reason = MALFORMED[case]
     good = json.dumps(GOOD).encode()
     path = tmp_path / "rows.jsonl"
     path.write_bytes(b"\n".join([good, good, line, good, b""]))
@@ -170,7 +170,7 @@ def test_damaged_xz_loses_nothing_before_the_damage(
 
 
 @pytest.mark.slow
-def test_xz_that_wants_too_much_memory_is_refused(tmp_path: Path) -> None:
+def test_xz_that_needs_too_much_memory_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl.xz"
     filters = [{"id": lzma.FILTER_LZMA2, "dict_size": 2**30}]
     with lzma.open(path, "wb", filters=filters) as file:
@@ -188,7 +188,7 @@ def test_several_xz_streams_with_padding_are_one_file(tmp_path: Path, padding: i
     assert read(path) == ([msgspec.json.decode(changed(), type=Vector)] * 2, [])
 
 
-def test_xz_is_recognised_by_content_and_its_name_is_a_promise(tmp_path: Path) -> None:
+def test_xz_is_recognised_by_content_and_required_by_the_suffix(tmp_path: Path) -> None:
     (tmp_path / "unnamed").write_bytes(lzma.compress(changed()))
     assert len(read(tmp_path / "unnamed")[0]) == 1
     (tmp_path / "text.xz").write_bytes(changed())
@@ -198,7 +198,7 @@ def test_xz_is_recognised_by_content_and_its_name_is_a_promise(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("end", [b"", b"\n", b"\r\n"])
-def test_the_last_line_may_lack_its_end_and_carriage_returns_are_white_space(tmp_path: Path, end: bytes) -> None:
+def test_the_final_newline_is_optional_and_crlf_is_accepted(tmp_path: Path, end: bytes) -> None:
     path = tmp_path / "rows.jsonl"
     path.write_bytes((end or b"\n").join([changed()] * 3) + end)
     assert len(read(path)[0]) == 3
@@ -208,7 +208,7 @@ def test_the_last_line_may_lack_its_end_and_carriage_returns_are_white_space(tmp
 @pytest.mark.parametrize(
     ("content", "reason"), [(b"", "is empty, expected at least one record"), (None, "No such file or directory")]
 )
-def test_a_file_without_records_is_no_success(tmp_path: Path, content: bytes | None, reason: str) -> None:
+def test_an_empty_or_missing_file_is_an_error(tmp_path: Path, content: bytes | None, reason: str) -> None:
     path = tmp_path / "rows.jsonl"
     if content is not None:
         path.write_bytes(content)
@@ -264,33 +264,33 @@ def test_the_longest_line_is_read_and_a_longer_one_is_not(
         lines_of(path)
 
 
-def with_one_key_twice(value: Json, chosen: Iterator[bool]) -> str:
+def with_duplicate_key(value: Json, chosen: Iterator[bool]) -> str:
     """A JSON text in which the first key that is chosen comes twice."""
     if isinstance(value, dict):
         pairs = []
         for key, inner in value.items():
-            pairs.append(f"{json.dumps(key)}:{with_one_key_twice(inner, chosen)}")
+            pairs.append(f"{json.dumps(key)}:{with_duplicate_key(inner, chosen)}")
             if next(chosen):
                 pairs.append(pairs[-1])
         return "{" + ",".join(pairs) + "}"
     if isinstance(value, list):
-        return "[" + ",".join(with_one_key_twice(inner, chosen) for inner in value) + "]"
+        return "[" + ",".join(with_duplicate_key(inner, chosen) for inner in value) + "]"
     return json.dumps(value)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("file", ["resolve-public", "traces-public"])
-def test_no_key_anywhere_in_a_record_may_come_twice(tmp_path: Path, file: str) -> None:
-    random_choice = random.Random(20150330)
+def test_a_duplicate_key_is_rejected_at_any_depth(tmp_path: Path, file: str) -> None:
+    rng = random.Random(20150330)
     with lzma.open(GOLDEN.with_name(f"{file}.jsonl.xz")) as golden:
-        rows = random_choice.sample(golden.read().splitlines(), 150)
+        rows = rng.sample(golden.read().splitlines(), 150)
     path = tmp_path / "rows.jsonl"
     texts = []
     for row in rows:
         value = json.loads(row)
         nkeys = row.count(b'":')
-        chosen = random_choice.randrange(nkeys)
-        texts.append(with_one_key_twice(value, (i == chosen for i in range(nkeys))))
+        chosen = rng.randrange(nkeys)
+        texts.append(with_duplicate_key(value, (i == chosen for i in range(nkeys))))
     path.write_text("\n".join(texts))
     records, unreadable = read(path)
     assert records == []
@@ -298,7 +298,7 @@ def test_no_key_anywhere_in_a_record_may_come_twice(tmp_path: Path, file: str) -
     assert {place.reason for place in unreadable} == {"occurs twice"}
 
 
-def test_quotation_marks_in_disguise_do_not_hide_a_key_that_comes_twice(tmp_path: Path) -> None:
+def test_escaped_quotes_do_not_hide_a_duplicate_key(tmp_path: Path) -> None:
     with lzma.open(GOLDEN.with_name("traces-public.jsonl.xz")) as file:
         trace = next(line for line in file if b'"op":"snapshot"' in line)
     disguised = re.sub(rb'"name":"[^"]*"', rb'"name":"\\u0022\\u0022"', trace)
@@ -309,7 +309,7 @@ def test_quotation_marks_in_disguise_do_not_hide_a_key_that_comes_twice(tmp_path
     assert (unreadable.line, unreadable.field, unreadable.reason) == (2, "nmasters", "occurs twice")
 
 
-def test_kinds_are_told_apart_line_by_line(tmp_path: Path) -> None:
+def test_the_record_kind_is_detected_per_line(tmp_path: Path) -> None:
     with lzma.open(GOLDEN.with_name("traces-public.jsonl.xz")) as file:
         trace = next(iter(file)).rstrip()
     path = tmp_path / "rows.jsonl"
@@ -343,27 +343,27 @@ def vector_schema() -> jsonschema.Draft202012Validator:
     return jsonschema.Draft202012Validator(json.loads(text_of("resolve-vector")))
 
 
-def test_the_schema_accepts_what_was_recorded() -> None:
+def test_the_schema_accepts_the_recordings() -> None:
     for line in random.Random(1).sample(golden_lines(), 1000):
         vector_schema().validate(json.loads(line))
 
 
-BEYOND_A_SCHEMA = {"an integral float tid", "a tid with an exponent", "a key twice", "a key twice, once in disguise"}
-BEYOND_A_SCHEMA |= {"a prior focus on a null slot", "a prior focus beyond the slots", "no number"}
+ACCEPTED_BY_THE_SCHEMA = {"an integral float tid", "a tid with an exponent", "a key twice", "a key twice, once escaped"}
+ACCEPTED_BY_THE_SCHEMA |= {"a prior focus on a null slot", "a prior focus beyond the slots", "no number"}
 
 
-@pytest.mark.parametrize("what", [what for what, (_, field, _) in NO_RECORDS.items() if field])
-def test_the_schema_refuses_what_is_no_record(what: str) -> None:
-    line = NO_RECORDS[what][0]
-    if what == "a trace without its world":
+@pytest.mark.parametrize("case", [case for case, (_, field, _) in MALFORMED.items() if field])
+def test_the_schema_rejects_malformed_records(case: str) -> None:
+    line = MALFORMED[case][0]
+    if case == "a trace without its world":
         schema = jsonschema.Draft202012Validator(json.loads(text_of("operation-trace")))
         assert not schema.is_valid(json.loads(line))
     else:
-        assert vector_schema().is_valid(json.loads(line)) == (what in BEYOND_A_SCHEMA)
+        assert vector_schema().is_valid(json.loads(line)) == (case in ACCEPTED_BY_THE_SCHEMA)
 
 
 @given(configurations())
-def test_a_vector_holds_exactly_a_call_and_its_answer(configuration: Configuration) -> None:
+def test_a_call_and_its_answer_round_trip_through_a_vector(configuration: Configuration) -> None:
     verdict = resolve(*configuration, SEED)
     record = vector(configuration, verdict)
     line = msgspec.json.encode(record)
@@ -374,7 +374,7 @@ def test_a_vector_holds_exactly_a_call_and_its_answer(configuration: Configurati
     assert again.answer == (verdict.outcome.text, *verdict[1:])
 
 
-def test_every_recorded_vector_is_written_as_it_was_read() -> None:
+def test_recorded_vectors_round_trip_byte_for_byte() -> None:
     decode = kind_named("resolve vector").decode
     assert all(msgspec.json.encode(decode(line)) == line for line in golden_lines())
 
@@ -391,5 +391,5 @@ def test_every_recorded_vector_is_written_as_it_was_read() -> None:
         (rb'{"a":1,"b":"\"\""}', None),
     ],
 )
-def test_a_key_that_comes_twice_is_found_whatever_is_quoted(line: bytes, key: str | None) -> None:
+def test_duplicate_keys_are_found_regardless_of_escapes(line: bytes, key: str | None) -> None:
     assert key_twice(line) == key

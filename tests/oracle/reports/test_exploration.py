@@ -1,4 +1,4 @@
-"""What an exploration prints: all of its parameters, and counterexamples that a person understands at a glance."""
+"""The output of `explore`: its parameters, and counterexamples drawn as tables."""
 
 import json
 import re
@@ -27,18 +27,18 @@ MEDIA = "every majority of intact media yields what was acknowledged"
 READ = "a hard read returns everything acknowledged"
 
 
-def explored(*options: str) -> Result:
+def run_explore(*options: str) -> Result:
     return CliRunner().invoke(explore, options)
 
 
-def early() -> tuple[Model[Any, Any], Trace]:
-    """What is acknowledged before it is flushed is lost."""
+def lost_write_trace() -> tuple[Model[Any, Any], Trace]:
+    """Return a trace that loses a write that was acknowledged before its flush."""
     model = build("protocol", {}, frozenset({"without-flush_before_ack"}))
     return model, traces(search(model))[MEDIA]
 
 
-def starved() -> tuple[Model[Any, Any], Trace]:
-    """What recurs for ever where endless writes starve a resynchronization."""
+def starvation_cycle() -> tuple[Model[Any, Any], Trace]:
+    """Return a cycle in which endless writes starve a resynchronization."""
     bounds = {"writes": 1, "elections": UNLIMITED, "faults": 1}
     model = build("protocol", bounds, frozenset({"endless", "without-exclusive_pass"}))
     [stuck] = check(search(model))
@@ -49,8 +49,8 @@ def starved() -> tuple[Model[Any, Any], Trace]:
 # ---------------------------------------------------------------- tables
 
 
-def test_a_table_has_a_column_for_each_node_and_client_and_a_row_for_each_step_with_what_it_changes() -> None:
-    model, trace = early()
+def test_the_table_has_a_column_per_node_and_client_and_a_row_of_changes_per_step() -> None:
+    model, trace = lost_write_trace()
     heads, lines = columns(trace), [*rows(model, trace)]
     assert heads == ["", "action", "node 0", "node 1", "node 2", "client 0", "cluster"]
     begin, deliver = (dict(zip(heads, line, strict=True)) for line in lines[1:3])
@@ -60,8 +60,8 @@ def test_a_table_has_a_column_for_each_node_and_client_and_a_row_for_each_step_w
     assert lines[-1][-1] == "known a"
 
 
-def test_an_action_says_which_of_its_numbers_is_the_client_and_which_the_node() -> None:
-    model, trace = early()
+def test_action_arguments_are_labelled_as_client_or_node() -> None:
+    model, trace = lost_write_trace()
     actions = [line[1].replace("\n", "") for line in rows(model, trace)]
     assert [action.partition("(")[0] for action in actions] == [
         "at first",
@@ -74,8 +74,8 @@ def test_an_action_says_which_of_its_numbers_is_the_client_and_which_the_node() 
     assert trace.steps[1].title == "Deliver(0, 0)"
 
 
-def test_the_last_row_shows_the_whole_state_with_the_media_that_lack_what_was_acknowledged() -> None:
-    model, trace = early()
+def test_the_last_row_shows_the_complete_final_state() -> None:
+    model, trace = lost_write_trace()
     last = dict(zip(columns(trace), whole(model, trace), strict=True))
     assert last["node 0"].splitlines() == ["durable 0.0 -", "volatile 0.1 a", "connected", "eligible"]
     assert last["cluster"].splitlines() == ["known a", "begun 1"]
@@ -89,7 +89,7 @@ def test_sets_of_writes_and_clients_have_a_notation() -> None:
     assert notation.tid(bounds, 35) == "2.3"
 
 
-def test_a_leaf_that_is_half_copied_is_mixed_and_one_that_is_whole_has_the_number_of_its_write() -> None:
+def test_a_half_copied_leaf_is_shown_as_mixed() -> None:
     model = build("tree", {}, frozenset({"without-mark_leaf", "without-stamp_last"}))
     [(_, trace)] = traces(search(model)).items()
     heads, lines = columns(trace), [*rows(model, trace)]
@@ -99,8 +99,8 @@ def test_a_leaf_that_is_half_copied_is_mixed_and_one_that_is_whole_has_the_numbe
     assert notation.data(model.setup, 1) == "1"
 
 
-def test_tids_that_are_renumbered_have_a_row_of_their_own_and_no_step_seems_to_lower_one() -> None:
-    model, cycle = starved()
+def test_tid_renumbering_has_its_own_row_so_no_step_lowers_a_tid() -> None:
+    model, cycle = starvation_cycle()
     assert [line[1] for line in rows(model, cycle)].count(f"({RENUMBERED})") == 1
     before = cycle.initial
     for step in cycle.steps:
@@ -113,8 +113,8 @@ def test_tids_that_are_renumbered_have_a_row_of_their_own_and_no_step_seems_to_l
     assert [changed["nodes[0].durable_tid"] for changed in renumbered] == [[3, 2]]
 
 
-def test_what_two_sentences_break_by_the_same_steps_is_drawn_once_and_says_what_each_of_them_expected() -> None:
-    printed = explored("protocol", "--without", "flush-before-ack", "--keep-going", "--depth", "5")
+def test_a_trace_that_violates_two_invariants_is_drawn_once_with_both() -> None:
+    printed = run_explore("protocol", "--without", "flush-before-ack", "--keep-going", "--depth", "5")
     assert printed.exit_code == 1
     title = f"violated after 4 steps: {MEDIA}; {READ}"
     assert printed.stdout.count("│ at first") == printed.stdout.count(title) == 1
@@ -122,19 +122,19 @@ def test_what_two_sentences_break_by_the_same_steps_is_drawn_once_and_says_what_
     assert "expected: Any answer that a quorum could give now contains every known write" in printed.stdout
 
 
-def test_different_ways_are_drawn_by_themselves() -> None:
+def test_only_identical_traces_are_grouped() -> None:
     assert [*together([("a", 1), ("b", 2), ("c", 1)])] == [(["a", "c"], 1), (["b"], 2)]
 
 
-def test_what_is_no_terminal_has_no_broken_lines() -> None:
-    printed = explored("protocol", "--clients", "2", "--without", "flush-before-ack").stdout
+def test_tables_are_not_wrapped_in_a_pipe() -> None:
+    printed = run_explore("protocol", "--clients", "2", "--without", "flush-before-ack").stdout
     drawn = [line for line in printed.splitlines() if line.startswith("│")]
     assert {line.count("│") for line in drawn} == {9}
     assert all(len(line) > 80 for line in drawn)
 
 
-def test_where_the_terminal_is_too_narrow_for_the_table_there_is_a_line_for_each_cell() -> None:
-    model, trace = early()
+def test_a_narrow_terminal_gets_one_line_per_cell() -> None:
+    model, trace = lost_write_trace()
     for width, table in ((80, False), (120, True)):
         file = StringIO()
         draw(Console(width=width, file=file), model, trace, [whole(model, trace)])
@@ -154,22 +154,22 @@ OTHERS = {
 }
 
 
-def headed(options: Sequence[str]) -> tuple[str, dict[str, Any]]:
-    """What is printed first, and the object."""
+def header_and_json(options: Sequence[str]) -> tuple[str, dict[str, Any]]:
+    """Return the first line of the text output, and the JSON output."""
     few = [*options, "--depth", "1"]
-    return explored(*few).stdout.splitlines()[0], json.loads(explored(*few, "--json").stdout)
+    return run_explore(*few).stdout.splitlines()[0], json.loads(run_explore(*few, "--json").stdout)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("model", MODELS)
-def test_every_bound_is_printed_for_people_and_for_machines(model: str) -> None:
+def test_every_bound_appears_in_text_and_json(model: str) -> None:
     for options in ([], OTHERS[model]):
-        head, told = headed([model, *options])
+        head, output = header_and_json([model, *options])
         bounds = {key: bound.default for key, bound in MODELS[model].bounds.items()}
         bounds |= {
             key[2:].replace("-", "_"): int(value) for key, value in zip(options[::2], options[1::2], strict=True)
         }
-        assert told["bounds"] == bounds
+        assert output["bounds"] == bounds
         for key, value in bounds.items():
             stem = key.replace("_", " ").removesuffix("s").removesuffix("e")
             number = "any number of" if MODELS[model].bounds[key].unbounded(value) else value
@@ -177,7 +177,7 @@ def test_every_bound_is_printed_for_people_and_for_machines(model: str) -> None:
 
 
 @pytest.mark.parametrize("name", MODELS)
-def test_every_switch_that_is_on_is_told(name: str) -> None:
+def test_every_enabled_switch_is_printed(name: str) -> None:
     for switch in MODELS[name].switches:
         bounds = {"clients": 2} if switch == "split-views" else {}
         model = build(name, bounds, frozenset({switch}))
@@ -186,38 +186,38 @@ def test_every_switch_that_is_on_is_told(name: str) -> None:
         if switch.startswith("without-"):
             on = switch.replace("without-", "without ").replace("_", "-")
         assert parameters(model)[-1] == on
-    assert not any(told.startswith("with") for told in parameters(build(name, {}, frozenset())))
+    assert not any(output.startswith("with") for output in parameters(build(name, {}, frozenset())))
 
 
 @pytest.mark.slow
-def test_what_is_no_field_of_the_setup_is_told_to_people_and_machines_and_in_the_itf(tmp_path: Path) -> None:
+def test_switches_and_derived_bounds_appear_in_text_json_and_itf(tmp_path: Path) -> None:
     itf = tmp_path / "trace.itf.json"
     options = ["protocol", "--soft-masters", "1", "--with", "operations", "--with", "cold"]
-    head, told = headed(options)
+    head, output = header_and_json(options)
     assert head.endswith(", with cold, with operations")
     assert "0 slaves" in head
     assert "1 soft master," in head
-    assert told["switches"] == ["cold", "operations"]
-    explored(*options, "--without", "unique-tids", "--itf", str(itf))
+    assert output["switches"] == ["cold", "operations"]
+    run_explore(*options, "--without", "unique-tids", "--itf", str(itf))
     about = json.loads(itf.read_text())["#meta"]
     assert about["switches"] == ["cold", "operations", "without-unique_tids"]
     assert (about["bounds"]["slaves"], about["bounds"]["soft_masters"]) == (0, 1)
 
 
-def test_where_no_nodes_are_alike_symmetry_is_said_to_change_nothing() -> None:
-    printed = explored("tree", "--tids", "1", "--symmetry")
+def test_symmetry_without_interchangeable_nodes_prints_a_note() -> None:
+    printed = run_explore("tree", "--tids", "1", "--symmetry")
     assert "no two nodes of this tree are alike: --symmetry changes nothing" in printed.stderr
     assert "up to symmetry" not in printed.stdout
-    assert not json.loads(explored("tree", "--tids", "1", "--symmetry", "--json").stdout)["symmetry"]
-    assert "up to symmetry" in explored("calibration", "--tids", "1", "--symmetry").stdout
+    assert not json.loads(run_explore("tree", "--tids", "1", "--symmetry", "--json").stdout)["symmetry"]
+    assert "up to symmetry" in run_explore("calibration", "--tids", "1", "--symmetry").stdout
 
 
-def test_the_help_says_of_each_bound_what_it_is_in_which_range_and_its_default() -> None:
-    told = re.sub(r"\s+", " ", explored("--help").stdout)
+def test_help_gives_the_meaning_range_and_default_of_each_bound() -> None:
+    output = re.sub(r"\s+", " ", run_explore("--help").stdout)
     for name, entry in MODELS.items():
         for key, bound in entry.bounds.items():
-            line = told.partition(f"--{key.replace('_', '-')} ")[2].partition(" --")[0]
+            line = output.partition(f"--{key.replace('_', '-')} ")[2].partition(" --")[0]
             assert f"{bound.meaning}: {bound.values}" in line
             assert name in line
-    assert "elections: 0 to 15 (no bound), default 2 (protocol)" in told
-    assert "the interpreter, some 100 MiB, comes on top" in told
+    assert "elections: 0 to 15 (no bound), default 2 (protocol)" in output
+    assert "the interpreter, some 100 MiB, comes on top" in output

@@ -1,4 +1,4 @@
-"""How strong vectors are is counted: who is killed, who survives and is named, who takes too long."""
+"""The mutation score of vectors counts killed, surviving and inconclusive mutants."""
 
 import json
 import subprocess
@@ -26,8 +26,8 @@ from hammer2_spec.semantics import REPAIRED, SEED
 EVERY = 60
 VECTORS = resolve_vectors(REPAIRED, "quick")
 TEXT = Path(hammer2_spec.resolve.__file__).read_text()
-EQUAL = TEXT.replace("prior, flags, quorum(", "prior, flags | 0, quorum(")
-"""Another text that is no mistake."""
+EQUIVALENT = TEXT.replace("prior, flags, quorum(", "prior, flags | 0, quorum(")
+"""An equivalent mutant."""
 
 
 def as_mutants(monkeypatch: pytest.MonkeyPatch, *texts: str, of: str = "resolve") -> None:
@@ -36,12 +36,12 @@ def as_mutants(monkeypatch: pytest.MonkeyPatch, *texts: str, of: str = "resolve"
 
 
 @cache
-def strength_of_all() -> MutationScore:
+def full_score() -> MutationScore:
     return strength(VECTORS, REPAIRED, EVERY)
 
 
 def test_most_mutants_are_killed_and_the_others_are_named() -> None:
-    found = strength_of_all()
+    found = full_score()
     assert found.killed > 0.6 * found.mutants > 4
     assert found.killed + len(found.survivors) + len(found.inconclusive) == found.mutants
     assert all(text.startswith("resolve.py:") for text in found.survivors)
@@ -49,55 +49,55 @@ def test_most_mutants_are_killed_and_the_others_are_named() -> None:
     assert max(found.properties.values()) <= found.killed
 
 
-def test_vectors_of_nothing_kill_little() -> None:
+def test_vectors_of_empty_clusters_kill_fewer_mutants() -> None:
     nothing = [it for it in VECTORS if not it.s and it.p is None]
-    assert strength(nothing, REPAIRED, EVERY).killed < strength_of_all().killed
+    assert strength(nothing, REPAIRED, EVERY).killed < full_score().killed
 
 
-def test_the_right_one_survives_and_one_that_crashes_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
-    as_mutants(monkeypatch, EQUAL, EQUAL + "\nresolve = None", EQUAL + "\nraise ValueError")
+def test_an_equivalent_mutant_survives_and_a_crashing_one_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
+    as_mutants(monkeypatch, EQUIVALENT, EQUIVALENT + "\nresolve = None", EQUIVALENT + "\nraise ValueError")
     found = strength(VECTORS, REPAIRED)
     assert (found.killed, found.survivors) == (2, ["mutant 0"])
 
 
-def test_what_changes_a_repair_is_no_mutant_where_that_is_not_in_force(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_mutants_of_a_disabled_repair_are_not_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     wrong = TEXT.replace("semantics.honest_access and (focus", "semantics.honest_access and not (focus")
     as_mutants(monkeypatch, wrong, of="choose")
     assert strength(VECTORS, REPAIRED).killed == 1
     assert strength(resolve_vectors(SEED, "quick"), SEED).mutants == 0
 
 
-def test_an_answer_that_makes_no_sense_is_wrong_and_breaks_no_sentence(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_ill_typed_answer_kills_the_mutant_without_violating_a_property(monkeypatch: pytest.MonkeyPatch) -> None:
     as_mutants(monkeypatch, TEXT.replace("access | synced)", "access | synced and None)"), of="choose")
     found = strength(VECTORS, REPAIRED)
     assert (found.killed, found.properties) == (1, {})
 
 
-def test_one_that_takes_too_long_is_inconclusive(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_looping_mutant_is_inconclusive(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "CPU_SECONDS", 0.2)
     as_mutants(monkeypatch, TEXT + "\ndef resolve(*_):\n    while True:\n        pass\n")
     found = strength(VECTORS, REPAIRED)
     assert (found.killed, found.survivors, found.inconclusive) == (0, [], ["mutant 0"])
-    assert found.sentence == "0 of 1 mutants of the specification killed, 0 survive, 1 inconclusive"
+    assert found.summary == "0 of 1 mutants of the specification killed, 0 survive, 1 inconclusive"
 
 
 @pytest.mark.slow
-def test_the_command_writes_it_beside_the_vectors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_command_writes_the_score_beside_the_vectors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from click.testing import CliRunner
 
     from hammer2_oracle.commands.vectors import vectors
 
-    as_mutants(monkeypatch, EQUAL)
+    as_mutants(monkeypatch, EQUIVALENT)
     monkeypatch.setattr("hammer2_oracle.vectors.sets.operation_traces", lambda *_: [])
     monkeypatch.setattr("hammer2_oracle.protocol.scenarios.WALKS", {"quick": (0, 0)})
     monkeypatch.setattr(strength_protocol, "mutants", protocol_mutants)
     monkeypatch.setattr(strength_operations, "mutants", list)
-    said = CliRunner().invoke(
+    result = CliRunner().invoke(
         vectors, ["--out", str(tmp_path), "--mutation", "--itf", "--least", "1"], standalone_mode=False
     )
-    assert said.return_value == Status.DIFFER  # nothing of the decisions is killed
-    assert "strength.json: decisions: 0 of 1 mutants of the specification killed, 1 survive" in said.stdout
-    assert "strength.json: protocol: 1 of 2 mutants" in said.stdout
+    assert result.return_value == Status.DIFFER  # no mutant of the decision is killed
+    assert "strength.json: decisions: 0 of 1 mutants of the specification killed, 1 survive" in result.stdout
+    assert "strength.json: protocol: 1 of 2 mutants" in result.stdout
     found = json.loads((tmp_path / "strength.json").read_text())
     assert found["decisions"]["survivors"] == ["mutant 0"]
     assert (found["operations"]["mutants"], found["protocol"]["survivors"]) == (0, ["as it is"])
@@ -112,7 +112,7 @@ WRITING = Path(writing.__file__).read_text()
 
 
 def protocol_mutants(*changes: tuple[str, str]) -> list[Mutant]:
-    """Versions of acknowledge: as it is, one that acknowledges at once, and what else is asked for."""
+    """Return versions of acknowledge: the unchanged one, one without its guard, and one for each change."""
     all_changes = (("", ""), ("replies(m, s, c) < needed(m, s, c)", "False"), *changes)
     texts = (WRITING.replace(old, new) if old else WRITING for old, new in all_changes)
     names = ("as it is", "at once", *(new for _, new in changes))
@@ -125,7 +125,7 @@ def scenarios_of_one_cluster(monkeypatch: pytest.MonkeyPatch) -> Scenarios:
     return scenarios.scenarios.__wrapped__("quick", 1)
 
 
-def test_traces_of_the_protocol_kill_what_is_wrong_name_what_survives_and_wait_for_nobody(
+def test_protocol_mutants_are_killed_survive_or_time_out(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(strength_protocol, "CPU_SECONDS", 0.5)
@@ -135,7 +135,9 @@ def test_traces_of_the_protocol_kill_what_is_wrong_name_what_survives_and_wait_f
     result = strength_protocol.strength(found.legal, found.refused, chosen)
     assert (result.killed, result.survivors) == (1, ["as it is"])
     assert result.inconclusive == [endless[1]]
-    assert strength_protocol.strength(found.legal, [], chosen[:2]).killed == 0  # it allows more, and forbids nothing
+    assert (
+        strength_protocol.strength(found.legal, [], chosen[:2]).killed == 0
+    )  # legal traces alone cannot kill a more permissive mutant
 
 
 def test_most_mutants_of_the_protocol_are_killed_by_its_traces(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -163,7 +165,7 @@ def test_most_mutants_of_the_operations_are_killed_by_their_traces(
     assert result.properties
 
 
-def test_help_does_not_load_what_it_does_not_need() -> None:
+def test_help_lists_the_mutation_option() -> None:
     program = Path(sys.executable).with_name("hammer2-cluster")
-    said = subprocess.run([program, "vectors", "--help"], capture_output=True, text=True, check=True)
-    assert "--mutation" in said.stdout
+    result = subprocess.run([program, "vectors", "--help"], capture_output=True, text=True, check=True)
+    assert "--mutation" in result.stdout

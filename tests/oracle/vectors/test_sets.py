@@ -1,4 +1,4 @@
-"""`hammer2-cluster vectors`: what it writes is right or shown wrong, none twice, and the same when written again."""
+"""`hammer2-cluster vectors` writes correctly labelled, unique and reproducible vectors."""
 
 import hashlib
 import json
@@ -46,12 +46,12 @@ KINDS = ("resolve", "traces", "protocol")
 FILES = tuple(f"{kind}-{verdict}.jsonl" for kind in KINDS for verdict in ("accept", "reject"))
 
 
-def called(*words: str | Path) -> Result:
+def invoke(*words: str | Path) -> Result:
     return CliRunner().invoke(main, [str(word) for word in words])
 
 
-def checked(*words: str | Path) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(called("check", "--json", *words).stdout)
+def check_report(*words: str | Path) -> dict[str, Any]:
+    found: dict[str, Any] = json.loads(invoke("check", "--json", *words).stdout)
     return found
 
 
@@ -66,16 +66,16 @@ def manifest_of(directory: Path) -> dict[str, Any]:
 
 
 @pytest.mark.slow
-def test_what_must_be_accepted_is_right_and_what_must_be_rejected_is_not(directory: Path) -> None:
+def test_accept_vectors_agree_and_reject_vectors_diverge(directory: Path) -> None:
     files = manifest_of(directory)["files"]
     assert min(file["records"] for file in files) > 10
     for verdict, count in (("accept", "agreed"), ("reject", "diverged")):
         its = [file for file in files if file["verdict"] == verdict]
-        found = checked(*(directory / file["name"] for file in its))
+        found = check_report(*(directory / file["name"] for file in its))
         assert found["records"] == found[count] == sum(file["records"] for file in its)
 
 
-def test_the_manifest_says_what_the_files_hold(directory: Path) -> None:
+def test_the_manifest_matches_the_files(directory: Path) -> None:
     made = manifest_of(directory)
     jsonschema.validate(made, json.loads(text_of("manifest")))
     assert [file["name"] for file in made["files"]] == list(FILES)
@@ -92,14 +92,14 @@ def test_the_manifest_says_what_the_files_hold(directory: Path) -> None:
 
 
 @pytest.mark.slow
-def test_it_is_the_same_to_the_byte_when_it_is_made_again(directory: Path, tmp_path: Path) -> None:
+def test_vectors_are_reproducible_byte_for_byte(directory: Path, tmp_path: Path) -> None:
     command: list[str | Path] = [PROGRAM, "vectors", "--out", tmp_path]
     subprocess.run(command, env={**os.environ, "PYTHONHASHSEED": "2"}, capture_output=True, check=True)
     for name in (*FILES, "manifest.json"):
         assert (tmp_path / name).read_bytes() == (directory / name).read_bytes()
 
 
-def test_every_operation_and_every_outcome_of_a_decision_is_there(directory: Path) -> None:
+def test_vectors_cover_every_operation_and_every_outcome(directory: Path) -> None:
     files = {file["name"]: file["coverage"] for file in manifest_of(directory)["files"]}
     traces, decisions = files["traces-accept.jsonl"], files["resolve-accept.jsonl"]
     assert traces["operations never performed"] == []
@@ -123,7 +123,7 @@ def test_decisions_and_operations_take_every_branch_that_can_be_taken(directory:
 
 
 @pytest.mark.slow
-def test_worlds_to_which_no_program_leads_are_told_where_they_show_something() -> None:
+def test_edited_worlds_are_added_where_they_cover_new_branches() -> None:
     cases = [case for case in every_case()[:20] if case.program_name in ("lock", "resize", "climb")]
     found = covering_operations([], REPAIRED, cases)
     edits = {trace.id.rpartition(", ")[2] for trace in found}
@@ -159,7 +159,7 @@ def test_scenarios_take_every_action_and_every_branch_that_can_be_taken(director
     assert set(wrong["actions refused by their guards"]) == set(legal["actions"])
 
 
-def test_every_legal_scenario_stands_beside_a_wrong_one_that_differs_in_one_edit(directory: Path) -> None:
+def test_every_legal_scenario_has_an_illegal_variant(directory: Path) -> None:
     right, wrong = (
         [json.loads(line) for line in (directory / f"protocol-{verdict}.jsonl").read_text().splitlines()]
         for verdict in ("accept", "reject")
@@ -169,7 +169,7 @@ def test_every_legal_scenario_stands_beside_a_wrong_one_that_differs_in_one_edit
     assert sum(" after " in trace["id"] for trace in wrong) > 150
 
 
-def test_a_branch_that_is_not_taken_is_listed_and_one_that_cannot_be_has_its_reason() -> None:
+def test_coverage_lists_missed_branches_and_reasons_for_unreachable_ones() -> None:
     conditions = Conditions()
     watched = conditions.watched(resolve_specification.outranks)  # type: ignore[arg-type]  # a plain function
     good, bad = (Slot(True, PfsType.MASTER, 7, error) for error in (0, 5))
@@ -185,7 +185,7 @@ def test_a_branch_that_is_not_taken_is_listed_and_one_that_cannot_be_has_its_rea
 
 
 @pytest.mark.parametrize("count", [3, 8])
-def test_every_two_slots_hold_every_two_kinds_of_members(count: int) -> None:
+def test_every_pair_of_slots_takes_every_pair_of_member_kinds(count: int) -> None:
     rows = [configuration.slots for configuration in sets.covering(count)]
     assert len(rows) == sets.PRIME**2
     every = set(product(campaigns.MEMBERS, repeat=2))
@@ -194,7 +194,7 @@ def test_every_two_slots_hold_every_two_kinds_of_members(count: int) -> None:
             assert {(row[i], row[j]) for row in rows} == every
 
 
-def test_the_full_set_holds_all_that_the_quick_one_holds_of_decisions() -> None:
+def test_the_full_set_contains_the_quick_set_of_decisions() -> None:
     quick, full = (sets.encoded(sets.resolve_vectors(REPAIRED, size)) for size in ("quick", "full"))
     assert set(quick) < set(full)
     assert len(full) == len(set(full)) > 11_000
@@ -214,10 +214,10 @@ def test_a_vector_without_a_pfs_or_with_a_foreign_focus_is_judged_alone_and_in_b
     file = tmp_path / "vectors.jsonl"
     for times in (1, 300):
         file.write_bytes(b"\n".join([*lines * times, wrong]) + b"\n")
-        found = checked(file)
+        found = check_report(file)
         assert (found["agreed"], found["diverged"]) == (3 * times, 1)
         assert found["divergences"][0]["field"] == "focus"
-    assert "a chain that is no member" in called("check", file).stdout
+    assert "a chain that is no member" in invoke("check", file).stdout
 
 
 # ---- receipts
@@ -230,8 +230,8 @@ def receipt_of(directory: Path) -> Receipt:
     return Receipt("my port 0.1", str(directory / "manifest.json"), hashlib.sha256(text).hexdigest(), done)
 
 
-def judged(receipt: Receipt, tmp_path: Path) -> list[str]:
-    """The fields of a receipt that are not as they should be."""
+def differing_fields(receipt: Receipt, tmp_path: Path) -> list[str]:
+    """Return the fields of a receipt that differ from the manifest."""
     file = tmp_path / "receipt.jsonl"
     file.write_bytes(msgspec.json.encode(receipt) + b"\n")
     jsonschema.validate(json.loads(file.read_text()), json.loads(text_of("receipt")))
@@ -239,10 +239,10 @@ def judged(receipt: Receipt, tmp_path: Path) -> list[str]:
 
 
 def test_a_receipt_of_a_whole_run_agrees(directory: Path, tmp_path: Path) -> None:
-    assert judged(receipt_of(directory), tmp_path) == []
+    assert differing_fields(receipt_of(directory), tmp_path) == []
 
 
-def test_nothing_is_green_with_something_missing_wrong_or_unexplained(directory: Path, tmp_path: Path) -> None:
+def test_a_receipt_with_missing_wrong_or_unexplained_results_fails(directory: Path, tmp_path: Path) -> None:
     name = FILES[2]
     right = receipt_of(directory).executed[name].right
     wrong: list[tuple[dict[str, Any], str]] = [
@@ -254,50 +254,50 @@ def test_nothing_is_green_with_something_missing_wrong_or_unexplained(directory:
     for changes, field in wrong:
         receipt = receipt_of(directory)
         receipt.executed[name] = msgspec.structs.replace(receipt.executed[name], **changes)
-        assert judged(receipt, tmp_path) == [field]
+        assert differing_fields(receipt, tmp_path) == [field]
     idle = receipt_of(directory)
     for done in idle.executed.values():
         done.right, done.skipped = 0, {"no time": done.right + 3}
-    assert judged(idle, tmp_path) == ["executed"]
+    assert differing_fields(idle, tmp_path) == ["executed"]
     missing = receipt_of(directory)
     del missing.executed[name]
-    assert judged(missing, tmp_path) == [f"executed.{name}"]
+    assert differing_fields(missing, tmp_path) == [f"executed.{name}"]
     extra = receipt_of(directory)
     extra.executed["more.jsonl"] = Executed(1, 0, {})
-    assert judged(extra, tmp_path) == ["executed.more.jsonl"]
+    assert differing_fields(extra, tmp_path) == ["executed.more.jsonl"]
 
 
 def test_a_receipt_against_another_manifest_differs(directory: Path, tmp_path: Path) -> None:
     other = msgspec.structs.replace(receipt_of(directory), sha256="0" * 64)
-    assert judged(other, tmp_path) == ["sha256"]
+    assert differing_fields(other, tmp_path) == ["sha256"]
     nowhere = msgspec.structs.replace(receipt_of(directory), manifest="nowhere.json")
-    assert judged(nowhere, tmp_path) == ["manifest"]
-    assert "expected a manifest, got nowhere.json: No such file" in called("check", tmp_path / "receipt.jsonl").stdout
+    assert differing_fields(nowhere, tmp_path) == ["manifest"]
+    assert "expected a manifest, got nowhere.json: No such file" in invoke("check", tmp_path / "receipt.jsonl").stdout
 
 
 def test_check_judges_a_whole_set_and_leaves_a_receipt(directory: Path, tmp_path: Path) -> None:
     receipt = tmp_path / "receipt.jsonl"
-    done = called("check", "--vectors", directory, "--receipt", receipt)
+    done = invoke("check", "--vectors", directory, "--receipt", receipt)
     assert done.exit_code == Status.AGREE, done.stdout + done.stderr
     assert len(re.findall(r"-(?:accept|reject).jsonl: [1-9][0-9,]* right, 0 wrong\n", done.stdout)) == len(FILES)
-    assert checked(receipt)["agreed"] == 1
+    assert check_report(receipt)["agreed"] == 1
     copy = tmp_path / "copy"
     shutil.copytree(directory, copy)
     made = manifest_of(copy)
     made["files"] = made["files"][4:]
     made["files"][0]["verdict"] = "reject"
     (copy / "manifest.json").write_text(json.dumps(made))
-    done = called("check", "--vectors", copy, "--receipt", receipt)
+    done = invoke("check", "--vectors", copy, "--receipt", receipt)
     assert done.exit_code == Status.DIFFER
     assert "protocol-accept.jsonl: 0 right, " in done.stdout
     assert "Reproduce with: " in done.stdout
     (copy / FILES[4]).write_text("{}\n")
-    done = called("check", "--vectors", copy, "--receipt", receipt)
+    done = invoke("check", "--vectors", copy, "--receipt", receipt)
     assert done.exit_code == Status.BAD_INPUT
     assert "protocol-accept.jsonl does not match the hash in the manifest; regenerate the vectors" in done.stderr
 
 
-def test_what_check_cannot_decide_of_a_set_is_skipped_with_that_reason(
+def test_undecided_vectors_are_recorded_as_skipped(
     directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(checking, "check", lambda *_: Tally(records=5, agreed=3))
@@ -306,19 +306,19 @@ def test_what_check_cannot_decide_of_a_set_is_skipped_with_that_reason(
     assert receipt.executed[FILES[0]] == Executed(3, 0, {"undecided": 2})
 
 
-def test_a_set_and_files_are_not_judged_at_once(directory: Path) -> None:
+def test_check_rejects_missing_or_conflicting_inputs(directory: Path) -> None:
     for words in ((), ("--vectors", str(directory), "x.jsonl"), ("--vectors", str(directory), "--json")):
-        assert called("check", *words).exit_code == Status.BAD_INPUT
+        assert invoke("check", *words).exit_code == Status.BAD_INPUT
 
 
-def ran(directory: Path, where: Path, *port: str) -> Result:
+def run_port(directory: Path, where: Path, *port: str) -> Result:
     with chdir(where):
-        return called("conform", "--timeout", "30", "--vectors", directory, "--", sys.executable, *port)
+        return invoke("conform", "--timeout", "30", "--vectors", directory, "--", sys.executable, *port)
 
 
-def test_a_right_implementation_gets_a_receipt_that_agrees(directory: Path, tmp_path: Path) -> None:
+def test_a_correct_port_gets_a_passing_receipt(directory: Path, tmp_path: Path) -> None:
     for port, part in (("port.py", "operations"), ("operations_port.py", "resolve")):
-        finished = ran(directory, tmp_path, str(PORTS / port), "seed")
+        finished = run_port(directory, tmp_path, str(PORTS / port), "seed")
         assert (finished.exit_code, finished.stderr) == (Status.AGREE, ""), finished.stdout
         counts = re.findall(r": ([\d,]+) right, 0 wrong(.*)", finished.stdout)
         assert len(counts) == len(FILES)
@@ -329,18 +329,18 @@ def test_a_right_implementation_gets_a_receipt_that_agrees(directory: Path, tmp_
         ):
             assert sum(reason.endswith(f"skipped: {why}") for reason in skipped) == 2
         assert len(skipped) == 4
-        assert checked(tmp_path / "receipt.jsonl")["agreed"] == 1
+        assert check_report(tmp_path / "receipt.jsonl")["agreed"] == 1
 
 
 @pytest.mark.slow
-def test_a_wrong_implementation_accepts_what_is_wrong_and_not_what_is_right(directory: Path, tmp_path: Path) -> None:
-    finished = ran(directory, tmp_path, str(PORTS / "operations_port.py"), "seed", "seed", "wrong-state")
+def test_a_faulty_port_fails_accept_and_reject_vectors(directory: Path, tmp_path: Path) -> None:
+    finished = run_port(directory, tmp_path, str(PORTS / "operations_port.py"), "seed", "seed", "wrong-state")
     assert finished.exit_code == Status.DIFFER
     assert "Reproduce with: " in finished.stdout
     assert re.search(r"^    traces-accept.jsonl:\d+: \w+: state\S+: recorded .+, got ", finished.stdout, re.MULTILINE)
-    found = checked(tmp_path / "receipt.jsonl")["divergences"]
+    found = check_report(tmp_path / "receipt.jsonl")["divergences"]
     assert "executed.traces-accept.jsonl.wrong" in [it["field"] for it in found]
-    finished = ran(directory, tmp_path, str(PORTS / "port.py"), "repaired")
+    finished = run_port(directory, tmp_path, str(PORTS / "port.py"), "repaired")
     assert finished.exit_code == Status.DIFFER
     assert finished.stderr.endswith("claims to be repaired, but the vectors are for seed\n")
     assert not re.search("resolve-reject.jsonl: [0-9,]+ right, 0 wrong", finished.stdout)
@@ -350,7 +350,7 @@ def test_a_wrong_implementation_accepts_what_is_wrong_and_not_what_is_right(dire
     assert re.search(r"^    resolve-reject.jsonl:\d+: accepted, but must be rejected$", finished.stdout, re.MULTILINE)
 
 
-def test_a_tid_that_is_taken_for_signed_is_told(directory: Path) -> None:
+def test_vectors_detect_signed_tid_comparison(directory: Path) -> None:
     lines = (directory / "resolve-accept.jsonl").read_bytes().splitlines()
     asked = [msgspec.json.decode(line, type=Vector).configuration for line in lines]
 
@@ -362,34 +362,34 @@ def test_a_tid_that_is_taken_for_signed_is_told(directory: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("how", "after", "breach"),
+    ("fault", "after", "error"),
     [
         ("exit", "300", "exited: exit status 7"),
         ("ends-badly", "0", "exited: after stop: exit status 3"),
         ("fail-always", "0", "out of memory"),
     ],
 )
-def test_what_breaks_the_protocol_is_in_the_receipt(
-    directory: Path, tmp_path: Path, how: str, after: str, breach: str
+def test_protocol_errors_are_recorded_in_the_receipt(
+    directory: Path, tmp_path: Path, fault: str, after: str, error: str
 ) -> None:
     fake = str(PORTS / "fake_implementation.py")
-    finished = ran(directory, tmp_path, fake, "seed", "seed", how, after)
+    finished = run_port(directory, tmp_path, fake, "seed", "seed", fault, after)
     assert finished.exit_code == Status.DIFFER
     receipt = msgspec.json.decode((tmp_path / "receipt.jsonl").read_bytes(), type=Receipt)
-    assert any(breach in it for it in receipt.breaches)
+    assert any(error in it for it in receipt.breaches)
     accounted = {name: it.right + it.wrong + sum(it.skipped.values()) for name, it in receipt.executed.items()}
     assert accounted == {it["name"]: it["records"] for it in manifest_of(directory)["files"]}
-    if how == "fail-always":
+    if fault == "fail-always":
         assert not any(it.right for it in receipt.executed.values())
-    assert "breaches" in {it["field"] for it in checked(tmp_path / "receipt.jsonl")["divergences"]}
+    assert "breaches" in {it["field"] for it in check_report(tmp_path / "receipt.jsonl")["divergences"]}
 
 
-def test_files_that_are_not_the_manifests_are_not_asked(directory: Path, tmp_path: Path) -> None:
+def test_files_that_differ_from_the_manifest_are_rejected(directory: Path, tmp_path: Path) -> None:
     copy = tmp_path / "copy"
     shutil.copytree(directory, copy)
     text = (copy / FILES[0]).read_text()
     (copy / FILES[0]).write_text(text.replace('"e":0', '"e":1', 1))
-    finished = ran(copy, tmp_path, str(PORTS / "port.py"), "seed")
+    finished = run_port(copy, tmp_path, str(PORTS / "port.py"), "seed")
     assert finished.exit_code == Status.BAD_INPUT
     assert finished.stderr.endswith(
         "resolve-accept.jsonl does not match the hash in the manifest; regenerate the vectors\n"
@@ -397,13 +397,13 @@ def test_files_that_are_not_the_manifests_are_not_asked(directory: Path, tmp_pat
     assert not (tmp_path / "receipt.jsonl").exists()
 
 
-def test_a_receipt_names_itself() -> None:
+def test_a_receipt_is_identified_by_its_implementation() -> None:
     kind = kind_named("receipt")
     assert kind.identify(Receipt("my port 0.1", "m", "0" * 64, {})) == "my port 0.1"
 
 
-def test_a_directory_that_cannot_be_made_is_one_line(tmp_path: Path) -> None:
+def test_an_unwritable_output_directory_gets_a_one_line_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
-    finished = called("vectors", "--out", tmp_path / "file" / "below")
+    finished = invoke("vectors", "--out", tmp_path / "file" / "below")
     assert finished.exit_code == Status.BAD_INPUT
     assert len(finished.stderr.splitlines()) == 1

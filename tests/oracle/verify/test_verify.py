@@ -1,4 +1,4 @@
-"""`make verify` itself: the worst step decides, nothing is left out of the summary."""
+"""The runner of `verify`: the worst step decides the status, and the summary lists every step."""
 
 import fcntl
 import json
@@ -40,8 +40,8 @@ SPINS = Step("spins", ("python", "-c", "import time\nwhile time.process_time() <
 
 
 @pytest.fixture(autouse=True)
-def kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Where these runs are kept, apart from real ones."""
+def evidence_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Store results in a temporary directory."""
     monkeypatch.setattr(evidence, "LAST", tmp_path / "last")
     monkeypatch.setattr(evidence, "KEPT", tmp_path / "kept")
     monkeypatch.setattr(evidence, "sources_of", lambda _: "these")
@@ -82,7 +82,7 @@ def command(*arguments):
     return CliRunner().invoke(main, ["verify", *map(str, arguments)])
 
 
-def test_a_step_that_holds_passes_and_its_last_line_is_what_it_said() -> None:
+def test_a_passing_step_is_summarized_by_its_last_line() -> None:
     status, screen = run(HOLDS)
     assert status == PASSED
     assert "passed" in row(screen, "holds")
@@ -91,24 +91,24 @@ def test_a_step_that_holds_passes_and_its_last_line_is_what_it_said() -> None:
     assert screen.splitlines()[-1].startswith("verify: 1 passed in ")
 
 
-def test_what_came_of_each_step_is_kept_with_the_sources_that_it_speaks_of(
-    kept: Path, monkeypatch: pytest.MonkeyPatch
+def test_step_results_are_stored_with_the_hash_of_their_sources(
+    evidence_directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(evidence, "sources_of", lambda command: f"those of {command[0]}")
     run(HOLDS, GAVE_UP)
-    told = {it.step: (it.sources, it.outcome, it.said) for it in evidence.read(evidence.LAST)}
-    assert told == {
+    stored = {it.step: (it.sources, it.outcome, it.said) for it in evidence.read(evidence.LAST)}
+    assert stored == {
         "holds": ("those of python", "passed", "3 of 3 proved"),
         "gave up": ("those of python", "undecided", ""),
     }
     sources = iter(["before", "after"])
     monkeypatch.setattr(evidence, "sources_of", lambda _: next(sources))
     run(REFUTED)
-    assert not (kept / "last" / "refuted.json").exists(), "the sources have changed in between"
-    assert not (kept / "kept").exists()
+    assert not (evidence_directory / "last" / "refuted.json").exists(), "the sources have changed in between"
+    assert not (evidence_directory / "kept").exists()
 
 
-def test_what_took_long_can_be_kept_for_git_with_the_mutants_that_were_noticed() -> None:
+def test_keep_stores_the_result_and_killed_mutants_in_the_repository() -> None:
     notices = "print('  noticed by a_rule, another: file.py:3: `a` became `b`'); print('1 noticed')"
     step = Step("notices", ("python", "-c", notices), 60)
     assert runner.run_steps([step], keep=True).status == PASSED
@@ -147,7 +147,7 @@ def test_the_command_to_reproduce_runs_in_a_shell() -> None:
 
 
 @pytest.mark.parametrize("ending", ["raise SystemExit(5)", "import os; os.kill(os.getpid(), 11)"])
-def test_any_other_ending_is_a_failure(ending: str) -> None:
+def test_an_unknown_exit_status_or_a_signal_is_a_failure(ending: str) -> None:
     result = process.run(Step("other", ("python", "-c", ending), 60), Stopper(), print)
     assert result.status == FAILED
     assert result.summary.startswith("ended with")
@@ -155,14 +155,14 @@ def test_any_other_ending_is_a_failure(ending: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("code", "factor", "status", "said"),
+    ("code", "factor", "status", "expected_summary"),
     [
         ("while True: pass", 50, UNDECIDED, "stopped after 1 s of CPU time: so far 7"),
         ("time.sleep(2)", 50, PASSED, "so far 7"),
         ("time.sleep(600)", 3, UNDECIDED, "stopped after 3 s: so far 7"),
     ],
 )
-def test_the_limit_counts_cpu_time_and_a_deadlock_ends_too(monkeypatch, code, factor, status, said):
+def test_the_limit_counts_cpu_time_and_a_deadlock_ends_too(monkeypatch, code, factor, status, expected_summary):
     monkeypatch.setattr(process, "MINIMUM_SECONDS", 1)
     monkeypatch.setattr(process, "DEADLOCK_FACTOR", factor)
     printed = threading.Event()
@@ -175,10 +175,10 @@ def test_the_limit_counts_cpu_time_and_a_deadlock_ends_too(monkeypatch, code, fa
     monkeypatch.setattr(process, "threading", SimpleNamespace(Timer=TimerFromFirstLine))
     step = Step("s", ("python", "-c", f"import time; print('so far 7')\n{code}"), 0)
     result = process.run(step, Stopper(), lambda _: printed.set())
-    assert (result.status, result.summary) == (status, said)
+    assert (result.status, result.summary) == (status, expected_summary)
 
 
-def test_cpu_time_is_measured_with_that_of_children_and_judged_by_the_budget() -> None:
+def test_cpu_time_includes_children_and_is_compared_with_the_budget() -> None:
     spinning_child = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {SPINS.command[2]!r}])"
     step = Step("child", ("python", "-c", spinning_child), 0)
     result = process.run(step, Stopper(), print)
@@ -186,7 +186,7 @@ def test_cpu_time_is_measured_with_that_of_children_and_judged_by_the_budget() -
     assert result.cpu_seconds >= 0.3
 
 
-def test_a_budget_overrun_is_reported_but_machines_differ_so_it_is_no_failure() -> None:
+def test_a_budget_overrun_is_reported_without_failing() -> None:
     status, screen = run(SPINS)
     assert status == PASSED
     assert "More CPU time than expected: spins" in screen
@@ -194,7 +194,7 @@ def test_a_budget_overrun_is_reported_but_machines_differ_so_it_is_no_failure() 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupt_sums_up_what_was_found_by_then_and_what_was_not_run(number: signal.Signals) -> None:
+def test_interrupt_summarizes_partial_results_and_steps_not_run(number: signal.Signals) -> None:
     slow = Step("slow", ("python", "-c", "import time; print('found 2 so far'); time.sleep(60)"), 60)
     status, screen = run(HOLDS, slow, REFUTED, signals=(number,))
     assert status == UNDECIDED
@@ -203,7 +203,7 @@ def test_an_interrupt_sums_up_what_was_found_by_then_and_what_was_not_run(number
     assert "1 passed, 1 undecided, 1 not run" in last(screen)
 
 
-def test_an_interrupt_between_two_steps_is_no_success(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupt_between_steps_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     run_one = process.run
 
     def run_one_and_interrupt(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
@@ -218,7 +218,7 @@ def test_an_interrupt_between_two_steps_is_no_success(monkeypatch: pytest.Monkey
     assert "1 passed, 1 not run" in last(screen)
 
 
-def test_steps_that_run_at_once_are_printed_and_counted_in_their_order(tmp_path: Path) -> None:
+def test_parallel_steps_are_reported_in_their_listed_order(tmp_path: Path) -> None:
     mark = repr(str(tmp_path / "mark"))
     waits = f"import pathlib, time\nwhile not pathlib.Path({mark}).exists(): time.sleep(0.01)\nprint('first')"
     lets_it_go = f"import pathlib; print('second'); pathlib.Path({mark}).touch()"
@@ -229,7 +229,7 @@ def test_steps_that_run_at_once_are_printed_and_counted_in_their_order(tmp_path:
 
 
 @pytest.mark.slow
-def test_an_interrupt_ends_all_steps_that_run_at_once() -> None:
+def test_interrupt_ends_all_parallel_steps() -> None:
     slow = Step("slow", ("python", "-c", "import time; print('found 2 so far'); time.sleep(60)"), 60)
     status, screen = run(slow, slow._replace(name="as slow"), HOLDS, jobs=2, signals=(signal.SIGINT,))
     assert status == UNDECIDED
@@ -280,7 +280,7 @@ def test_child_processes_do_not_outlive_their_step(tmp_path: Path) -> None:
     assert not mark.exists()
 
 
-def test_the_report_says_what_the_screen_says() -> None:
+def test_the_json_report_lists_each_step_with_its_status_and_summary() -> None:
     document = json.loads(outputs.as_json(runner.run_steps([HOLDS, REFUTED])))
     assert document["status"] == FAILED
     assert [(step["name"], step["status"], step["said"]) for step in document["steps"]] == [
@@ -305,14 +305,14 @@ def test_an_unknown_step_is_named_together_with_the_known_ones() -> None:
         known.selected([HOLDS, REFUTED], ["absent"])
 
 
-def test_every_step_has_a_name_of_its_own_and_a_budget() -> None:
+def test_every_step_has_a_unique_name_and_a_budget() -> None:
     steps = (*known.STEPS, *known.DEEP_STEPS, *known.NIGHTLY_STEPS, known.LEDGER)
     assert len({step.name for step in steps}) == len(steps)
     assert all(step.cpu_budget > 0 for step in steps)
     assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 20 * 60
 
 
-def test_evidence_that_git_has_is_of_steps_as_they_are() -> None:
+def test_committed_results_match_the_current_step_commands() -> None:
     commands = {step.name: list(step.command) for step in (*known.STEPS, *known.DEEP_STEPS, *known.NIGHTLY_STEPS)}
     records = list(evidence.read(Path("data/evidence")))
     assert "protocol-proofs" in {record.step for record in records}
@@ -330,7 +330,7 @@ def test_the_list_shows_every_step_without_running_it() -> None:
 
 
 @pytest.mark.slow
-def test_a_claim_that_loses_its_checks_turns_it_red(tmp_path: Path) -> None:
+def test_a_claim_without_checks_fails_verify(tmp_path: Path) -> None:
     for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "docs", "tests"):
         shutil.copytree(ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
