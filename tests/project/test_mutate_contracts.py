@@ -9,7 +9,7 @@ from tests.support.paths import ROOT
 
 TOOLS = ROOT / "tools"
 BEGIN = """
-import itertools
+import itertools, signal
 from hammer2_proofs.contracts.check import Finding, Verdict
 from mutate_contracts import within
 
@@ -20,6 +20,9 @@ def loops():
 
 def dies():
     raise SystemExit
+
+def cpu_seconds_left():
+    return max(signal.getitimer(timer)[0] for timer in (signal.ITIMER_PROF, signal.ITIMER_VIRTUAL))
 
 def ends():
     return CONFIRMED
@@ -32,7 +35,8 @@ def ends():
     ("expression", "expected"),
     [
         ("within(1, loops).verdict is Verdict.OUT_OF_TIME", "True"),
-        ("0.9 < within(1, loops).seconds < 3", "True"),
+        ("(stopped := within(1, loops)).message, stopped.seconds > 0", "('stopped', True)"),
+        ("round(within(60, cpu_seconds_left))", "60"),
         ("within(5, dies).message", "'died'"),
         ("within(5, ends) == CONFIRMED", "True"),
     ],
@@ -41,6 +45,6 @@ def test_a_looping_or_crashing_mutant_is_undecided_and_others_return_their_resul
     expression: str, expected: str
 ) -> None:
     """Use a subprocess, because loading CrossHair disables icontract."""
-    program = f"{BEGIN}print(repr({expression}))"
+    program = f"{BEGIN}print(repr(({expression})))"
     ended = subprocess.run([sys.executable, "-c", program], cwd=TOOLS, capture_output=True, text=True, check=True)
     assert ended.stdout.strip() == expected

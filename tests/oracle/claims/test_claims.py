@@ -189,14 +189,14 @@ def test_step_inputs_include_the_data_files_that_it_names() -> None:
 @pytest.mark.slow
 def test_a_check_is_shown_with_the_mutants_that_it_killed() -> None:
     name = "a_slave_is_the_focus_only_where_no_master_will_do"
-    store_step_result("teeth", noticed={name: ["resolve.py:57: `a < b` became `a <= b`"]})
-    assert "  1 mutant killed (teeth): resolve.py:57: `a < b` became `a <= b`" in run("C36").stdout.splitlines()
+    store_step_result("mutation", noticed={name: ["resolve.py:57: `a < b` became `a <= b`"]})
+    assert "  1 mutant killed (mutation): resolve.py:57: `a < b` became `a <= b`" in run("C36").stdout.splitlines()
     [claim] = json.loads(run("C36", "--json").stdout)["claims"]
     [check] = [it for it in claim["checks"] if it["name"] == name]
-    assert check["mutants"]["teeth"] == ["resolve.py:57: `a < b` became `a <= b`"]
+    assert check["mutants"]["mutation"] == ["resolve.py:57: `a < b` became `a <= b`"]
     assert check["mutants"]["findings"] == ["without fresh_focus"]
-    store_step_result("teeth", sources="others", noticed={name: ["a mutant"]})
-    assert "  1 mutant killed (teeth, stale: sources changed): a mutant" in run("C36").stdout.splitlines()
+    store_step_result("mutation", sources="others", noticed={name: ["a mutant"]})
+    assert "  1 mutant killed (mutation, stale: sources changed): a mutant" in run("C36").stdout.splitlines()
 
 
 def test_protocol_invariants_and_operation_repairs_list_their_ablations() -> None:
