@@ -9,8 +9,9 @@ from pathlib import Path
 import click
 import msgspec
 
-from hammer2_cluster.core.program import from_here, pasted
-from hammer2_oracle.conform.divergence import read
+from hammer2_cluster.core.program import NAME, from_here, pasted
+from hammer2_oracle.conform import saved_history
+from hammer2_oracle.conform.divergence import ENDING, read
 from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.messages import Answer
 from hammer2_oracle.conform.operations import OperationJudgement
@@ -21,13 +22,18 @@ from hammer2_oracle.conform.votes import Counterexample
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
-from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_oracle.vote.records import output_of
 
 
 def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> Status:
     """Replay divergences and print the results. Raise click.ClickException if they cannot be read or run."""
     try:
+        if history := saved_history.find(place):
+            # Not a ClickException, whose message would be shortened.
+            click.echo(escaped(f"{NAME}: {saved_history.advice(history, command)}"), err=True)
+            if not (place.is_dir() and any(place.glob(f"*{ENDING}"))):
+                return Status.BAD_INPUT
         found = list(read(place))
         replayed = list(replay(iter(found), command, timeout))
     except Unreadable as unreadable:
@@ -46,15 +52,15 @@ def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> S
 
 def _show(replayed: Sequence[Replayed], status: Status, reproduce: str) -> None:
     screen = Screen()
-    for path, divergence, fate, judgement, why in replayed:
-        style = {ReplayOutcome.FIXED: "green", ReplayOutcome.FAILS: "red", ReplayOutcome.OPEN: "yellow"}[fate]
-        screen.line(f"{from_here(str(path))}: {fate.value}{': ' if why else ''}{why}", style)
-        if fate is ReplayOutcome.FAILS and judgement is not None:
+    for path, divergence, outcome, judgement, why in replayed:
+        style = {ReplayOutcome.FIXED: "green", ReplayOutcome.FAILS: "red", ReplayOutcome.OPEN: "yellow"}[outcome]
+        screen.line(f"{from_here(str(path))}: {outcome.value}{': ' if why else ''}{why}", style)
+        if outcome is ReplayOutcome.FAILS and judgement is not None:
             lines = judgement.lines if isinstance(judgement, Counterexample) else drawn(judgement, divergence.judged_by)
             for line in lines:
                 screen.line(f"    {line}")
     counts = Counter(it.fate for it in replayed)
-    parts = ", ".join(f"{counts[fate]} {fate.value}" for fate in ReplayOutcome if counts[fate])
+    parts = ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in ReplayOutcome if counts[outcome])
     screen.line(f"{counted(len(replayed), 'divergence')}: {parts}", "bold red" if status else "bold green")
     if status:
         screen.line(f"Reproduce with: {reproduce}")
@@ -65,7 +71,7 @@ def _as_json(replayed: Sequence[Replayed], command: Sequence[str], status: Statu
     return {
         "command": "replay",
         "implementation": [*command] or None,
-        **{fate.name.lower(): counts[fate] for fate in ReplayOutcome},
+        **{outcome.name.lower(): counts[outcome] for outcome in ReplayOutcome},
         "divergences": [
             {
                 "file": str(it.path),
