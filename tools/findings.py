@@ -31,7 +31,7 @@ from hammer2_spec.findings import FINDINGS, Finding
 from hammer2_spec.literal_findings import LiteralFinding
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS
-from hammer2_spec.transition_system import sentence
+from hammer2_spec.transition_system import for_display, sentence
 from needs import STORED as NEEDS
 from needs import Needs
 
@@ -157,7 +157,7 @@ def affected_properties(number: str, meanings: Mapping[str, str]) -> Iterator[st
         others = [other for other in findings_needed_by(name) if other != number]
         meaning = f" {meanings[name]}" if name in meanings else ""
         also = f" It also needs the repairs of {links(others)}." if others else ""
-        yield from wrapped(f"- **{name.removesuffix('.')}**.{meaning}{also}")
+        yield from wrapped(f"- **{for_display(name).removesuffix('.')}**.{meaning}{also}")
 
 
 # ---------------------------------------------------------------- the decision
@@ -220,7 +220,10 @@ def of_the_protocol(number: str, row: Row) -> Iterator[str]:
         yield from original_mechanisms(row)
     meanings = invariant_meanings(row)
     name = row["sentence"].rpartition(": ")[2]
-    yield from [*wrapped(f"The last step {protocol_report.ends(row)}: {row['sentence']}. {meanings[name]}"), ""]
+    yield from [
+        *wrapped(f"The last step {protocol_report.ends(row)}: {for_display(row['sentence'])}. {meanings[name]}"),
+        "",
+    ]
     yield from block(list(protocol_report.drawn(row)))
     yield from steps_in_words(row)
     if isinstance(finding, LiteralFinding):

@@ -104,7 +104,7 @@ FRONT_END = (
 )
 PARTS_OF_THEIR_OWN = {"failures": FAILURES, "front-end": FRONT_END}
 """Parts that run only their own tests."""
-LONG = ("tests/cluster/test_service.py::test_a_hostile_day_ends_with_equal_nodes_and_everything_acknowledged",)
+LONG = ("tests/cluster/test_service.py::test_stress_run_ends_with_equal_nodes_and_all_acknowledged_writes",)
 """Prefixes of the tests that are too long to run for each mutant."""
 CPU_SECONDS, TIMES = 20, 10
 """A test is taken to loop after this many CPU seconds, plus this multiple of its time without a mutant."""

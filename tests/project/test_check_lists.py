@@ -185,15 +185,15 @@ def test_the_protocol_proofs_cover_every_action() -> None:
     assert {action.name for action in judged} - every == {"BeginReplacement"}
     assert len(every) == 28
     assert [step.holds.__name__ for step in protocol_induction.STEPS] == [
-        "the_tid_on_media_never_falls",
-        "no_promise_is_taken_back",
-        "a_node_that_is_away_stays_as_it_is",
-        "what_a_soft_master_wrote_is_changed_by_nobody_else",
-        "the_media_of_a_write_disabled_node_stays",
-        "a_session_that_may_write_gives_up_only_if_it_is_refused",
-        "what_is_known_is_never_forgotten",
-        "what_is_acknowledged_is_known",
-        "what_a_read_returned_is_known",
+        "durable_tids_never_decrease",
+        "promised_epochs_never_decrease",
+        "disconnected_nodes_do_not_change",
+        "soft_master_writes_are_preserved",
+        "write_disabled_media_is_unchanged",
+        "writable_sessions_end_only_when_preempted",
+        "known_writes_stay_known",
+        "acknowledged_writes_become_known",
+        "writes_returned_by_a_read_become_known",
     ]
 
 

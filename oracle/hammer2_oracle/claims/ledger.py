@@ -30,6 +30,7 @@ from hammer2_spec.findings import FINDINGS
 from hammer2_spec.properties import PROPERTIES, sentence_of
 from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.semantics import RESOLVE_REPAIRS
+from hammer2_spec.transition_system import stable_name
 
 ROOT: Final = paths.ROOT
 CONTRACTS: Final = paths.RESULTS / "contracts.toml"
@@ -154,12 +155,12 @@ def _protocol_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         for function in filter(explored.__contains__, _functions(module)):
             yield (
                 _claims_cited_by(function),
-                Check(Means.EXPLORATION, function.__name__, _statement_of(function), "protocol"),
+                Check(Means.EXPLORATION, stable_name(function).replace(" ", "_"), _statement_of(function), "protocol"),
             )
     for function in filter(proved.__contains__, _functions(inductive)):
         yield (
             _claims_cited_by(function),
-            Check(Means.PROOF, function.__name__, _statement_of(function), "protocol-proofs"),
+            Check(Means.PROOF, stable_name(function).replace(" ", "_"), _statement_of(function), "protocol-proofs"),
         )
 
 

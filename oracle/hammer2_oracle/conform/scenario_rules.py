@@ -5,6 +5,7 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.protocol import invariants
+from hammer2_spec.transition_system import stable_name
 
 
 class Rule(NamedTuple):
@@ -27,7 +28,7 @@ class Rule(NamedTuple):
 def _from_invariant(predicate: Callable[..., Any], *claims: str) -> Rule:
     """Make a rule from the docstring of an invariant."""
     statement = " ".join((predicate.__doc__ or "").split("\n\n", maxsplit=1)[0].split())
-    return Rule(predicate.__name__, statement.partition(" (C")[0].rstrip("."), claims)
+    return Rule(stable_name(predicate).replace(" ", "_"), statement.partition(" (C")[0].rstrip("."), claims)
 
 
 def _from_claim(claim: str) -> Rule:
@@ -38,10 +39,10 @@ QUORUM: Final = _from_claim("C34")
 CHANGES_GO_ON: Final = _from_claim("C05")
 READS_GO_ON: Final = _from_claim("C02")
 RETRIED: Final = Rule("C33", "A refused change has no effect, and can be retried", ("C33",))
-CURRENT: Final = _from_invariant(invariants.a_hard_read_returns_everything_acknowledged, "C32", "C34")
-SURVIVES: Final = _from_invariant(invariants.every_majority_of_intact_media_yields_what_was_acknowledged, "C97")
+CURRENT: Final = _from_invariant(invariants.hard_reads_return_all_acknowledged_writes, "C32", "C34")
+SURVIVES: Final = _from_invariant(invariants.every_intact_majority_has_all_acknowledged_writes, "C97")
 NESTED: Final = _from_invariant(invariants.acknowledged_versions_are_nested, "C97")
-ONE_CONTENT: Final = _from_invariant(invariants.a_tid_has_one_content, "C01")
-NO_MIXTURE: Final = _from_invariant(invariants.a_mixture_of_versions_never_looks_synchronized, "C95")
-DECLARED: Final = _from_invariant(invariants.a_node_declared_synchronized_is, "C40", "C97")
+ONE_CONTENT: Final = _from_invariant(invariants.equal_tids_have_equal_content, "C01")
+NO_MIXTURE: Final = _from_invariant(invariants.partial_copies_never_appear_in_sync, "C95")
+DECLARED: Final = _from_invariant(invariants.nodes_reported_in_sync_are_up_to_date, "C40", "C97")
 ENDS_WELL: Final = _from_claim("C97")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from hammer2_spec.transition_system import Model, sentence
+from hammer2_spec.transition_system import Model, for_display, sentence
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -63,7 +63,7 @@ def printed(
     for what, way in together((failure.what, (failure.trace, failure.cycle)) for failure in stuck or ()):
         _print_stuck(console, found, what, *way)
     for name in result["never"]:
-        console.print(f"NEVER: {name}")
+        console.print(f"NEVER: {for_display(name)}")
     if result["never"]:
         console.print("an action or witness was never reached: the bounds are too small, or the model is wrong")
     if found.stopped:
@@ -92,7 +92,7 @@ def _counts(console: "Console", found: "Found", result: Mapping[str, Any]) -> No
     console.print(table)
     witnesses = Table("witness", "reached after", box=None)
     for name, steps in result["witnesses"].items():
-        witnesses.add_row(name, "never" if steps is None else f"{steps} steps")
+        witnesses.add_row(for_display(name), "never" if steps is None else f"{steps} steps")
     console.print(witnesses)
 
 
@@ -101,11 +101,11 @@ def _verdicts(
 ) -> None:
     for invariant in _invariants(found):
         name = sentence(invariant)
-        console.print(f"{'BROKEN' if name in broken else 'holds' if found.complete else 'so far'}: {name}")
+        console.print(f"{'BROKEN' if name in broken else 'holds' if found.complete else 'so far'}: {for_display(name)}")
     for failure in stuck or ():
-        console.print(f"NO PROGRESS: {failure.what} ({failure.states:,} states)")
+        console.print(f"NO PROGRESS: {for_display(failure.what)} ({failure.states:,} states)")
     if stuck == [] and found.complete and not broken and found.model.goal is not None:
-        console.print(f"holds: once faults stop, this is reachable: {sentence(found.model.goal)}")
+        console.print(f"holds: once faults stop, this is reachable: {for_display(sentence(found.model.goal))}")
         console.print("holds: there is no deadlock before it")
         console.print(
             "not checked, with --symmetry: fair cycles" if found.symmetry else "holds: no fair cycle avoids it"
@@ -119,7 +119,7 @@ def _invariants(found: "Found") -> list[Callable[..., bool]]:
 def _print_violation(console: "Console", found: "Found", names: Sequence[str], trace: "Trace") -> None:
     from hammer2_proofs.explorer.table import whole
 
-    console.print(f"\nviolated after {len(trace.steps)} steps: {'; '.join(names)}")
+    console.print(f"\nviolated after {len(trace.steps)} steps: {for_display('; '.join(names))}")
     for invariant in _invariants(found):
         if sentence(invariant) in names:
             console.print(f"expected: {_description(invariant)}")
@@ -132,7 +132,7 @@ def _print_stuck(
     from hammer2_proofs.explorer.table import whole
 
     for name in what:
-        console.print(f"\n{name}: the trace that leads there")
+        console.print(f"\n{for_display(name)}: the trace that leads there")
     if found.model.goal is not None:
         console.print(f"expected eventually: {_description(found.model.goal)}")
     draw(console, found.model, trace, () if cycle else [whole(found.model, trace)])

@@ -22,7 +22,7 @@ from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS, SEED_HAS
 from hammer2_spec.protocol.model import WHY
 from hammer2_spec.protocol.tree_model import WHY as TREE_WHY
-from hammer2_spec.transition_system import Model
+from hammer2_spec.transition_system import Model, for_display
 
 WIDTH: Final = 110
 COLUMN: Final = 25
@@ -92,11 +92,12 @@ def _matrix(found: list[dict[str, Any]]) -> Iterator[str]:
         if row["without"] != ["seed"]:
             *above, names = _names(row)
             yield from (f"  {line}" for line in above)
-            end = f"{row['states']:,} states" if row["standing"] == HOLDS else row["sentence"]
+            end = f"{row['states']:,} states" if row["standing"] == HOLDS else for_display(row["sentence"])
             steps = "" if row["standing"] == HOLDS else f"{len(row['steps'])} steps"
             yield f"  {names:<{COLUMN}} {row['situation']:<26} {row['standing']:<6} {steps:>8}  {end}"
             for way in row.get("also", ()):
-                yield f"  {'':<{COLUMN}} {'':<26} {'also':<6} {len(way['steps']):>2} steps  {way['sentence']}"
+                name = for_display(way["sentence"])
+                yield f"  {'':<{COLUMN}} {'':<26} {'also':<6} {len(way['steps']):>2} steps  {name}"
 
 
 def one(number: str, decision: Decision, as_json: bool) -> Status:
@@ -112,7 +113,7 @@ def one(number: str, decision: Decision, as_json: bool) -> Status:
     for text in (line for objection in protocol_findings.objections(row) for line in textwrap.wrap(objection, WIDTH)):
         raise click.ClickException(f"the stored counterexample is invalid: {text}")
     screen.line()
-    screen.line(f"The shortest trace ({row['situation']}) {ends(row)}: {row['sentence']}")
+    screen.line(f"The shortest trace ({row['situation']}) {ends(row)}: {for_display(row['sentence'])}")
     for line in drawn(row):
         screen.line(f"  {line}")
     screen.line(f"$ {shlex.join(command(row))}")
@@ -159,7 +160,7 @@ def drawn(row: Row) -> Iterator[str]:
         yield f"From there this cycle can repeat forever{renumbered}:"
         yield from _changed(model, row["cycle"], protocol_findings.recurring(row))
     for way in row.get("also", ()):
-        yield f"Another trace {ends(row)}: {way['sentence']}"
+        yield f"Another trace {ends(row)}: {for_display(way['sentence'])}"
         yield from drawn({**row, "also": [], **way})
 
 

@@ -22,6 +22,7 @@ from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_proofs.protocol.ablations import SEED_STEPS
 from hammer2_spec.findings import FINDINGS, Finding
 from hammer2_spec.semantics import RESOLVE_REPAIRS
+from hammer2_spec.transition_system import for_display
 
 
 class Again(NamedTuple):
@@ -87,5 +88,5 @@ def report(number: str, decision: Decision, as_json: bool) -> Status:
         return Status.AGREE
     screen = Screen()
     screen.line(f"{number} is reproduced: {found.size}, after searching {found.seen}", "bold")
-    screen.line(f"violated: {found.breaks}")
+    screen.line(f"violated: {for_display(found.breaks)}")
     return Status.AGREE

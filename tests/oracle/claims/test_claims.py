@@ -73,8 +73,8 @@ def test_ledger_finds_every_kind_of_check() -> None:
     assert {"accessors.set_chainflags", "accessors.clr_chainflags"} == found["C14"]
     assert found["C72"] == {
         "F36 zero_filled",
-        "test_data_that_is_not_there_is_read",
-        "test_what_was_never_written_is_zero_without_reading_and_is_not_dirty",
+        "test_uncached_data_is_read",
+        "test_unwritten_block_is_zero_without_a_read_and_stays_clean",
     }
     assert {"two_resynchronizations_at_once", "test_two_nodes_are_resynchronized_at_once"} == found["C96"]
     assert {"a_write_disabled_node_has_nothing_dirty", "media_agree"} <= found["C86"]
@@ -286,7 +286,7 @@ def test_an_unknown_claim_is_a_usage_error() -> None:
 
 
 def test_pytest_stores_the_results_of_tests_marked_with_claims(tmp_path: Path) -> None:
-    test = "tests/cluster/test_single_node.py::test_a_single_node_needs_no_task_and_no_queue"
+    test = "tests/cluster/test_single_node.py::test_single_node_needs_no_task_and_no_queue"
     kept = tmp_path / "tests.json"
     program = f"import pathlib; from hammer2_oracle import ledger; ledger.TESTED = pathlib.Path({str(kept)!r})"
     command = f"{program}; ledger.digest = lambda: 'these'; import pytest; pytest.main(['-q', '-n0', {test!r}])"

@@ -23,6 +23,7 @@ from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
 from hammer2_spec.properties import PROPERTIES
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED
+from hammer2_spec.transition_system import for_display
 
 DECISION_FINDINGS = [number for number, finding in FINDINGS.items() if finding.repair in RESOLVE_REPAIRS]
 
@@ -163,7 +164,7 @@ def test_a_finding_of_the_protocol_shows_its_shortest_counterexample(number: str
     text = printed(number)
     row = json.loads(printed(number, "--json"))["finding"]["counterexample"]
     assert f"{len(row['steps']):>2}. {row['steps'][-1][0]}" in text
-    assert f": {row['sentence']}" in in_one_line(text)
+    assert f": {for_display(row['sentence'])}" in in_one_line(text)
     command = text.splitlines()[-1].removeprefix("$ ")
     assert shlex.split(command)[:3] == [program(), "explore", row["model"]]
 

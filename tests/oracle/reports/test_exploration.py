@@ -21,7 +21,7 @@ from hammer2_proofs.explorer.trace import Trace, fields
 from hammer2_proofs.protocol.models import MODELS, build, parameters
 from hammer2_spec.protocol import notation
 from hammer2_spec.protocol.state import UNLIMITED
-from hammer2_spec.transition_system import Model
+from hammer2_spec.transition_system import Model, for_display
 
 MEDIA = "every majority of intact media yields what was acknowledged"
 READ = "a hard read returns everything acknowledged"
@@ -116,7 +116,7 @@ def test_tid_renumbering_has_its_own_row_so_no_step_lowers_a_tid() -> None:
 def test_a_trace_that_violates_two_invariants_is_drawn_once_with_both() -> None:
     printed = run_explore("protocol", "--without", "flush-before-ack", "--keep-going", "--depth", "5")
     assert printed.exit_code == 1
-    title = f"violated after 4 steps: {MEDIA}; {READ}"
+    title = for_display(f"violated after 4 steps: {MEDIA}; {READ}")
     assert printed.stdout.count("│ at first") == printed.stdout.count(title) == 1
     assert "expected: An acknowledged write survives as long as a majority" in printed.stdout
     assert "expected: Any answer that a quorum could give now contains every known write" in printed.stdout

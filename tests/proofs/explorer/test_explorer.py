@@ -506,7 +506,7 @@ def test_ctrl_c_during_the_liveness_check_is_undecided(monkeypatch: pytest.Monke
     monkeypatch.setattr(progress, "check", interrupted)
     result = CliRunner().invoke(explore, AWAY)
     assert result.exit_code == 3
-    assert "holds: a tid has one content" in result.stdout
+    assert "holds: equal tids have equal content" in result.stdout
     assert "undecided: interrupted while progress was judged" in result.stdout
     assert "once faults stop" not in result.stdout
     result = CliRunner().invoke(explore, [*AWAY, "--json"])
@@ -520,7 +520,7 @@ def test_liveness_violation_is_drawn_and_exported(tmp_path: Path) -> None:
     stuck = CliRunner().invoke(explore, [*AWAY, "--without", "disabled_is_evidence", "--itf", str(itf)])
     assert stuck.exit_code == 1
     assert "NO PROGRESS: unreachable: " in stuck.stdout
-    assert "may stop before: all that is there is synchronized: the trace that leads there" in " ".join(
+    assert "may stop before: all connected nodes are synchronized: the trace that leads there" in " ".join(
         stuck.stdout.split()
     )
     assert "at first" in stuck.stdout
