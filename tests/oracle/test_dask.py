@@ -20,8 +20,8 @@ from hammer2_proofs.explorer import calibration
 from hammer2_proofs.explorer.dask_workers import DaskWorkers
 from hammer2_proofs.explorer.search import search
 from hammer2_proofs.support import dask_cluster
-from tests.oracle.process_kit import wait_until
 from tests.support.paths import ROOT
+from tests.support.waiting import wait_until
 
 # Dask leaves sockets to the garbage collector, so its client runs in a process of its own.
 pytestmark = pytest.mark.slow

@@ -89,10 +89,3 @@ class Network:
         ]
         media = Queued(self.devices, lambda: [RemoteNode(link, self.cluster_id) for link in links])
         return Cluster(Connection(media), timeout=120), links
-
-
-def eventually(condition, seconds=120):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "the condition never held"
-        time.sleep(0.01)

@@ -1,9 +1,9 @@
-"""Wait for another thread by polling a condition instead of sleeping for a fixed time."""
+"""Wait for another thread or process by polling a condition instead of sleeping for a fixed time."""
 
 import time
 from collections.abc import Callable
 
-DEADLINE_SECONDS = 60
+DEADLINE_SECONDS = 120
 """Only a failing test waits this long."""
 
 
@@ -12,4 +12,4 @@ def wait_until(condition: Callable[[], object]) -> None:
     deadline = time.monotonic() + DEADLINE_SECONDS
     while not condition():
         assert time.monotonic() < deadline, f"still false after {DEADLINE_SECONDS} s"
-        time.sleep(0.001)
+        time.sleep(0.005)

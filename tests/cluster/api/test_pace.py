@@ -11,8 +11,9 @@ from hammer2_cluster.api.media import Devices
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.replication.barrier import Barrier
 from hammer2_cluster.service import Service
-from tests.support.network_kit import GatedDevice, Queued, eventually
+from tests.support.network_kit import GatedDevice, Queued
 from tests.support.sim_kit import devices_with
+from tests.support.waiting import wait_until
 
 
 @contextmanager
@@ -40,7 +41,7 @@ def test_a_hung_node_overflows_and_is_resynchronized():
         assert "lags behind" in cluster.warnings[2]
         media.devices[2].open.set()
         media.queues[2].limit = 1 << 24
-        eventually(lambda: cluster.put("file", b"last") or cluster.status().healthy)
+        wait_until(lambda: cluster.put("file", b"last") or cluster.status().healthy)
 
 
 @pytest.mark.claims("C02")
@@ -107,7 +108,7 @@ def puts_in_line(cluster, media, puts):
         futures = []
         for arguments in [("blocker", bytes(70_000)), *puts]:
             futures.append(pool.submit(cluster.put, *arguments))
-            eventually(lambda: len(line) == len(futures))
+            wait_until(lambda: len(line) == len(futures))
         for gate in media.devices:
             gate.open.set()
         yield futures[1:]

@@ -12,8 +12,9 @@ from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.network.turns import Turns
 from hammer2_oracle.history import History, check_history
-from tests.support.network_kit import Network, eventually
+from tests.support.network_kit import Network
 from tests.support.sim_kit import devices_with
+from tests.support.waiting import wait_until
 
 
 def read_after_another_clients_write():
@@ -177,7 +178,7 @@ def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, 
 
         def let_the_second_wait(_):
             futures.append(pool.submit(second.get, "a"))
-            eventually(lambda: sum(bool(node._waiting) for node in network.nodes) >= 2)  # noqa: SLF001 - the only sign of a refusal
+            wait_until(lambda: sum(bool(node._waiting) for node in network.nodes) >= 2)  # noqa: SLF001 - the only sign of a refusal
 
         first.download("a", io.BytesIO(), progress=let_the_second_wait)
         assert futures[0].result() == b"x"

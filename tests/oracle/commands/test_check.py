@@ -32,9 +32,9 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import kernel
 from hammer2_spec.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
-from tests.oracle.process_kit import wait_until
 from tests.support.paths import ROOT
 from tests.support.terminal_kit import shown_on_a_terminal
+from tests.support.waiting import wait_until
 
 GOLDEN = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"
 TRACES = GOLDEN.with_name("traces-public.jsonl.xz")

@@ -1,14 +1,24 @@
 """Make the short timeouts of these tests independent of the machine's load."""
 
 import select
+from contextlib import suppress
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from hammer2_oracle.conform.implementation import Implementation
-from tests.oracle.process_kit import is_busy, wait_until
+from tests.support.waiting import wait_until
 
 SHORT_TIMEOUT_SECONDS = 10
+
+
+def is_busy(pid: int) -> bool:
+    """Return whether a thread of a process runs or waits for a CPU or a disk. Always false without /proc."""
+    with suppress(OSError):
+        tasks = Path(f"/proc/{pid}/task").iterdir()
+        return any((task / "stat").read_text().rpartition(")")[2].split()[0] in "RD" for task in tasks)
+    return False
 
 
 def extended_while_busy(poller: "select.poll", pid: int) -> SimpleNamespace:

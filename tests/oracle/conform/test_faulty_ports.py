@@ -13,8 +13,8 @@ from click.testing import CliRunner
 from hammer2_cluster.core.program import quoted
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.divergence import read
-from tests.oracle.process_kit import wait_until
 from tests.support.paths import PORTS
+from tests.support.waiting import wait_until
 
 CONFORM = ["conform", "--slots", "0", "--examples", "0"]
 PORT = ["--", sys.executable, "-S", str(PORTS / "faulty_port.py")]

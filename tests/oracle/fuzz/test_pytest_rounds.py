@@ -18,8 +18,8 @@ from hypothesis import settings
 from hammer2_oracle.fuzz import campaign as campaigns
 from hammer2_oracle.fuzz import pytest_rounds as rounds
 from hammer2_oracle.fuzz import record as records
-from tests.oracle.process_kit import wait_until
 from tests.support.paths import ROOT, TESTS
+from tests.support.waiting import wait_until
 
 SCRIPT = ROOT / "tools" / "fuzz.py"
 PROPERTY = """

@@ -27,9 +27,9 @@ from hammer2_oracle.verify import steps as known
 from hammer2_oracle.verify.process import Stopper
 from hammer2_oracle.verify.step import Result, Step
 from hammer2_proofs.support import paths
-from tests.oracle.process_kit import wait_until
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
+from tests.support.waiting import wait_until
 
 PASSED, FAILED, BROKEN, UNDECIDED = range(4)
 HOLDS = Step("holds", ("python", "-c", "print('working'); print('3 of 3 proved'); print()"), 60)
