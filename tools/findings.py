@@ -31,7 +31,7 @@ from hammer2_spec.findings import FINDINGS, Finding
 from hammer2_spec.literal_findings import LiteralFinding
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS
-from hammer2_spec.transition_system import for_display, sentence
+from hammer2_spec.transition_system import for_display, stable_name
 from needs import STORED as NEEDS
 from needs import Needs
 
@@ -248,7 +248,7 @@ def invariant_meanings(row: Row) -> Mapping[str, str]:
     model = protocol_findings.model_of(row)
     functions: list[Callable[..., object]] = [*model.invariants, *(step.holds for step in model.step_invariants)]
     functions += [model.goal] if model.goal else []
-    return {sentence(function): first_paragraph(function.__doc__) for function in functions}
+    return {stable_name(function): first_paragraph(function.__doc__) for function in functions}
 
 
 def first_paragraph(doc: str | None) -> str:
@@ -285,7 +285,7 @@ def closes(row: Row, mechanism: str) -> bool:
     switches = [switch for switch in row["switches"] if switch != f"without-{mechanism}"]
     with_it = {**row, "switches": switches}
     possible = {action.name for action in protocol_findings.model_of(with_it).actions}
-    return any(name not in possible for name, _ in row["steps"]) or any(protocol_findings.objections(with_it))
+    return any(name not in possible for name, _ in row["steps"]) or any(protocol_findings.problems_of(with_it))
 
 
 # ---------------------------------------------------------------- all pages

@@ -29,7 +29,7 @@ from hammer2_proofs.schedules.search import search
 from hammer2_proofs.schedules.walks import drawn_for, walk
 from hammer2_proofs.stateful.machine import ClusterMachine
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
-from hammer2_proofs.support.isolation import apart
+from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_proofs.support.options import seed_option
 
 SCENARIOS: Final = (*STANDARD, *SHORT, EVERY["a-record-fails"])
@@ -138,7 +138,7 @@ def main(functions: Sequence[str], seconds: float, runs: int, first: int, file: 
     def check(place: Place, reason: str) -> None:
         found = Hunt("", "", 0, 0.0)
         if place in mutants:
-            found = apart(partial(hunt, mutants[place], seconds, runs, first), MOST_SECONDS)
+            found = in_subprocess(partial(hunt, mutants[place], seconds, runs, first), MOST_SECONDS)
         verdict = verdict_on(found, reason) if place in mutants else "gone"
         verdicts[verdict] += 1
         spent = f"{found.schedules:6,} schedules {found.seconds:6.1f} CPU-s"

@@ -30,7 +30,7 @@ from hammer2_proofs.contracts.check import (
 from hammer2_proofs.contracts.check import targets_in as targets_of
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.mutation.runner import draw_sample, exit_status, in_workers, print_result, run_mutants
-from hammer2_proofs.support.isolation import Died, apart
+from hammer2_proofs.support.isolation import Died, in_subprocess
 
 SECONDS = EASY_SECONDS
 LIMIT_SECONDS = 60
@@ -69,7 +69,7 @@ def judged(mutant: Mutant) -> Finding:
 def within(seconds: int, work: Callable[[], Finding]) -> Finding:
     """Run the work in a subprocess with a CPU limit, and report OUT_OF_TIME if that process dies."""
     try:
-        return apart(work, seconds)
+        return in_subprocess(work, seconds)
     except Died as died:
         return Finding(Verdict.OUT_OF_TIME, died.how, died.cpu_seconds)
 

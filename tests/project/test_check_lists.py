@@ -33,12 +33,12 @@ from hammer2_spec.protocol.model import (
     ACTIONS,
     BEGIN_AGAIN,
     ELECT_FREELY,
-    IN_PARTS,
     INVARIANTS,
+    NONATOMIC_READS,
     PARTITION,
     SOFT_MASTER,
     STEP_INVARIANTS,
-    STEPS_IN_PARTS,
+    STEPS_OF_NONATOMIC_READS,
     STEPS_OF_SOFT_MASTERS,
     TWO_CLIENTS,
 )
@@ -208,8 +208,8 @@ def test_no_exploration_is_dropped_and_every_invariant_is_checked() -> None:
     assert checked >= {
         *INVARIANTS,
         *TWO_CLIENTS,
-        *IN_PARTS,
-        *(step.holds for step in (*STEP_INVARIANTS, *STEPS_IN_PARTS, *STEPS_OF_SOFT_MASTERS)),
+        *NONATOMIC_READS,
+        *(step.holds for step in (*STEP_INVARIANTS, *STEPS_OF_NONATOMIC_READS, *STEPS_OF_SOFT_MASTERS)),
     }
 
 

@@ -26,7 +26,7 @@ from hammer2_spec.protocol.state import (
     sequence_of,
     syncing,
 )
-from hammer2_spec.transition_system import replaced, sentence
+from hammer2_spec.transition_system import replaced, stable_name
 
 STEPS: Final[dict[str, Callable[..., State | None]]] = {
     action.name: action.step for action in (*ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, *SPACE)
@@ -179,7 +179,7 @@ class Control:
     def _judge(self, action: str) -> None:
         for invariant in INVARIANTS:
             if not invariant(self.setup, self.state):
-                raise AssertionError(f"{sentence(invariant)} - but not after {action}")
+                raise AssertionError(f"{stable_name(invariant)} - but not after {action}")
 
     # ---- the numbers of the state, and the tids of the media
 

@@ -16,7 +16,7 @@ from hammer2_oracle.operations.changes import Watch, cluster_record, look, writt
 from hammer2_oracle.operations.recorded import VDIR, blockref_record, number
 from hammer2_oracle.operations.results import loaded, outcome_of, result_record
 from hammer2_proofs.operations.client import Client, Violation
-from hammer2_proofs.operations.judge import Heard
+from hammer2_proofs.operations.judge import LoggingRunner
 from hammer2_proofs.operations.search import Case, Script
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import Lookup, Resolve
@@ -123,7 +123,7 @@ class Recording:
     def __init__(self, client: Client) -> None:
         self._model: Final[Any] = client.model
         client.observer = self
-        client.on = Heard(cast(ChainLayer, self), client.on.semantics, client.model.notes)
+        client.on = LoggingRunner(cast(ChainLayer, self), client.on.semantics, client.model.notes)
         for n, pfs in enumerate(self._pfss()):
             pfs.id = n
         self._world: records.World | None = None

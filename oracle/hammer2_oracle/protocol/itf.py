@@ -26,7 +26,7 @@ from hammer2_oracle.protocol.record import (
     Value,
     require_whole,
 )
-from hammer2_spec.protocol.state import ALTERNATIVES, INGREDIENTS, SEQUENCES, UNLIMITED, Phase, Setup, State
+from hammer2_spec.protocol.state import ALTERNATIVES, MECHANISMS, SEQUENCES, UNLIMITED, Phase, Setup, State
 
 ACTION: Final = "action"
 TITLE: Final = re.compile(r"([A-Za-z]+)(?:\(([0-9]{1,9}(?:, [0-9]{1,9})*)\))?")
@@ -119,7 +119,7 @@ def _cluster(setup: Mapping[str, Any], first: Mapping[str, Any]) -> Cluster:
         "soft_masters": len(first.get("soft", [])),
         "views": [[i for i in range(len(nodes)) if view >> i & 1] for view in setup["views"]],
         "warm": clients[0].get("phase", Phase.READY.name) == Phase.READY.name,
-        "without": [name for name in INGREDIENTS if not setup[name]],
+        "without": [name for name in MECHANISMS if not setup[name]],
         **{name: None if setup[name] >= UNLIMITED else setup[name] for name in LIMITS},
         **{name: setup[name] for name in SAME},
     }

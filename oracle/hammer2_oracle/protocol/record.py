@@ -11,7 +11,7 @@ from msgspec import Meta, Struct, ValidationError
 
 from hammer2_oracle.protocol.notation import Field, field_of
 from hammer2_spec.protocol.model import protocol
-from hammer2_spec.protocol.state import INGREDIENTS, UNLIMITED, Setup, State
+from hammer2_spec.protocol.state import MECHANISMS, UNLIMITED, Setup, State
 from hammer2_spec.transition_system import Model
 
 MOST: Final = 64
@@ -66,7 +66,7 @@ class Cluster(Struct, forbid_unknown_fields=True, frozen=True, omit_defaults=Tru
             len(self.views) != self.clients or any(i >= nodes for v in self.views for i in v)
         ):
             raise ValueError(f"Expected `views` to list nodes below {nodes} for each client")
-        if strange := sorted({*self.without} - {*INGREDIENTS}):
+        if strange := sorted({*self.without} - {*MECHANISMS}):
             raise ValueError(f"Expected names of protocol mechanisms in `without`, not {strange[0]!r}")
         if self.free_epochs and not self.rank_tids:
             raise ValueError("Expected rank_tids with free_epochs")
@@ -81,7 +81,7 @@ class Cluster(Struct, forbid_unknown_fields=True, frozen=True, omit_defaults=Tru
             "views": views or (everything,) * self.clients,
             **{name: UNLIMITED if getattr(self, name) is None else getattr(self, name) for name in LIMITS},
             **{name: getattr(self, name) for name in SAME},
-            **{name: name not in self.without for name in INGREDIENTS},
+            **{name: name not in self.without for name in MECHANISMS},
         }
         return Setup(**values)
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from hammer2_spec.transition_system import Model, for_display, sentence
+from hammer2_spec.transition_system import Model, for_display, stable_name
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -100,12 +100,12 @@ def _verdicts(
     console: "Console", found: "Found", broken: Mapping[str, "Trace"], stuck: "Sequence[Stuck] | None"
 ) -> None:
     for invariant in _invariants(found):
-        name = sentence(invariant)
+        name = stable_name(invariant)
         console.print(f"{'BROKEN' if name in broken else 'holds' if found.complete else 'so far'}: {for_display(name)}")
     for failure in stuck or ():
         console.print(f"NO PROGRESS: {for_display(failure.what)} ({failure.states:,} states)")
     if stuck == [] and found.complete and not broken and found.model.goal is not None:
-        console.print(f"holds: once faults stop, this is reachable: {for_display(sentence(found.model.goal))}")
+        console.print(f"holds: once faults stop, this is reachable: {for_display(stable_name(found.model.goal))}")
         console.print("holds: there is no deadlock before it")
         console.print(
             "not checked, with --symmetry: fair cycles" if found.symmetry else "holds: no fair cycle avoids it"
@@ -121,7 +121,7 @@ def _print_violation(console: "Console", found: "Found", names: Sequence[str], t
 
     console.print(f"\nviolated after {len(trace.steps)} steps: {for_display('; '.join(names))}")
     for invariant in _invariants(found):
-        if sentence(invariant) in names:
+        if stable_name(invariant) in names:
             console.print(f"expected: {_description(invariant)}")
     draw(console, found.model, trace, [whole(found.model, trace)])
 
@@ -143,7 +143,7 @@ def _print_stuck(
 
 def _description(invariant: Callable[..., bool]) -> str:
     """Return the first line of an invariant's docstring."""
-    return (invariant.__doc__ or sentence(invariant)).partition("\n")[0]
+    return (invariant.__doc__ or stable_name(invariant)).partition("\n")[0]
 
 
 def _list(console: "Console", heads: Sequence[str], lines: Sequence[Sequence[str]]) -> None:

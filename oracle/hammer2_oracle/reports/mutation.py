@@ -10,7 +10,14 @@ from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision.killers import Kill
-from hammer2_proofs.decision.mutation import LEAST_ASKED, Fate, Outcome, Summary, Teeth, mutants_of_resolve
+from hammer2_proofs.decision.mutation import (
+    LEAST_ASKED,
+    MutantResult,
+    MutationTester,
+    Outcome,
+    Summary,
+    mutants_of_resolve,
+)
 from hammer2_proofs.mutation.mutants import Mutation
 from hammer2_proofs.mutation.runner import run_mutants
 from hammer2_spec.notation import arguments, format_slot
@@ -19,16 +26,18 @@ from hammer2_spec.semantics import describe
 STYLES = {Outcome.REFUTED: "", Outcome.EQUIVALENT: "cyan", Outcome.UNDECIDED: "bold red"}
 
 
-def run_mutation_testing(as_json: bool, mutation: Mutation | None = None, teeth: Teeth | None = None) -> Status:
+def run_mutation_testing(
+    as_json: bool, mutation: Mutation | None = None, teeth: MutationTester | None = None
+) -> Status:
     """Check the mutants, printing each result. After Ctrl-C, summarize the results so far.
 
     Return AGREE if all are refuted or proved equivalent, DIFFER if there are too few, else UNDECIDED.
     """
     mutation = mutation or mutants_of_resolve()
-    teeth = teeth or Teeth()
+    teeth = teeth or MutationTester()
     screen = Screen()
 
-    def report(fate: Fate) -> None:
+    def report(fate: MutantResult) -> None:
         for line in () if as_json else describe_result(fate):
             screen.line(line, STYLES[fate.outcome])
 
@@ -48,7 +57,7 @@ def status_of(summary: Summary) -> Status:
     return Status.AGREE if summary.passed else Status.DIFFER
 
 
-def describe_result(fate: Fate) -> Iterator[str]:
+def describe_result(fate: MutantResult) -> Iterator[str]:
     """Yield the description of a mutant, its result and the properties that kill it."""
     yield f"{fate.outcome.value:<10} {fate.mutant.description}"
     if fate.kill is None:
@@ -121,7 +130,7 @@ def summary_as_json(summary: Summary) -> dict[str, Any]:
     }
 
 
-def result_as_json(fate: Fate) -> dict[str, Any]:
+def result_as_json(fate: MutantResult) -> dict[str, Any]:
     """Return the result of one mutant as JSON."""
     mutant, kill = fate.mutant, fate.kill
     result: dict[str, Any] = {

@@ -13,15 +13,15 @@ from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.protocol import findings as protocol_findings
-from hammer2_proofs.protocol.ablations import SEED_STEPS
+from hammer2_proofs.protocol.ablations import ORIGINAL_DEPTH
 from hammer2_proofs.protocol.findings import HOLDS
-from hammer2_proofs.protocol.models import INGREDIENTS_OF
+from hammer2_proofs.protocol.models import MECHANISMS_OF
 from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import Finding
 from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
-from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS, SEED_HAS
+from hammer2_spec.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
 from hammer2_spec.protocol.model import WHY
-from hammer2_spec.protocol.tree_model import WHY as TREE_WHY
+from hammer2_spec.protocol.tree_model import DESCRIPTIONS as TREE_WHY
 from hammer2_spec.transition_system import Model, for_display
 
 WIDTH: Final = 110
@@ -54,7 +54,7 @@ def ends(row: Row) -> str:
 
 def mechanisms_of_the_original(row: Row) -> list[str]:
     """Return the mechanisms of a row's model that the original's comments describe."""
-    return sorted(SEED_HAS & {*INGREDIENTS_OF[row["model"]]})
+    return sorted(ORIGINAL_MECHANISMS & {*MECHANISMS_OF[row["model"]]})
 
 
 def numbers() -> list[str]:
@@ -110,7 +110,7 @@ def one(number: str, decision: Decision, as_json: bool) -> Status:
     screen = Screen()
     for line in _head(number, row):
         screen.line(line)
-    for text in (line for objection in protocol_findings.objections(row) for line in textwrap.wrap(objection, WIDTH)):
+    for text in (line for objection in protocol_findings.problems_of(row) for line in textwrap.wrap(objection, WIDTH)):
         raise click.ClickException(f"the stored counterexample is invalid: {text}")
     screen.line()
     screen.line(f"The shortest trace ({row['situation']}) {ends(row)}: {for_display(row['sentence'])}")
@@ -192,7 +192,7 @@ def command(row: Row) -> list[str]:
         words += [f"--{name.replace('_', '-')}", str(value)]
     seed = row["without"] == ["seed"]
     words += (
-        ["--semantics", "seed", "--keep-going", "--depth", str(SEED_STEPS)]
+        ["--semantics", "seed", "--keep-going", "--depth", str(ORIGINAL_DEPTH)]
         if seed
         else [w for name in row["without"] for w in ("--without", name)]
     )

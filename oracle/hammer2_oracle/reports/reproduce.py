@@ -19,7 +19,7 @@ from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.protocol import findings as protocol_findings
-from hammer2_proofs.protocol.ablations import SEED_STEPS
+from hammer2_proofs.protocol.ablations import ORIGINAL_DEPTH
 from hammer2_spec.findings import FINDINGS, Finding
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 from hammer2_spec.transition_system import for_display
@@ -70,7 +70,7 @@ def _in_the_protocol(row: protocol_report.Row) -> Again:
     found = search(
         protocol_findings.model_of(row),
         symmetry=row["model"] == "protocol" and not stuck,
-        depth=SEED_STEPS if of_the_original else None,
+        depth=ORIGINAL_DEPTH if of_the_original else None,
         keep_going=of_the_original,
     )
     violated = [it.what for it in check(found)] if stuck else traces(found)

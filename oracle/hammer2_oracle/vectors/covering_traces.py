@@ -24,7 +24,7 @@ from hammer2_oracle.vectors.branches import every_way, reasons
 from hammer2_proofs.operations.probes import Way, note_ways
 from hammer2_proofs.operations.programs import PROGRAMS
 from hammer2_proofs.operations.search import Case, Coverage, World, runs
-from hammer2_proofs.support.isolation import apart
+from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_proofs.support.paths import DATA
 from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Error
@@ -57,7 +57,7 @@ def covering_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) ->
 
     names = (
         (every[n], picks, f"{every[n].program_name} on {every[n].world_name}, {list(picks)}")
-        for n, picks in apart(work)
+        for n, picks in in_subprocess(work)
     )
     made = (record_case(case, list(picks), semantics, name) for case, picks, name in names)
     return [trace for trace, whole in made if whole]
@@ -77,7 +77,7 @@ def covering_recordings(kept: Sequence[Trace], semantics: Semantics) -> list[Tra
             watch.forget()
         return found
 
-    wanted = set(apart(work))
+    wanted = set(in_subprocess(work))
     return [decode(line) for n, line in enumerate(_recorded()) if n in wanted]
 
 
@@ -105,7 +105,7 @@ def covering_operations(kept: Sequence[Trace], semantics: Semantics, cases: Sequ
                     found.append(msgspec.json.encode(single))
         return found
 
-    return [decode(line) for line in apart(work)]
+    return [decode(line) for line in in_subprocess(work)]
 
 
 def _performances(cases: Sequence[Case]) -> Iterator[tuple[str, OperationCase]]:

@@ -14,13 +14,13 @@ from hammer2_proofs.operations.mutation import (
     belongs_to,
     code_of,
     coverage_of,
-    fates_of,
     mutants,
     outermost,
+    run_all,
 )
 from hammer2_proofs.operations.probes import modules, replace
 from hammer2_proofs.operations.search import Case
-from hammer2_proofs.support.isolation import Died, apart
+from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_spec.semantics import Semantics
 
 
@@ -62,7 +62,7 @@ def broken(mutant: Mutant, trace: Trace, semantics: Semantics) -> str | None:
         return None if violation is None else violation.rule
 
     try:
-        rule = apart(partial(work, mutated=True), CASE_SECONDS)
+        rule = in_subprocess(partial(work, mutated=True), CASE_SECONDS)
     except Died:  # a crash violates no named invariant
         return None
     return rule if rule != work(mutated=False) else None
@@ -79,7 +79,7 @@ def strength(
     judge = Judged(right, wrong, semantics)
     code = code_of(semantics, list(OPERATIONS))
     chosen = [mutant for mutant in mutants()[::every] if belongs_to(mutant, code)]
-    results = {it.mutant: it for it in fates_of(judge, coverage_of(judge), chosen, processes)}
+    results = {it.mutant: it for it in run_all(judge, coverage_of(judge), chosen, processes)}
 
     def check(mutant: Mutant) -> list[str] | None:
         result = results[mutant]

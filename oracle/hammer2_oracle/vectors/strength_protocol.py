@@ -14,7 +14,7 @@ from hammer2_proofs.protocol.equivalents import MODULES
 from hammer2_proofs.protocol.mutation import mutants_of
 from hammer2_proofs.support.rebinding import Name
 from hammer2_spec.protocol.state import State
-from hammer2_spec.transition_system import sentence
+from hammer2_spec.transition_system import stable_name
 
 CPU_SECONDS: Final = 10.0
 """The time limit for one mutant. A mutant that exceeds it is inconclusive."""
@@ -55,7 +55,7 @@ class _Mutated:
             now = rules.take(now, event.action or "", index) if now else None
             if now is None:
                 break
-            found |= {sentence(holds) for holds in rules.model.invariants if not holds(rules.setup, now)}
+            found |= {stable_name(holds) for holds in rules.model.invariants if not holds(rules.setup, now)}
         return found
 
 

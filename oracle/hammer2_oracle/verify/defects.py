@@ -44,7 +44,7 @@ def main() -> Status:
     problems, summary = today | problems, f"{len(today)} in today's HAMMER2 ({min(today)} to {max(today)}), {summary}"
     if protocol_findings.is_current():
         rows = protocol_report.by_number(protocol_findings.load())
-        problems |= {number: [*protocol_findings.objections(row)] for number, row in rows.items()}
+        problems |= {number: [*protocol_findings.problems_of(row)] for number, row in rows.items()}
         summary += f"{len(rows)} in its protocol design (P and V); `hammer2-cluster findings` explains each"
     else:
         summary += "but the stored counterexamples of the protocol are out of date and were not replayed"

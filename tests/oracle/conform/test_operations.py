@@ -57,7 +57,7 @@ from hammer2_oracle.operations.record import STEPS, IoGetblk
 from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.mutation.mutants import Mutant, mutate
-from hammer2_proofs.operations.mutation import cases_for, coverage_of, fate_of
+from hammer2_proofs.operations.mutation import cases_for, coverage_of, run_mutant
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from tests.support.paths import PORTS, ROOT
 
@@ -149,7 +149,7 @@ def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
     assert len(families) >= 19
     found = {}
     for family, members in families.items():
-        results = (fate_of(judge, it, cases_for(it, coverage)) for it in members)
+        results = (run_mutant(judge, it, cases_for(it, coverage)) for it in members)
         mutant, case = next((fate.mutant, fate.case) for fate in results if fate.case is not None)
         file = tmp_path / f"{family}.py"
         file.write_text(mutant.text)

@@ -27,7 +27,7 @@ from hammer2_oracle.protocol.walks import event, walk, with_gaps
 from hammer2_oracle.schemas import text_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.protocol.model import ACTIONS
-from hammer2_spec.protocol.state import INGREDIENTS
+from hammer2_spec.protocol.state import MECHANISMS
 
 CLUSTERS = {
     "one client": Cluster(masters=3, writes=1000, space=True),
@@ -207,7 +207,7 @@ def test_a_disabled_mechanism_is_not_required(tmp_path: Path) -> None:
     early = msgspec.structs.replace(SMALL, without=["flush_before_ack"])
     assert check(tmp_path, ProtocolTrace("early", early, events)).exit_code == Status.AGREE
     assert check(tmp_path, ProtocolTrace("early", SMALL, events)).exit_code == Status.DIFFER
-    assert set(early.without) < set(INGREDIENTS)
+    assert set(early.without) < set(MECHANISMS)
 
 
 # ---- bounds

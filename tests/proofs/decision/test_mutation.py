@@ -10,7 +10,7 @@ import pytest
 
 from hammer2_cluster.core.program import program
 from hammer2_cluster.decision import resolve
-from hammer2_oracle.reports.mutation import prove_teeth, status_of
+from hammer2_oracle.reports.mutation import run_mutation_testing, status_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import mutant_proof
 from hammer2_proofs.decision import mutation as mutation_module
@@ -120,7 +120,7 @@ def test_mutant_that_survives_makes_the_command_fail(
 ) -> None:
     survivor = chosen(mutation, "`slot.tid > tid` became `slot.tid < tid`")
     subset = mutation._replace(mutants=tuple(survivor))
-    assert prove_teeth(False, subset, MutationTester(empty_bank(), prover)) is Status.UNDECIDED
+    assert run_mutation_testing(False, subset, MutationTester(empty_bank(), prover)) is Status.UNDECIDED
     printed = capsys.readouterr().out
     assert "undecided  resolve.py:" in printed
     assert "`slot.tid > tid` became `slot.tid < tid`" in printed
@@ -157,7 +157,7 @@ def test_too_few_refutations_by_the_prover_fail(mutation: Mutation) -> None:
 
 def test_json_report_has_the_same_results(mutation: Mutation, calls: Bank, capsys: pytest.CaptureFixture[str]) -> None:
     subset = mutation._replace(mutants=mutation.mutants[:3])
-    prove_teeth(True, subset, MutationTester(calls, GivesUp()))
+    run_mutation_testing(True, subset, MutationTester(calls, GivesUp()))
     printed = json.loads(capsys.readouterr().out)
     assert printed["mutants"] == printed["refuted"] == 3
     assert not printed["passed"], "three are too few"
