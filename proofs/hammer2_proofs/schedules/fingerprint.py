@@ -17,12 +17,11 @@ from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, 
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import lru_cache, partial
-from hashlib import sha256
 from itertools import chain
-from operator import attrgetter
 from typing import Any, Final
 
 from icontract import _checkers
+from xxhash import xxh3_128_digest
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.device.faults import FaultyDevice
@@ -33,7 +32,7 @@ from hammer2_cluster.replication.failures import Failures
 from hammer2_cluster.replication.resync import Progress, Resync
 from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.runners.front_end import FrontEnd, _Question
-from hammer2_cluster.runners.node import Node, Suspended, _Ending
+from hammer2_cluster.runners.node import Errand, Node, Suspended, _Ending
 from hammer2_cluster.runners.nodes import Nodes
 from hammer2_cluster.runners.simulated import Simulation
 from hammer2_cluster.store.chain import Children, StoredChain
@@ -42,7 +41,7 @@ from hammer2_cluster.store.freemap import Freemap
 from hammer2_cluster.store.locks import ChainLock
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.write_digest import Journal
-from hammer2_proofs.schedules.frames import held_by
+from hammer2_proofs.schedules.frames import state_of
 from hammer2_proofs.schedules.judge import Judge, Recorded
 from hammer2_proofs.schedules.media import Medium
 from hammer2_proofs.schedules.world import Client, Watcher, World
@@ -88,7 +87,10 @@ class Canon:
 
     def each(self, them: Iterable[object]) -> list[Form]:
         """Return the forms of several objects. Most are atoms, which need no call."""
-        return [it if type(it) in ATOMS else _HANDLER_OF[type(it)](self, it) for it in them]
+        forms = []
+        for it in them:  # before Python 3.12, a comprehension is a call too
+            forms.append(it if type(it) in ATOMS else _HANDLER_OF[type(it)](self, it))  # noqa: PERF401 - see above
+        return forms
 
     def frame(self, it: Any, code: types.CodeType, frame: types.FrameType | None) -> Form:  # noqa: ANN401 - any coroutine
         """Return the form of a coroutine or generator: its position, live locals, cells and value stack."""
@@ -96,10 +98,10 @@ class Canon:
             return "ended"
         if code.co_filename == _CONTRACTS:  # an icontract wrapper: only the wrapped coroutine matters
             return [self(value) for value in gc.get_referents(it) if type(value) is types.CoroutineType]
-        own, rest = held_by(it, code, frame)
-        if rest and rest[-1] is None:  # left by an exception that has been handled
-            rest.pop()
-        return (code.co_qualname, code.co_firstlineno, frame.f_lasti, len(own), self.each(chain(*own, rest)))
+        layout, values = state_of(it, code, frame)
+        if len(values) > len(layout.names) and values[-1] is None:  # left by an exception that has been handled
+            values.pop()
+        return (layout.place, self.each(values))
 
 
 _CONTRACTS: Final = _checkers.__file__
@@ -107,29 +109,46 @@ _CONTRACTS: Final = _checkers.__file__
 Handler = Callable[[Canon, Any], Form]
 
 
-def _once(visit: Handler) -> Handler:
-    """Wrap a handler so that a repeated object is represented by its number."""
+_HANDLER_SOURCE: Final = """
+def handler(canon, it):
+    met = len(canon._kept)
+    if (number := canon._numbers.setdefault(id(it), met)) < met:
+        return ("=", number)
+    canon._kept.append(it)  # keeps its id from being reused
+    return {}
+"""
 
-    def handler(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - any object
-        met = len(canon._kept)
-        if (number := canon._numbers.setdefault(id(it), met)) < met:
-            return ("=", number)
-        canon._kept.append(it)  # keeps its id from being reused
-        return (number, visit(canon, it))
 
+def _numbered(form: str, **names: object) -> Handler:
+    """Compile a handler that returns an expression of ``canon`` and ``it``, or the number of a repeated object.
+
+    Most of a fingerprint's time goes into Python calls. Generated source, as in dataclasses, needs one per object.
+    """
+    scope: dict[str, Any] = {"ATOMS": ATOMS, "HANDLER_OF": _HANDLER_OF, **names}
+    exec(_HANDLER_SOURCE.format(form), scope)  # noqa: S102 - made of field names and this module's text
+    handler: Handler = scope["handler"]
     return handler
 
 
-def _sequence(canon: Canon, it: Iterable[Any]) -> Form:
-    return (type(it).__name__, canon.each(it) if it else None)
+def _inlined(value: str) -> str:
+    """Return source that is equivalent to ``canon(value)``."""
+    return f"(one if type(one := {value}) in ATOMS else HANDLER_OF[type(one)](canon, one))"
+
+
+def _once(visit: Handler) -> Handler:
+    """Wrap a handler so that a repeated object is represented by its number."""
+    return _numbered("(number, visit(canon, it))", visit=visit)
+
+
+def _container(kind: type, visit: Handler) -> Handler:
+    """Return the handler for a mutable container. Most are empty, and need no visit."""
+    return _numbered(f"({kind.__name__!r}, visit(canon, it) if it else None)", visit=visit)
 
 
 def _mapping(canon: Canon, it: dict[Any, Any]) -> Form:
     """Return the form of a dict. Integer keys (nodes, slots, epochs) are sorted, since no code uses their order."""
-    if not it:
-        return ("{",)
     items = sorted(it.items()) if {*map(type, it)} == {int} else it.items()
-    return ("{", *canon.each(chain.from_iterable(items)))
+    return canon.each(chain.from_iterable(items))
 
 
 def _set(canon: Canon, it: Iterable[Any]) -> Form:
@@ -146,14 +165,6 @@ def _function(canon: Canon, it: types.FunctionType) -> Form:
     return ("def", code.co_qualname, code.co_firstlineno, canon.each((it.__defaults__, *(it.__closure__ or ()))))
 
 
-def _cell(canon: Canon, it: types.CellType) -> Form:
-    try:
-        content = it.cell_contents
-    except ValueError:
-        return ()
-    return (canon(content),)
-
-
 def _method(canon: Canon, it: types.MethodType) -> Form:
     return ("method", it.__func__.__qualname__, canon(it.__self__))
 
@@ -168,19 +179,15 @@ def _iterator(canon: Canon, it: Any) -> Form:  # noqa: ANN401 - one of ITERATORS
     return ("iterator", type(it).__name__, *[canon(part) for part in rest if part is not None])
 
 
-def _object(kind: type) -> Handler:
-    """Return the handler for a dataclass or a class with slots."""
+def _object(kind: type, **special: Handler) -> Handler:
+    """Return the handler for a dataclass or a class with slots. ``special`` has handlers for single fields."""
     names = [field.name for field in fields(kind)] if is_dataclass(kind) else vars(kind)["__slots__"]
-    values = attrgetter("__class__.__name__", *(name for name in names if name not in LEFT_OUT.get(kind, ())))
-
-    def handler(canon: Canon, it: object) -> Form:  # _once and Canon.each, inlined for the commonest objects
-        met = len(canon._kept)
-        if (number := canon._numbers.setdefault(id(it), met)) < met:
-            return ("=", number)
-        canon._kept.append(it)
-        return [one if type(one) in ATOMS else _HANDLER_OF[type(one)](canon, one) for one in values(it)]
-
-    return handler
+    forms = [
+        f"{name}(canon, it.{name})" if name in special else _inlined(f"it.{name}")
+        for name in names
+        if name not in LEFT_OUT.get(kind, ())
+    ]
+    return _numbered(f"[{kind.__name__!r}, {', '.join(forms)}]", **special)
 
 
 def _attributes(kind: type) -> Handler:
@@ -233,6 +240,16 @@ def _question(canon: Canon, it: _Question[Any]) -> Form:
     return ("question", canon(it.until), canon(it.outstanding), tuple(sorted(it.answered)), canon(it.arrived))
 
 
+def _question_of_a_step(canon: Canon, it: _Question[Any] | None) -> Form:
+    """Return the form of a step's request. Once its client has moved on, the answer never reaches the request."""
+    return canon(it) if it is None or it is it.client._question else "over"
+
+
+def _lock(canon: Canon, it: ChainLock) -> Form:
+    """Return the form of a lock that is in use. No other object refers to its containers."""
+    return _mapping(canon, it._holders), canon.each(it._queue)
+
+
 def _front_end(canon: Canon, it: FrontEnd) -> Form:
     """Return the form of a front end, without its request if that can deliver nothing more."""
     question = it._question
@@ -247,23 +264,23 @@ def _node(_: Canon, it: Node) -> Form:
 
 
 HANDLERS: Final[dict[type, Handler]] = {
-    list: _once(_sequence),
-    deque: _once(_sequence),
-    dict: _once(_mapping),
+    list: _container(list, Canon.each),
+    deque: _container(deque, Canon.each),
+    dict: _container(dict, _mapping),
     Counter: _once(lambda canon, it: _mapping(canon, {key: n for key, n in it.items() if n > 0})),  # zero equals absent
-    set: _once(_set),
+    set: _container(set, _set),
     frozenset: _set,
     range: lambda _, it: ("range", it.start, it.stop, it.step),
-    bytearray: _once(lambda _, it: bytes(it)),
+    bytearray: _numbered("(number, digest(it))", digest=xxh3_128_digest),
     object: _once(lambda _, __: "object"),
     types.FunctionType: _function,
     types.MethodType: _method,
     types.BuiltinMethodType: _builtin,
     types.MethodDescriptorType: lambda _, it: it.__qualname__,
-    types.CellType: _once(_cell),
-    types.CoroutineType: _once(lambda canon, it: canon.frame(it, it.cr_code, it.cr_frame)),
-    types.GeneratorType: _once(lambda canon, it: canon.frame(it, it.gi_code, it.gi_frame)),
-    types.AsyncGeneratorType: _once(lambda canon, it: canon.frame(it, it.ag_code, it.ag_frame)),
+    types.CellType: _numbered(f"() if it == EMPTY else ({_inlined('it.cell_contents')},)", EMPTY=types.CellType()),
+    types.CoroutineType: _numbered("(number, canon.frame(it, it.cr_code, it.cr_frame))"),
+    types.GeneratorType: _numbered("(number, canon.frame(it, it.gi_code, it.gi_frame))"),
+    types.AsyncGeneratorType: _numbered("(number, canon.frame(it, it.ag_code, it.ag_frame))"),
     partial: _once(lambda canon, it: ("partial", canon(it.func), canon(it.args), canon(it.keywords))),
     _GeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
     _AsyncGeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
@@ -275,8 +292,9 @@ HANDLERS: Final[dict[type, Handler]] = {
     FrontEnd: _once(_front_end),
     Node: _node,
     Medium: lambda _, it: (it.digest, it.synced.digest),
-    Children: _once(lambda canon, it: ("children", *map(canon, it.all()))),
-    ChainLock: _object(ChainLock),
+    Children: _numbered("('children', canon.each(it.all()) if it._keys else None)"),
+    ChainLock: _numbered("('lock', visit(canon, it) if it._holders or it._queue else None)", visit=_lock),
+    Errand: _object(Errand, question=_question_of_a_step),
     StoredChain: _object(StoredChain),
     Cluster: _object(Cluster),
     **dict.fromkeys(ITERATORS, _once(_iterator)),
@@ -341,4 +359,4 @@ def fingerprint(world: World) -> bytes:
 
 def digest(form: dict[str, Form]) -> bytes:
     """Hash a form into 16 bytes."""
-    return sha256(marshal.dumps(tuple(form.values()), 2)).digest()[:16]
+    return xxh3_128_digest(marshal.dumps(tuple(form.values()), 2))

@@ -4,6 +4,7 @@ import dis
 import gc
 import types
 from functools import cache
+from itertools import compress
 from typing import Any, NamedTuple, cast
 
 
@@ -16,29 +17,55 @@ class Held(NamedTuple):
     """Cells and the value stack: loop iterators, partial calls and the awaited object."""
 
 
-_OF_THE_FRAME = (types.FrameType, types.CodeType)
-_PLACES: dict[tuple[int, int], tuple[types.CodeType, list[str], frozenset[str]]] = {}
-"""Locals and live locals by the code's id and offset. Hashing a code object is slow; keeping it reserves its id."""
+class Layout(NamedTuple):
+    """Which of a coroutine's referents are its state."""
+
+    code: types.CodeType
+    """Kept so that its id is not reused."""
+    place: str
+    """The position in the code, and the names of the live locals."""
+    names: list[str]
+    is_state: list[bool]
+    """For each referent: whether it is a live local, a cell or on the value stack. The locals come first."""
+
+
+_LAYOUTS: dict[tuple[object, ...], Layout] = {}
+"""By the code's id (hashing a code object is slow), the offset, the number of referents and the bound locals."""
+
+
+def state_of(coroutine: Any, code: types.CodeType, frame: types.FrameType) -> tuple[Layout, list[Any]]:  # noqa: ANN401 - or a generator
+    """Return the layout of a coroutine or generator, and the values that it holds, without its dead locals."""
+    bound = frame.f_locals
+    referents = gc.get_referents(coroutine)
+    key = (id(code), frame.f_lasti, len(referents), *bound)
+    layout = _LAYOUTS.get(key) or _LAYOUTS.setdefault(key, _layout(coroutine, code, frame))
+    return layout, [*compress(referents, layout.is_state)]
+
+
+def _layout(coroutine: Any, code: types.CodeType, frame: types.FrameType) -> Layout:  # noqa: ANN401 - or a generator
+    bound, alive = frame.f_locals, live_after(code, frame.f_lasti)
+    left = [name for name in code.co_varnames if name in bound and name not in code.co_cellvars]
+    names = [name for name in left if name in alive]
+    labels = [coroutine.__name__, coroutine.__qualname__]
+    is_state = []
+    for value in gc.get_referents(coroutine):
+        if labels and value is labels[0]:
+            del labels[0]
+            is_state.append(False)
+        elif left and value is bound[left[0]]:
+            is_state.append(left.pop(0) in alive)
+        else:
+            is_own = value is bound or value is frame or value is code or getattr(value, "__code__", None) is code
+            is_state.append(not is_own)
+    if left:
+        raise TypeError(f"{code.co_qualname}: this Python stores a frame's locals in an unknown order")
+    return Layout(code, f"{code.co_qualname}:{code.co_firstlineno}+{frame.f_lasti} {names}", names, is_state)
 
 
 def held_by(coroutine: Any, code: types.CodeType, frame: types.FrameType) -> Held:  # noqa: ANN401 - or a generator
     """Return the values that a coroutine or generator holds, without its dead locals."""
-    bound, place = frame.f_locals, (id(code), frame.f_lasti)
-    if place not in _PLACES:
-        plain = [name for name in code.co_varnames if name not in code.co_cellvars]
-        _PLACES[place] = code, plain, live_after(code, frame.f_lasti)
-    _, plain, alive = _PLACES[place]
-    names = [name for name in plain if name in bound]
-    found = Held([(name, bound[name]) for name in names if name in alive], [])
-    left = [bound[name] for name in names]  # they come first, in this order
-    for value in gc.get_referents(coroutine):
-        if left and value is left[0]:
-            left.pop(0)
-        elif value is not bound and not isinstance(value, _OF_THE_FRAME):
-            found.rest.append(value)
-    if left:
-        raise TypeError(f"{code.co_qualname}: this Python stores a frame's locals in an unknown order")
-    return found
+    layout, values = state_of(coroutine, code, frame)
+    return Held([*zip(layout.names, values, strict=False)], values[len(layout.names) :])
 
 
 @cache

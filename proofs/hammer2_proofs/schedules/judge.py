@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
+from functools import lru_cache
 from itertools import combinations
 from traceback import walk_tb
 from typing import Any, Final
@@ -17,7 +18,7 @@ from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.schedules.media import MARKS, STRANGE, WRITES, Medium, after_power_loss, names_at
 from hammer2_proofs.schedules.restart import restarted
-from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, SPACE
+from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, INVARIANTS, LOSE_MEDIA, SPACE
 from hammer2_spec.protocol.state import UNLIMITED, Phase, Setup, State, replacement, syncing
 from hammer2_spec.vocabulary import ChainFlag
 
@@ -50,6 +51,29 @@ WRITE: Final = ("write", "replace", *MARKS)
 """The operations that write."""
 
 
+REMEMBERED: Final = 1 << 16
+"""The size of the caches of the specification's pure functions. Runs revisit few control states very often."""
+
+
+@lru_cache(REMEMBERED)
+def _specified(action: str, setup: Setup, state: State, indices: tuple[int, ...]) -> State | None:
+    """Return the state after an action according to the specification, or None if its guard is false."""
+    after: State | None = SPECIFIED[action].step(setup, state, *indices)
+    if after is None or max(after.elections, after.faults) <= MOST_COUNTED:
+        return after
+    return after._replace(elections=min(after.elections, MOST_COUNTED), faults=min(after.faults, MOST_COUNTED))
+
+
+@lru_cache(REMEMBERED)
+def _uncounted(state: State) -> State:
+    return state._replace(elections=0, faults=0)
+
+
+@lru_cache(REMEMBERED)
+def _satisfies_invariants(setup: Setup, state: State) -> bool:
+    return all(invariant(setup, state) for invariant in INVARIANTS)
+
+
 class Recorded(Control):
     """A control state that records its actions, so that the checker can repeat them."""
 
@@ -79,7 +103,7 @@ class Recorded(Control):
         return True
 
     def _judge(self, action: str) -> None:
-        if self.judged:
+        if self.judged and not _satisfies_invariants(self.setup, self.state):
             try:
                 super()._judge(action)
             except AssertionError as error:
@@ -187,16 +211,12 @@ class Judge:
     def _follow(self) -> None:
         """Repeat the recorded actions in the specification, and check that nothing else changed the control state."""
         for action, indices in self._control.actions[self._followed :]:
-            after = SPECIFIED[action].step(self.setup, self.state, *indices)
+            after = _specified(action, self.setup, self.state, indices)
             if after is None:
                 raise Violation(f"{action}{indices} was taken although its guard is false")
-            if max(after.elections, after.faults) > MOST_COUNTED:
-                after = after._replace(
-                    elections=min(after.elections, MOST_COUNTED), faults=min(after.faults, MOST_COUNTED)
-                )
             self.state = after
         self._followed = len(self._control.actions)
-        if self._control.state != self.state._replace(elections=0, faults=0):
+        if self._control.state != _uncounted(self.state):
             raise Violation("the control state changed without a protocol action")
 
     def disabled_nodes_write_nothing(self) -> None:

@@ -1,10 +1,12 @@
 """The devices of the schedule explorer, and an independent reader of their contents."""
 
+import marshal
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
-from hashlib import sha256
 from itertools import count
 from typing import Final, NamedTuple
+
+from xxhash import xxh3_128_digest
 
 from hammer2_cluster.device.device import check_block
 from hammer2_cluster.device.memory import MemoryDevice
@@ -90,7 +92,7 @@ class Medium:
     async def read(self, offset: int, length: int) -> bytes:
         """Read a block."""
         check_block(SIZE, offset, length)
-        return b"".join(self._page(n) for n in range(offset // PAGE, (offset + length) // PAGE))
+        return b"".join(map(self._page, range(offset // PAGE, (offset + length) // PAGE)))
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """Write a block to the cache."""
@@ -113,10 +115,7 @@ class Medium:
     def digest(self) -> bytes:
         """The hash of the whole content."""
         if self._digest is None:
-            found = sha256(_name_of(self._image))
-            for n, page in sorted(self._pages.items()):
-                found.update(n.to_bytes(4, "big") + page)
-            self._digest = found.digest()
+            self._digest = xxh3_128_digest(marshal.dumps((_name_of(self._image), sorted(self._pages.items())), 2))
         return self._digest
 
 
@@ -139,7 +138,7 @@ def _images(masters: int, slaves: int) -> tuple[bytes, ...]:
 
 @cache
 def _name_of(image: bytes) -> bytes:
-    return sha256(image).digest()
+    return xxh3_128_digest(image)
 
 
 @cache

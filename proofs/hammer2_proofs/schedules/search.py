@@ -87,16 +87,18 @@ class _State:
 
 
 @contextmanager
-def _little_garbage() -> Iterator[None]:
-    before = gc.get_threshold()
+def _manual_collection() -> Iterator[None]:
+    """Leave garbage collection to the search, which frees each world at once, so that the next reuses its memory."""
+    was_enabled = gc.isenabled()
     gc.freeze()
-    gc.set_threshold(100_000, 20, 100)
+    gc.disable()
     try:
         yield
     finally:
-        gc.set_threshold(*before)
         gc.collect()  # cheap while the older objects are frozen
         gc.unfreeze()
+        if was_enabled:
+            gc.enable()
 
 
 def search(
@@ -118,7 +120,7 @@ def search(
     """
     run = _Search(scenario, seconds, prune, note, progress)
     began = time.process_time()
-    with _little_garbage():
+    with _manual_collection():
         try:
             run.all()
         except KeyboardInterrupt:
@@ -224,6 +226,7 @@ class _Search:
                 found.stopped = OUT_OF_TIME
                 return
             self._run(self._open[0])
+            gc.collect(0)
             if found.schedules % 256 == 0:
                 self._progress(found)
 
@@ -271,7 +274,7 @@ class _Search:
         mark = b"" if self._prune is None else self._prune(world)
         state = self._seen.get(mark)
         if state is not None and (state.delays or 0) >= (delays or 0):
-            return state if state.delays == delays else None
+            return state
         if state is not None:
             state.untried.clear()  # everything is tried again with more delays
         self._meet(world)
