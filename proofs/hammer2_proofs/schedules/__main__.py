@@ -78,6 +78,8 @@ def trial(*, deep: bool) -> Iterator[str]:
     for scenario in reduced:
         if not soundness.reduction_agrees(scenario):
             yield f"{scenario.name}: the unreduced search reaches other states"
+        if not soundness.following_agrees(scenario):
+            yield f"{scenario.name}: runs that follow tried moves reach other states"
     for scenario in scenarios:
         unpruned, everything = soundness.met(scenario, None)
         schedules += unpruned.schedules

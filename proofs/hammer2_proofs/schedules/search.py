@@ -1,6 +1,7 @@
 """Explore every schedule by re-execution: a run is a list of moves, and each move is tried once in each state.
 
-Replaying a prefix is the largest cost. So a run that reaches a known state continues with an untried move there.
+Replaying a prefix is the largest cost. So a run that reaches a known state does not end there: it follows tried moves
+to the nearest untried one, which is shorter than a replay from the start.
 """
 
 import gc
@@ -15,7 +16,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.device.faults import Count
 from hammer2_proofs.schedules.fingerprint import fingerprint
-from hammer2_proofs.schedules.judge import Violation, broken_by
+from hammer2_proofs.schedules.judge import Violation, broken_by, cached_actions
 from hammer2_proofs.schedules.world import FAULTS, Move, Scenario, Void, World
 from hammer2_spec.protocol.state import State
 
@@ -42,7 +43,7 @@ class Found:
 
     scenario: Scenario
     schedules: int = 0
-    """Runs. Each ends in a final state, or in one without untried moves."""
+    """Runs. Each ends where no untried move can be reached."""
     states: int = 0
     moves: int = 0
     replayed: int = 0
@@ -84,6 +85,24 @@ class _State:
     delays: int | None
     """The most delays that were left on any arrival."""
     untried: list[Choice]
+    tried: list[tuple[Sequence[Move], "_State"]] = field(default_factory=list)
+    """The moves that lead to each known successor."""
+
+
+def _nearest_open(start: _State) -> tuple[list[Move], _State | None]:
+    """Return the nearest state with an untried move and the moves that lead there, or no moves and None."""
+    ways: dict[_State, list[Move]] = {start: []}
+    queue = [start]
+    for state in queue:  # the list grows during the loop
+        if state.untried:
+            return ways[state], state
+        for moves, after in state.tried:
+            if after not in ways:
+                ways[after] = [*ways[state], *moves]
+                queue.append(after)
+    for state in queue:
+        state.tried.clear()  # finished for good, so that no later call goes through them
+    return [], None
 
 
 @contextmanager
@@ -108,6 +127,7 @@ def search(
     prune: Fingerprint | None = fingerprint,
     note: Callable[[World], None] = lambda _: None,
     progress: Callable[[Found], None] = lambda _: None,
+    follow: bool = True,
 ) -> Found:
     """Explore the schedules of a scenario, up to the first violation.
 
@@ -117,10 +137,11 @@ def search(
         prune: identifies states; with None, every schedule runs to its end.
         note: called in every state that is entered.
         progress: called periodically.
+        follow: continue a run along tried moves to the nearest untried one, instead of starting a new run.
     """
-    run = _Search(scenario, seconds, prune, note, progress)
+    run = _Search(scenario, seconds, prune, note, progress, follow=follow)
     began = time.process_time()
-    with _manual_collection():
+    with _manual_collection(), cached_actions():
         try:
             run.all()
         except KeyboardInterrupt:
@@ -204,9 +225,12 @@ class _Search:
         prune: Fingerprint | None,
         note: Callable[[World], None],
         progress: Callable[[Found], None],
+        *,
+        follow: bool,
     ) -> None:
         self.found: Final = Found(scenario)
         self._prune: Final = prune
+        self._follow: Final = follow
         self._note: Final = note
         self._progress: Final = progress
         self._end: Final = time.process_time() + seconds
@@ -234,40 +258,55 @@ class _Search:
         """Replay the path to a state, and continue while there are untried moves."""
         found = self.found
         world = World(found.scenario)
-        known = () if begin is None else begin.path
-        for move in known:
-            world.make(move, judged=False)
         found.schedules += 1
-        found.replayed += len(known)
+        self._replay(world, () if begin is None else begin.path)
 
         def go_on(world: World) -> None:
             state = begin or self._arrive(world, found.scenario.delays)
-            while state is not None and state.untried:
-                choice = state.untried.pop(0)
-                self._make(world, choice.move, state.untried)
+            while True:
+                known, nearest = _nearest_open(state)
+                if nearest is None:
+                    return
+                self._replay(world, known)
+                choice, before = nearest.untried.pop(0), len(world.moves_made)
+                self._make(world, choice.move, nearest.untried)
                 state = self._arrive(world, choice.delays)
+                if self._follow:
+                    nearest.tried.append((world.moves_made[before:], state))
 
         found.counterexample = what_breaks(world, go_on)
         found.deepest = max(found.deepest, len(world.moves_made))
+
+    def _replay(self, world: World, moves: Sequence[Move]) -> None:
+        for move in moves:
+            world.make(move, judged=False)
+        self.found.replayed += len(moves)
 
     def _make(self, world: World, move: Move, others: list[Choice]) -> None:
         """Make and check a move. Drop the faults from ``others`` that it shows to have no effect."""
         before = len(world.control.actions)
         use = world.devices[move.node].count
-        at_first = replace(use)
-        world.make(move)
-        if move.what == "step":
+        at_first = replace(use) if others else use  # most moves have no alternatives, and need no copy
+
+        def drop_vacuous() -> None:
             others[:] = [choice for choice in others if not is_vacuous(choice.move, move.node, use, at_first)]
+
+        try:
+            world.make(move)
+        except Void:
+            if move.what != "no-room":  # a device fault without effect was a plain step
+                drop_vacuous()
+            raise
+        if move.what == "step":
+            drop_vacuous()
         self.found.moves += 1
-        self.found.taken.update(action for action, _ in world.control.actions[before:])
+        for action, _ in world.control.actions[before:]:
+            self.found.taken[action] += 1
         if move.what in FAULTS:
             self.found.faults[move.what] += 1
 
-    def _arrive(self, world: World, delays: int | None) -> _State | None:
-        """Advance to the next state that is stored, and return it. Raise Violation.
-
-        Return None if its untried moves need more delays than are left.
-        """
+    def _arrive(self, world: World, delays: int | None) -> _State:
+        """Advance to the next state that is stored, and return it. Raise Violation."""
         while len(moves := world.moves()) == 1 or _is_passed_through(world, moves, delays):
             self._meet(world)
             self._make(world, moves[0], [])
@@ -297,7 +336,7 @@ class _Search:
 def _is_passed_through(world: World, moves: Sequence[Move], delays: int | None) -> bool:
     """Return whether the delay bound leaves one move, and the state is not worth a fingerprint.
 
-    A fingerprint costs as much as five moves. Such runs are therefore merged only after a protocol action, which can
+    A fingerprint costs as much as several moves. Such runs are therefore merged only after a protocol action, which can
     repeat work but cannot lose a schedule.
     """
     if delays != 0 or not moves or len(world.control.actions) > world.control.before_this_step:

@@ -98,10 +98,13 @@ class Comparison:
         return not (self.missed or self.missed_ends or self.invented)
 
 
-def met(scenario: Scenario, prune: Fingerprint | None) -> tuple[Found, set[Hashable]]:
-    """Search, and return the result with all observed states."""
+def met(scenario: Scenario, prune: Fingerprint | None, *, follow: bool = False) -> tuple[Found, set[Hashable]]:
+    """Search, and return the result with all observed states.
+
+    By default a run does not follow tried moves: from a wrongly merged state, that can reach the lost states by chance.
+    """
     seen: set[Hashable] = set()
-    return search(scenario, prune=prune, note=lambda world: seen.add(observed(world))), seen
+    return search(scenario, prune=prune, note=lambda world: seen.add(observed(world)), follow=follow), seen
 
 
 def outside(scenario: Scenario) -> tuple[set[Hashable], set[Hashable], set[tuple[str, ...]]]:
@@ -122,6 +125,12 @@ def outside(scenario: Scenario) -> tuple[set[Hashable], set[Hashable], set[tuple
 def reduction_agrees(scenario: Scenario) -> bool:
     """Return whether a search without partial-order reduction reaches the same durable and final states."""
     return outside(scenario) == outside(replace(scenario, reduced=False))
+
+
+def following_agrees(scenario: Scenario) -> bool:
+    """Return whether runs that follow tried moves reach the same states as runs that end instead."""
+    (one, seen), (other, also_seen) = met(scenario, fingerprint), met(scenario, fingerprint, follow=True)
+    return (one.states, one.ends, seen) == (other.states, other.ends, also_seen)
 
 
 def compare(scenario: Scenario, prune: Fingerprint = fingerprint) -> Comparison:

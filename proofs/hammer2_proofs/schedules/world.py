@@ -471,7 +471,7 @@ class World:
                 if move.after == MOST_CALLS:
                     raise Violation("a step makes more device calls than MOST_CALLS")
                 self.devices[move.node].faults.clear()
-            case "step" if self.sim.is_silent(Event("step", move.node)):
+            case "step" if self.control.judged and self.sim.is_silent(Event("step", move.node)):
                 before = self._seen_beyond_nodes()
                 self.sim.take(Event("step", move.node))
                 if self._seen_beyond_nodes() != before:
