@@ -15,18 +15,18 @@ from hammer2_proofs.schedules.walks import make_or_step
 from hammer2_proofs.schedules.world import Move, Scenario, World
 
 
-class Story(NamedTuple):
+class Script(NamedTuple):
     """A script that violates a property without one mechanism."""
 
     scenario: Scenario
     lines: tuple[str, ...]
 
-    def told(self, *, without: str = "") -> Counterexample | None:
+    def run(self, *, without: str = "") -> Counterexample | None:
         """Run the script without a mechanism, finish with default moves, and return the violation, if any."""
 
         def go_on(world: World) -> None:
             for line in self.lines:
-                if not _comes_true(world, line):
+                if not _run_line(world, line):
                     break
             while moves := world.moves():
                 world.make(moves[0])
@@ -36,11 +36,11 @@ class Story(NamedTuple):
         return what_breaks(World(replace(self.scenario, without=without)), go_on)
 
 
-def _comes_true(world: World, line: str) -> bool:
+def _run_line(world: World, line: str) -> bool:
     """Run one line. Return False if none of its moves is possible before its condition holds."""
     who, _, end = line.partition("until ")
     made, taken = len(world.moves_made), len(world.control.actions)
-    while not _has_come(end, world.moves_made[made:], world.control.actions[taken:]):
+    while not _has_occurred(end, world.moves_made[made:], world.control.actions[taken:]):
         moves = world.moves()
         named = (move for one in [end, *who.split()] for move in moves if fnmatchcase(str(move), one))
         move = next(named, moves[0] if len(moves) == 1 else None)
@@ -51,15 +51,15 @@ def _comes_true(world: World, line: str) -> bool:
     return True
 
 
-def _has_come(end: str, moves: Sequence[Move], actions: Sequence[tuple[str, tuple[int, ...]]]) -> bool:
+def _has_occurred(end: str, moves: Sequence[Move], actions: Sequence[tuple[str, tuple[int, ...]]]) -> bool:
     """Return whether a move or action has occurred. An action matches by a prefix of its indices."""
     name, *given = end.split()
     indices = tuple(map(int, given))
     return end in map(str, moves) or any((name, indices) == (it, of[: len(indices)]) for it, of in actions)
 
 
-STORIES: Final = {
-    "check_predecessor": Story(
+SCRIPTS: Final = {
+    "check_predecessor": Script(
         Scenario("two-nodes-miss-a-write", (WW,), 2, ("write-error",), watched=True),
         (
             "0 1 2 until Begin",
@@ -67,7 +67,7 @@ STORIES: Final = {
             "1 2 until write-error:1",  # node 2 alone has the first write, and then gets the second
         ),
     ),
-    "blank_is_no_evidence": Story(
+    "blank_is_no_evidence": Script(
         Scenario("new-media-promise", (W, W), 2, ("write-error", "new-medium"), watched=True),
         (
             "0 1 2 until Begin",
@@ -77,7 +77,7 @@ STORIES: Final = {
             "client:sync1 0 1 until Win 1",  # the other client does not learn of it
         ),
     ),
-    "refuse_lower_epochs": Story(
+    "refuse_lower_epochs": Script(
         Scenario(
             "a-pass-of-an-old-session",
             (WW, ("read",)),
@@ -106,7 +106,7 @@ STORIES: Final = {
             "client:1 answer:*/1 0 1 2 until Read",
         ),
     ),
-    "record_replacement": Story(
+    "record_replacement": Script(
         Scenario(
             "a-promise-of-a-lost-medium",
             (WW, W),

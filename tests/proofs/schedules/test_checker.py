@@ -23,7 +23,7 @@ from hammer2_proofs.schedules.media import PAGE, SIZE, new_image
 from hammer2_proofs.schedules.world import Scenario, World
 
 
-def at_rest(*program: str) -> World:
+def idle_world(*program: str) -> World:
     """Return the world after this program. The first medium is replaced after the first operation."""
     world = World(Scenario("", (program,), faults=1, kinds=("new-medium",), watched=True))
     while moves := world.moves():
@@ -36,7 +36,7 @@ def volume(world: World) -> Volume:
     return deref(world.chains.volumes[0])
 
 
-def go_on_and_on(world: World) -> None:
+def loop_endlessly(world: World) -> None:
     for _ in range(MOST_IN_A_STEP):
         world.control.take("Disconnect", 0)
         world.control.take("Reconnect", 0)
@@ -72,19 +72,19 @@ def leave_behind(world: World) -> None:
     world.judge.nobody_is_left_behind([0])
 
 
-def copy_for_nobody(world: World) -> None:
+def resync_without_a_worker(world: World) -> None:
     world.control.take("Disconnect", 0)
     world.control.take("Reconnect", 0)
     world.control.take("SyncBegin", 0, 0)
 
 
-def replace_unnoticed(world: World) -> None:
+def replace_undetected(world: World) -> None:
     world.media[0].replace(new_image(0, 3, 1))
     world.chains.volumes[0] = at_once(open_volume(world.media[0], 0))
 
 
 def have_another_write(world: World) -> None:
-    other = at_rest("read", "read", "write")
+    other = idle_world("read", "read", "write")
     other.close()
     world.media[0] = other.media[0]
 
@@ -109,8 +109,8 @@ def restart_after_a_forgotten_epoch(world: World) -> None:
     world.judge.restart_loses_nothing()
 
 
-OBJECTIONS: dict[str, Callable[[World], object]] = {
-    "an endless step": go_on_and_on,
+CORRUPTIONS: dict[str, Callable[[World], object]] = {
+    "an endless step": loop_endlessly,
     "write 0 began without new ghost content": begin_nothing,
     "write 1 is applied twice": write_it_again,
     "the read lacks write 1, which was acknowledged or read": lambda it: it.judge.read(0, it.judge.known),
@@ -122,7 +122,7 @@ OBJECTIONS: dict[str, Callable[[World], object]] = {
     "changed without a protocol action": lambda it: setattr(it.judge, "state", it.judge.state._replace(known=0)),
     "node 1 is write-disabled but writes to its medium": write_when_disabled,
     "node 1 is write-disabled but eligible in the control state": lambda it: it.sim.disconnect(1),
-    "the medium of node 0 is blank but counts as a voter": replace_unnoticed,
+    "the medium of node 0 is blank but counts as a voter": replace_undetected,
     "node 0 has tid 1.2 with write 1 on its medium, but the control state says 1.2 with no write": (
         lambda it: it.judge.bits.clear()
     ),
@@ -136,7 +136,7 @@ OBJECTIONS: dict[str, Callable[[World], object]] = {
     "is used again after a restart": restart_after_a_forgotten_epoch,
     "stuck: client 0 waits for Godot": lambda it: it.sim.start(0, suspended(Suspended(lambda: False, "Godot"))),
     "node 0 stays out of sync": leave_behind,
-    "node 0 has a resync without a worker": copy_for_nobody,
+    "node 0 has a resync without a worker": resync_without_a_worker,
     "node 0 keeps a pinned snapshot without an owner": lambda it: volume(it).pin(it),
     ": 0 locks, ": lambda it: volume(it).ref(deref(it.failures.root(0))),
     ": 1 locks, ": lambda it: setattr(it.failures.root(0), "locks", 1),
@@ -144,11 +144,11 @@ OBJECTIONS: dict[str, Callable[[World], object]] = {
 
 
 @cache
-def objection(said: str) -> tuple[str, int]:
+def violation_of(message: str) -> tuple[str, int]:
     """Return the checker's message for a corrupted world, and the line that raised it."""
-    world = at_rest("read", "write")
+    world = idle_world("read", "write")
     try:
-        OBJECTIONS[said](world)
+        CORRUPTIONS[message](world)
         world.judge.after()
         world.end()
     except Violation as violation:
@@ -158,8 +158,8 @@ def objection(said: str) -> tuple[str, int]:
     return "", 0
 
 
-def test_at_rest_nothing_is_wrong() -> None:
-    world = at_rest("read", "write")
+def test_correct_idle_world_passes_all_checks() -> None:
+    world = idle_world("read", "write")
     world.judge.after()
     world.end()
     world.close()
@@ -167,8 +167,8 @@ def test_at_rest_nothing_is_wrong() -> None:
     assert world.control.taken["BeginReplacement"] == 1
 
 
-def test_there_may_be_more_faults_and_elections_than_are_counted() -> None:
-    world = at_rest("read")
+def test_fault_and_election_counts_saturate() -> None:
+    world = idle_world("read")
     for _ in range(2 * MOST_COUNTED):
         world.control.take("Elect", 0)
         world.control.take("CrashClient", 0)
@@ -177,12 +177,12 @@ def test_there_may_be_more_faults_and_elections_than_are_counted() -> None:
     assert world.judge.state.faults == world.judge.state.elections == MOST_COUNTED
 
 
-@pytest.mark.parametrize("said", OBJECTIONS)
-def test_a_world_in_which_one_thing_is_wrong_is_objected_to_for_that(said: str) -> None:
-    assert said in objection(said)[0]
+@pytest.mark.parametrize("message", CORRUPTIONS)
+def test_corrupted_world_raises_the_expected_violation(message: str) -> None:
+    assert message in violation_of(message)[0]
 
 
-def test_every_objection_has_an_example() -> None:
+def test_every_violation_has_an_example() -> None:
     tree = ast.parse(Path(judge.__file__).read_text(encoding="utf-8"))
     raised = (node for node in ast.walk(tree) if isinstance(node, ast.Raise) and isinstance(node.exc, ast.Call))
-    assert {node.lineno for node in raised} == {objection(said)[1] for said in OBJECTIONS}
+    assert {node.lineno for node in raised} == {violation_of(message)[1] for message in CORRUPTIONS}

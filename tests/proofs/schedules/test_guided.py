@@ -20,7 +20,7 @@ SEEDS = st.integers(0, 2**32).filter(bool)
 """Excludes the simplest seed, with which Hypothesis would begin every round."""
 
 
-def first_wrong(scenario: Scenario, seed: int, runs: int) -> Counterexample | None:
+def first_violation(scenario: Scenario, seed: int, runs: int) -> Counterexample | None:
     return next(filter(None, islice(guided(scenario, seed), runs)), None)
 
 
@@ -29,22 +29,22 @@ def first_wrong(scenario: Scenario, seed: int, runs: int) -> Counterexample | No
 @pytest.mark.parametrize("scenario", GUIDED, ids=lambda it: it.name)
 @settings(max_examples=1, phases=[Phase.reuse, Phase.generate])
 @given(seed=SEEDS)
-def test_guided_runs_break_nothing(scenario: Scenario, seed: int) -> None:
-    if wrong := first_wrong(scenario, seed, RUNS):
+def test_guided_runs_find_no_violation(scenario: Scenario, seed: int) -> None:
+    if wrong := first_violation(scenario, seed, RUNS):
         wrong = shortened(scenario, wrong)
         pytest.fail(f"after {len(wrong.moves)} steps: {wrong.what}\ndrawn by: {command(scenario, wrong.moves)}")
 
 
 @pytest.mark.slow
-def test_they_find_what_the_record_of_a_new_medium_is_for_and_the_steps_show_it_again() -> None:
+def test_guided_runs_find_a_replayable_violation_without_replacement_records() -> None:
     weak = replace(EVERY["media-are-lost"], without="record_replacement")
-    wrong = first_wrong(weak, 0, 2000)
+    wrong = first_violation(weak, 0, 2000)
     assert wrong is not None
     assert run(weak, wrong.moves) == wrong
     assert run(EVERY["media-are-lost"], wrong.moves) is None
 
 
-def test_they_build_on_each_other_and_equal_seeds_go_equal_ways() -> None:
+def test_guided_runs_extend_earlier_ones_and_are_reproducible() -> None:
     def met(seed: int) -> list[tuple[int, Hashable]]:
         found = []
         runs = guided(
@@ -58,11 +58,11 @@ def test_they_build_on_each_other_and_equal_seeds_go_equal_ways() -> None:
     assert max(steps for steps, _ in first) > MOST_MOVES
 
 
-def test_one_that_comes_to_its_end_is_judged_there(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_guided_run_checks_its_final_state(monkeypatch: pytest.MonkeyPatch) -> None:
     def end(_: World) -> None:
         raise Violation("something is left")
 
     monkeypatch.setattr(World, "end", end)
-    wrong = first_wrong(Scenario("", (("lock",),)), 0, 1)
+    wrong = first_violation(Scenario("", (("lock",),)), 0, 1)
     assert wrong is not None
     assert wrong.what == "something is left"

@@ -1,10 +1,12 @@
 """The schedule explorer finds injected bugs, prunes soundly, and visits only states of the protocol model."""
 
+import gc
 import json
 import re
 import subprocess
 import types
 from collections.abc import Generator
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,8 +14,11 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from hammer2_cluster.core.objects import ClusterItem
+from hammer2_cluster.replication.control import STEPS
 from hammer2_cluster.replication.failures import Failures
 from hammer2_cluster.runners.front_end import FrontEnd
+from hammer2_cluster.store.locks import ChainLock
 from hammer2_proofs.schedules import ablation, soundness, walks
 from hammer2_proofs.schedules import search as searching
 from hammer2_proofs.schedules.__main__ import main
@@ -30,13 +35,13 @@ from hammer2_proofs.schedules.search import Counterexample, search, search_all
 from hammer2_proofs.schedules.world import ANY, FAULTS, Move, Scenario, World
 from hammer2_spec.protocol.state import INGREDIENTS
 from tests.support.paths import ROOT
-from tests.support.scripted_schedules import STORIES
+from tests.support.scripted_schedules import SCRIPTS
 
 TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), masters=2)
 
 
 @pytest.mark.parametrize("name", PLANTS)
-def test_a_planted_mistake_is_found_and_named(name: str) -> None:
+def test_search_finds_and_names_an_injected_bug(name: str) -> None:
     plant = PLANTS[name]
     with plant.planted():
         found = search(plant.scenario, seconds=60)
@@ -45,14 +50,14 @@ def test_a_planted_mistake_is_found_and_named(name: str) -> None:
     assert plant.shows in found.counterexample.what
 
 
-def test_what_only_a_replaced_file_shows_is_not_found_where_bytes_are_written() -> None:
+def test_block_copy_bug_needs_a_replaced_file() -> None:
     plant = PLANTS["copies-without-blocks"]
     with plant.planted():
         assert search(replace(plant.scenario, programs=(("write",),))).counterexample is None
 
 
 @pytest.mark.parametrize("changes", [{"told_apart": 0}, {"programs": (("replace",),)}])
-def test_every_kind_of_write_is_judged_alike(changes: dict[str, Any]) -> None:
+def test_every_kind_of_write_is_checked_alike(changes: dict[str, Any]) -> None:
     plant = PLANTS["early-acknowledgement"]
     with plant.planted():
         found = search(replace(plant.scenario, **changes)).counterexample
@@ -61,13 +66,13 @@ def test_every_kind_of_write_is_judged_alike(changes: dict[str, Any]) -> None:
 
 
 @pytest.mark.slow
-def test_without_them_the_same_search_ends_well() -> None:
+def test_search_finds_nothing_without_the_injected_bug() -> None:
     found = search(PLANTS["flush-on-a-write-disabled-node"].scenario, seconds=2)
     assert found.counterexample is None
 
 
 @pytest.mark.slow
-def test_steps_that_break_nothing_are_left_out_of_a_counterexample() -> None:
+def test_shrinking_drops_irrelevant_steps() -> None:
     plant = PLANTS["copies-nothing"]
     with plant.planted():
         found = search(plant.scenario).counterexample
@@ -75,7 +80,7 @@ def test_steps_that_break_nothing_are_left_out_of_a_counterexample() -> None:
         assert len(shortened(plant.scenario, found).moves) < len(found.moves)
 
 
-def test_a_counterexample_is_as_short_as_can_be() -> None:
+def test_shrunk_counterexample_is_locally_minimal() -> None:
     plant = PLANTS["failed-flush-counts"]
     with plant.planted():
         found = search(plant.scenario).counterexample
@@ -86,7 +91,7 @@ def test_a_counterexample_is_as_short_as_can_be() -> None:
             assert other is None or len(other.moves) >= len(short.moves)
 
 
-def test_the_printed_command_makes_a_counterexample_again(tmp_path: Path) -> None:
+def test_printed_command_reproduces_the_counterexample(tmp_path: Path) -> None:
     report = tmp_path / "report.json"
     told = CliRunner().invoke(main, ["--plant", "flush-on-a-write-disabled-node", "--json", str(report)])
     assert told.exit_code == 1
@@ -101,19 +106,19 @@ def test_the_printed_command_makes_a_counterexample_again(tmp_path: Path) -> Non
     assert drawn[-1] == f"Reproduce with: {command}"
 
 
-BROKEN_ONCE = {
-    "what nodes had found that went away after their answers was believed, and a lookup returned a cluster of nobody": (
+REGRESSIONS = {
+    "a lookup trusted the answers of disconnected nodes, and returned an empty cluster": (
         Scenario("", (("read",),), faults=2, kinds=("gone",)),
         "0 1 2 0 1 2 2 0 gone:0 answer:0/0 1 gone:1 answer:1/0",
     ),
-    "a client that could go on did, when a step that nobody waited for had ended": (
+    "a silent step resumed a runnable client": (
         Scenario("", (("write", "record"), ("write", "read")), faults=3, watched=True),
         """
         0 1 0 1 gone:2 answer:2/0 answer:2/1 answer:2/sync0 answer:2/sync1 answer:2/sync2 0 0 0 1 1 late:1
         0 1 0 1 0 1 0 0 0 0 cancel:1 0 1 1 1
         """,
     ),
-    "a refused write stayed in the memory of a node that had promised to a session which came to nothing": (
+    "a refused write stayed in the memory of a node that had promised to a failed session": (
         Scenario("", (("write", "record"), ("write", "read")), faults=4, kinds=(*ANY, "new-medium"), watched=True),
         """
         1 0 1 2 2 0 0 0 2 2 new-medium:0 answer:0/0 answer:0/1 answer:0/sync0 answer:0/0 answer:0/1 answer:0/sync0
@@ -123,7 +128,7 @@ BROKEN_ONCE = {
         answer:2/sync2 answer:2/sync2 1 1 1 2 2 2 2 1 2
         """,
     ),
-    "half of a copy passed for the old version, when the source had that after a session without the new one": (
+    "a partial resync counted as the old version, after a session had rolled the source back to it": (
         Scenario(
             "", (("write", "record"), ("write", "read")), faults=3, kinds=("write-error", "new-medium"), watched=True
         ),
@@ -136,14 +141,14 @@ BROKEN_ONCE = {
         answer:0/sync2 2 2 2 0 2 0 1 2 2 client:sync1 2 2 1 1 1
         """,
     ),
-    "that a medium was new counted as recorded, though it could not be read where the record belongs": (
+    "a replacement counted as recorded despite a read error at the record's location": (
         Scenario("", (("record",),), faults=2, kinds=("new-medium", "read-error"), watched=True),
         """
         0 1 0 1 2 new-medium:0 answer:0/0 answer:0/sync0 answer:0/0 answer:0/sync0 answer:0/sync1 answer:0/sync1
         answer:0/sync2 answer:0/sync2 0 1 1 1 2 0 0 0 1 1 1 2 2 read-error:2 1 2 1 2 1
         """,
     ),
-    "of a medium that was replaced before it was filled the record stayed, and its successor passed for an old one": (
+    "the record of a medium replaced before its resync stayed, and its successor counted as old": (
         Scenario("", (("record",),), faults=2, kinds=("new-medium",), watched=True),
         """
         0 1 0 1 2 new-medium:0 answer:0/0 answer:0/sync0 answer:0/0 answer:0/sync0 answer:0/sync1 answer:0/sync1
@@ -165,14 +170,14 @@ BROKEN_ONCE = {
         Scenario("", (("write",),), faults=2, kinds=("no-room",), watched=True),
         "0 1 0 1 2 2 0 0 0 1 1 1 0 1 0 1 no-room:1 2 2 2 2 2 2 2 no-room:2 1 2 1",
     ),
-    "a step that came too late ended the synchronization thread that had sent it": (
+    "a late step ended the resync worker that had sent it": (
         Scenario("", (("write",),), faults=1, watched=True),
         """
         0 1 0 1 2 2 0 0 0 1 1 1 0 1 0 1 0 1 1 0 1 0 1 0 1 2 2 2 2 2 2 2 2 2 2 2 2 2 2
         client:sync0 1 client:sync1 0 client:sync2 late:0 0
         """,
     ),
-    "a session whose commit was cancelled stayed in the middle of its write, and a pass waited for the end of that": (
+    "a cancelled commit left its session in the write phase, which blocked a resync": (
         Scenario("", (("write",), ("write",)), faults=2, watched=True, in_flight=True),
         """
         2 1 answer:2/0 answer:1/0 0 1 0 answer:0/0 2 answer:2/0 gone:1 back:1 answer:1/sync1 0 answer:1/0
@@ -189,40 +194,71 @@ BROKEN_ONCE = {
 }
 
 
-@pytest.mark.parametrize("name", BROKEN_ONCE)
-def test_what_exploration_has_found_stays_mended(name: str) -> None:
-    scenario, steps = BROKEN_ONCE[name]
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_schedule_of_a_fixed_bug_violates_nothing(name: str) -> None:
+    scenario, steps = REGRESSIONS[name]
     assert run(scenario, [Move.read(step) for step in steps.split()]) is None
 
 
 @pytest.mark.parametrize("scenario", soundness.SMALL[:3], ids=lambda it: it.name)
-def test_pruned_and_unpruned_searches_meet_the_same(scenario: Scenario) -> None:
+def test_pruned_and_unpruned_searches_reach_the_same_states(scenario: Scenario) -> None:
     comparison = soundness.compare(scenario)
     assert comparison.agree
     assert comparison.pruned.schedules < comparison.unpruned.schedules
 
 
 @pytest.mark.slow
-def test_silent_steps_in_any_order_end_the_same() -> None:
+def test_reduced_and_unreduced_searches_reach_the_same_final_states() -> None:
     assert soundness.reduction_agrees(soundness.REDUCED[0])
 
 
+def test_following_tried_moves_reaches_the_same_states_in_fewer_runs() -> None:
+    scenario = replace(soundness.COMES_BACK, programs=(("record",),))
+    (ended, seen), (followed, also_seen) = (soundness.met(scenario, fingerprint, follow=it) for it in (False, True))
+    assert (ended.states, ended.moves, ended.ends, seen) == (followed.states, followed.moves, followed.ends, also_seen)
+    assert followed.schedules < ended.schedules
+
+
+def test_following_that_loses_moves_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
+    nearest_open = searching._nearest_open  # noqa: SLF001 - to break it
+
+    def lossy(start: Any) -> object:
+        moves, state = nearest_open(start)
+        return moves[:-1], state
+
+    scenario = replace(soundness.COMES_BACK, programs=(("record",),))
+    monkeypatch.setattr(searching, "_nearest_open", lossy)
+    assert not soundness.following_agrees(scenario)
+
+
+@pytest.mark.parametrize("was_enabled", [True, False])
+def test_search_restores_the_garbage_collector_and_the_protocol_actions(was_enabled: bool) -> None:
+    before = dict(STEPS)
+    (gc.enable if was_enabled else gc.disable)()
+    try:
+        search(soundness.SMALL[0])
+        assert gc.isenabled() == was_enabled
+    finally:
+        gc.enable()
+    assert before == STEPS
+
+
 @pytest.mark.slow
-def test_a_reduction_that_loses_something_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unsound_reduction_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     every = World.moves
 
-    def hasty(world: World) -> list[Move]:
+    def unsound_moves(world: World) -> list[Move]:
         """Reduce unsoundly, as if the length of a node's absence did not matter."""
         moves = every(world)
         return [move for move in moves if move.what == "back" and world.scenario.reduced] or moves
 
     without_delays = replace(soundness.COMES_BACK, delays=0)  # it shows there as well
     assert soundness.reduction_agrees(without_delays)
-    monkeypatch.setattr(World, "moves", hasty)
+    monkeypatch.setattr(World, "moves", unsound_moves)
     assert not soundness.reduction_agrees(without_delays)
 
 
-def test_a_step_that_is_taken_at_once_and_is_seen_beyond_its_node_is_a_violation(
+def test_silent_step_with_an_external_effect_is_a_violation(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(FrontEnd, "ignores", lambda *_: True)
@@ -232,23 +268,23 @@ def test_a_step_that_is_taken_at_once_and_is_seen_beyond_its_node_is_a_violation
 
 
 @pytest.mark.slow
-def test_without_an_ingredient_of_the_protocol_the_code_breaks_a_promise() -> None:
-    tooth = bite("flush_before_ack", 5)
-    assert (tooth.verdict, tooth.scenario) == ("found", "fault")
-    assert "what was acknowledged" in tooth.what
+def test_ablation_of_a_protocol_mechanism_violates_a_property() -> None:
+    result = bite("flush_before_ack", 5)
+    assert (result.verdict, result.scenario) == ("found", "fault")
+    assert "what was acknowledged" in result.what
 
 
-@pytest.mark.parametrize("repair", STORIES)
-def test_a_story_ends_badly_without_its_repair_and_well_with_it(repair: str) -> None:
-    story = STORIES[repair]
-    assert story.told() is None
+@pytest.mark.parametrize("repair", SCRIPTS)
+def test_scripted_schedule_fails_only_without_its_repair(repair: str) -> None:
+    script = SCRIPTS[repair]
+    assert script.run() is None
     with without_halves(repair):
-        assert story.told() is None, "the guard is enough"
-        assert story.told(without=repair) is not None
-    assert (story.told(without=repair) is None) == (repair == "check_predecessor"), "the code repeats that guard"
+        assert script.run() is None, "the guard is enough"
+        assert script.run(without=repair) is not None
+    assert (script.run(without=repair) is None) == (repair == "check_predecessor"), "the code repeats that guard"
 
 
-def test_what_a_fault_itself_breaks_is_a_counterexample_too(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_during_a_fault_is_a_counterexample(monkeypatch: pytest.MonkeyPatch) -> None:
     def disconnected(*_: object) -> None:
         raise LookupError("no such node")
 
@@ -258,7 +294,7 @@ def test_what_a_fault_itself_breaks_is_a_counterexample_too(monkeypatch: pytest.
     assert (found.moves[-1].what, found.what) == ("gone", "LookupError: no such node")
 
 
-def test_what_is_wrong_only_when_a_run_is_over_is_a_counterexample_too(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_violation_in_a_final_state_is_a_counterexample(monkeypatch: pytest.MonkeyPatch) -> None:
     def end(_: World) -> None:
         raise Violation("something is left")
 
@@ -269,7 +305,7 @@ def test_what_is_wrong_only_when_a_run_is_over_is_a_counterexample_too(monkeypat
 
 
 @pytest.mark.slow
-def test_with_all_repairs_the_hunt_for_them_finds_nothing_and_it_must_find_what_is_planted(
+def test_ablation_self_test_passes_and_reports_missed_bugs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
@@ -283,7 +319,7 @@ def test_with_all_repairs_the_hunt_for_them_finds_nothing_and_it_must_find_what_
     assert REASONS.keys() <= {*INGREDIENTS}
 
 
-def test_a_fault_that_would_find_nothing_to_strike_is_not_tried(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_skipping_faults_without_effect_loses_no_state(monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = Scenario("", (("write",),), faults=1, kinds=("write-error", "sync-error", "full"), masters=2)
     found = search(scenario)
     monkeypatch.setattr(searching, "is_vacuous", lambda *_: False)
@@ -297,7 +333,7 @@ def test_a_fault_that_would_find_nothing_to_strike_is_not_tried(monkeypatch: pyt
     assert found.schedules < every.schedules
 
 
-def test_what_only_a_later_call_of_a_step_shows_is_found_where_every_call_fails() -> None:
+def test_every_call_finds_a_bug_in_a_later_device_call() -> None:
     plant = PLANTS["half-a-flush-counts"]
     with plant.planted():
         assert search(replace(plant.scenario, every_call=False)).counterexample is None
@@ -306,14 +342,14 @@ def test_what_only_a_later_call_of_a_step_shows_is_found_where_every_call_fails(
         assert run(plant.scenario, [Move.read(str(move)) for move in found.moves]) == found
 
 
-def test_a_step_with_more_calls_than_are_made_to_fail_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_step_with_too_many_device_calls_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("hammer2_proofs.schedules.world.MOST_CALLS", 2)
     found = search(EVERY["every-call-fails"]).counterexample
     assert found is not None
     assert found.what == "a step makes more device calls than MOST_CALLS"
 
 
-def test_several_scenarios_at_once_are_the_same_as_one_after_the_other() -> None:
+def test_parallel_and_sequential_searches_agree() -> None:
     some = soundness.SMALL[:3]
     one, other = list(search_all(some, seconds=60)), list(search_all(some, seconds=60, jobs=2))
     assert [(it.scenario, it.schedules, it.states, it.ends) for it in one] == [
@@ -321,7 +357,7 @@ def test_several_scenarios_at_once_are_the_same_as_one_after_the_other() -> None
     ]
 
 
-def test_a_run_without_an_end_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_run_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(searching, "NO_END", 10)
     found = search(PLANTS["early-acknowledgement"].scenario).counterexample
     assert found is not None
@@ -329,7 +365,7 @@ def test_a_run_without_an_end_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     assert run(PLANTS["early-acknowledgement"].scenario, found.moves) == found
 
 
-def test_a_run_that_goes_on_and_on_with_one_step_is_told_up_to_that() -> None:
+def test_endless_run_is_reported_without_its_repeated_step() -> None:
     """Without restamping, no node ever has the version that the resync worker waits for."""
     scenario = Scenario("", (("write", "write"),), faults=1, watched=True, delays=0, without="restamp")
     steps = """
@@ -341,11 +377,11 @@ def test_a_run_that_goes_on_and_on_with_one_step_is_told_up_to_that() -> None:
     assert run(scenario, moves) == Counterexample(moves, "an endless run")
 
 
-def test_a_fingerprint_that_leaves_out_what_coroutines_hold_is_caught() -> None:
+def test_fingerprint_without_coroutine_values_is_detected() -> None:
     assert not soundness.compare(soundness.SMALL[0], soundness.PLANTED["what coroutines hold"]).agree
 
 
-def test_equal_runs_have_equal_fingerprints_wherever_their_objects_are() -> None:
+def test_fingerprint_ignores_object_addresses() -> None:
     first, other = World(TWO_CLIENTS), World(TWO_CLIENTS)
     assert first.sim.nodes[0] is not other.sim.nodes[0]
     assert fingerprint(first) == fingerprint(other)
@@ -355,7 +391,7 @@ def test_equal_runs_have_equal_fingerprints_wherever_their_objects_are() -> None
     other.close()
 
 
-def test_a_world_that_is_copied_is_one_that_was_mounted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_copied_world_equals_a_mounted_one(monkeypatch: pytest.MonkeyPatch) -> None:
     copied = World(TWO_CLIENTS)
     monkeypatch.setattr("hammer2_proofs.schedules.world.mounted", lambda devices, nodes, _: mount(devices, nodes))
     fresh = World(TWO_CLIENTS)
@@ -364,7 +400,7 @@ def test_a_world_that_is_copied_is_one_that_was_mounted(monkeypatch: pytest.Monk
     fresh.close()
 
 
-def test_an_object_of_a_kind_that_nobody_has_thought_of_is_refused() -> None:
+def test_fingerprint_rejects_an_unknown_type() -> None:
     with pytest.raises(TypeError, match="no handler for objects of"):
         Canon()(memoryview(b""))
 
@@ -374,7 +410,7 @@ def pause() -> Generator[None, object, object]:
     return (yield)
 
 
-def test_a_local_counts_as_long_as_it_may_be_read() -> None:
+def test_local_is_live_while_it_may_be_read() -> None:
     async def body(on: object) -> list[object]:
         seen = [on]
         for dead in range(3):
@@ -393,8 +429,33 @@ def test_a_local_counts_as_long_as_it_may_be_read() -> None:
     assert not {"on", "later"} & alive
 
 
+def test_form_of_a_coroutine_has_its_live_locals_and_no_dead_ones() -> None:
+    async def body(_dead: int, live: int | None, other: int | None) -> int:
+        if live is not None:
+            one = live
+        if other is not None:
+            two = other
+        await pause()
+        return one + two
+
+    def form(dead: int, live: int | None, other: int | None) -> object:
+        with closing(body(dead, live, other)) as coroutine:
+            coroutine.send(None)
+            return Canon()(coroutine)
+
+    assert form(1, 5, 6) == form(2, 5, 6) == form(5, 5, 6)
+    assert form(1, 5, 6) != form(1, 5, 7)
+    assert form(1, 5, None) != form(1, None, 5), "the same values, in different locals"
+
+
+def test_form_distinguishes_shared_objects_from_equal_ones() -> None:
+    for make in (list, dict, set, bytearray, ChainLock, ClusterItem, types.CellType):
+        one = make()
+        assert Canon()((one, one)) != Canon()((one, make())) == Canon()((make(), make()))
+
+
 @pytest.mark.slow
-def test_the_code_visits_only_states_of_the_protocol_and_what_it_never_does_is_told() -> None:
+def test_code_visits_only_model_states_and_untaken_actions_are_listed() -> None:
     found = search(TWO_CLIENTS)
     beside = visited(found)
     assert found.complete
@@ -404,7 +465,7 @@ def test_the_code_visits_only_states_of_the_protocol_and_what_it_never_does_is_t
     assert not {"Begin", "Acknowledge"} & {*never_taken([found])}
 
 
-def test_states_outside_the_protocol_would_be_seen() -> None:
+def test_state_outside_the_model_is_detected() -> None:
     found = search(TWO_CLIENTS)
     state = next(iter(found.abstract))
     found.abstract.add(state._replace(known=1, nodes=(state.nodes[0]._replace(durable_content=3), *state.nodes[1:])))
@@ -415,11 +476,11 @@ def test_states_outside_the_protocol_would_be_seen() -> None:
     "move",
     [Move("step", 2), Move("tick"), Move("client", client="sync1"), Move("answer", 1, 0), *map(Move, FAULTS[:2])],
 )
-def test_a_move_is_written_as_it_is_read(move: Move) -> None:
+def test_move_round_trips_through_text(move: Move) -> None:
     assert Move.read(str(move)) == move
 
 
-def test_bad_usage_is_told_in_a_line() -> None:
+def test_bad_usage_exits_with_2_and_the_cause() -> None:
     for words, why in (
         (["nothing"], "there is no scenario 'nothing'"),
         (["one-write", "--steps", "0 fly:1"], "'fly:1' is no step"),
@@ -437,23 +498,23 @@ def test_bad_usage_is_told_in_a_line() -> None:
         ("0 1 sync-error:2", 3, "step 3 (sync-error:2) cannot be made"),  # a promise that comes late syncs nothing
     ],
 )
-def test_steps_that_do_not_fit_the_code_do_not_pass_for_a_mended_run(steps: str, status: int, said: str) -> None:
+def test_replay_of_an_impossible_step_is_undecided(steps: str, status: int, said: str) -> None:
     result = CliRunner().invoke(main, ["one-write", "--steps", steps])
     assert (result.exit_code, said in result.output) == (status, True), result.output
 
 
-def test_what_the_night_explores_to_its_end_can_be_listed() -> None:
+def test_list_prints_the_complete_nightly_scenarios() -> None:
     listed = CliRunner().invoke(main, ["--complete", "--list"]).output.splitlines()
     assert listed == [f"{it.name}: {it.bounds}" for it in COMPLETE]
 
 
-def test_scenarios_have_names_of_their_own() -> None:
+def test_scenario_names_are_unique() -> None:
     assert len(EVERY) == len(STANDARD) + len(COMPLETE) + len(DEEP) + len(WALKS) + len(GUIDED)
     for plant in PLANTS.values():
         assert EVERY.get(plant.scenario.name, plant.scenario) == plant.scenario
 
 
-def test_the_page_says_what_is_explored_every_day() -> None:
+def test_manual_lists_the_standard_scenarios() -> None:
     page = ROOT / "docs" / "explanation" / "schedules.md"
     table = ["| scenario | bounds |", "|---|---|", *(f"| {it.name} | {it.bounds} |" for it in STANDARD), ""]
     assert "\n".join(table) in page.read_text(encoding="utf-8")

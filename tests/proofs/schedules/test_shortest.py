@@ -32,9 +32,7 @@ def with_every_end_wrong(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.parametrize("delays", [None, 0])
-def test_the_shortest_of_all_runs_is_found_though_it_takes_other_steps(
-    delays: int | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_shortest_finds_a_run_with_other_steps(delays: int | None, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = replace(CANCELLED, delays=delays)
     first, fewest = with_every_end_wrong(scenario, monkeypatch)
     best = shortest(scenario, first, 1000)
@@ -43,35 +41,35 @@ def test_the_shortest_of_all_runs_is_found_though_it_takes_other_steps(
 
 
 @pytest.mark.parametrize("order", ["1", "1 0"])
-def test_a_shorter_run_is_found_that_takes_another_order(order: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_shortest_finds_a_run_in_another_order(order: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Node 1's step is a choice; node 0's step after it is forced."""
     scenario, wrong = Scenario("", (("write",),), masters=2), [Move.read(step) for step in order.split()]
     make = World.make
 
-    def objecting(world: World, move: Move, *, judged: bool = True) -> None:
+    def failing(world: World, move: Move, *, judged: bool = True) -> None:
         make(world, move, judged=judged)
         if judged and (world.moves_made == wrong or world.judge.outcomes):
             raise Violation("not so")
 
-    monkeypatch.setattr(World, "make", objecting)
+    monkeypatch.setattr(World, "make", failing)
     first = run(scenario, ())
     assert first is not None
     assert [*shortest(scenario, first, 100).found.moves] == wrong
 
 
-def test_with_too_few_runs_no_more_is_claimed_than_is_true(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lower_bound_holds_when_the_run_limit_is_reached(monkeypatch: pytest.MonkeyPatch) -> None:
     first, fewest = with_every_end_wrong(CANCELLED, monkeypatch)
     tries = [shortest(CANCELLED, first, runs) for runs in range(12)]
     assert not tries[0].is_proved
     assert all(best.at_least <= fewest <= len(best.found.moves) for best in tries)
 
 
-def test_the_command_says_whether_there_may_be_a_shorter_one() -> None:
+def test_command_reports_whether_the_counterexample_is_shortest() -> None:
     assert "in fewer than 3 steps\n" in CliRunner().invoke(main, PLANTED).output
     assert "in fewer than 1 steps; this one has 3" in CliRunner().invoke(main, [*PLANTED, "--shorter", "0"]).output
 
 
-def test_ctrl_c_while_a_shorter_one_is_looked_for_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ctrl_c_during_minimization_keeps_the_counterexample(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(*_: object) -> None:
         raise KeyboardInterrupt
 

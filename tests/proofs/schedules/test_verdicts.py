@@ -28,7 +28,7 @@ async def fails(*_: object) -> None:
 
 EARLY = PLANTS["early-acknowledgement"]
 SMALL = Scenario("small", (("lock",),), masters=2)
-WELL = {
+MINIMAL = {
     "__main__.STANDARD": (SMALL,),
     "__main__.never_taken": lambda _: [],
     "soundness.SMALL": (),
@@ -38,7 +38,7 @@ WELL = {
     "__main__.SENTENCES": (Judge.nothing_is_lost,),
 }
 """Reduces the run to one scenario, and the self-test to one injected bug."""
-WRONG: dict[str, dict[str, object]] = {
+PROBLEMS: dict[str, dict[str, object]] = {
     "not found: a write is acknowledged when one node has flushed it": {
         "__main__.PLANTS": {"early": EARLY, "nothing": replace(EARLY, changes=(), scenario=SMALL)},
     },
@@ -48,6 +48,10 @@ WRONG: dict[str, dict[str, object]] = {
     "small: the unreduced search reaches other states": {
         "soundness.REDUCED": (SMALL,),
         "soundness.reduction_agrees": lambda _: False,
+    },
+    "small: runs that follow tried moves reach other states": {
+        "soundness.REDUCED": (SMALL,),
+        "soundness.following_agrees": lambda _: False,
     },
     "small: the pruned search misses 7 of": {
         "soundness.SMALL": (SMALL,),
@@ -67,21 +71,21 @@ WRONG: dict[str, dict[str, object]] = {
 
 def explored(patch: pytest.MonkeyPatch, changes: dict[str, object], *arguments: str) -> tuple[int, list[str]]:
     """Run the explorer, and return its exit status and output."""
-    for name, changed in (WELL | changes).items():
+    for name, changed in (MINIMAL | changes).items():
         patch.setattr(f"hammer2_proofs.schedules.{name}", changed)
     result = CliRunner().invoke(main, arguments)
     return result.exit_code, result.output.splitlines()
 
 
-def test_where_all_is_well_nothing_is_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exploration_without_problems_exits_with_0(monkeypatch: pytest.MonkeyPatch) -> None:
     status, lines = explored(monkeypatch, {})
     assert status == 0
     assert not [line for line in lines if line.startswith("wrong: ")]
 
 
-@pytest.mark.parametrize("what", WRONG)
-def test_what_is_wrong_is_said_and_the_exploration_fails(monkeypatch: pytest.MonkeyPatch, what: str) -> None:
-    status, lines = explored(monkeypatch, WRONG[what])
+@pytest.mark.parametrize("what", PROBLEMS)
+def test_each_problem_is_reported_and_exits_with_1(monkeypatch: pytest.MonkeyPatch, what: str) -> None:
+    status, lines = explored(monkeypatch, PROBLEMS[what])
     assert status == 1
     [wrong] = [line for line in lines if line.startswith("wrong: ")]
     assert wrong.startswith(f"wrong: {what}")
@@ -98,7 +102,7 @@ def test_what_is_wrong_is_said_and_the_exploration_fails(monkeypatch: pytest.Mon
         ),
     ],
 )
-def test_a_scenario_that_is_not_compared_with_the_protocol_says_why(
+def test_skipped_model_comparison_prints_its_reason(
     monkeypatch: pytest.MonkeyPatch, name: str, changed: object, why: str
 ) -> None:
     _, lines = explored(monkeypatch, {f"__main__.{name}": changed})
@@ -106,14 +110,14 @@ def test_a_scenario_that_is_not_compared_with_the_protocol_says_why(
 
 
 @pytest.mark.parametrize(("standard", "deep", "status"), [((SMALL,), (), 3), ((), (SMALL,), 0)])
-def test_only_what_is_for_the_night_may_run_out_of_time(
+def test_only_deep_scenarios_may_time_out(
     monkeypatch: pytest.MonkeyPatch, standard: tuple[Scenario, ...], deep: tuple[Scenario, ...], status: int
 ) -> None:
     changes = {"__main__.STANDARD": standard, "__main__.DEEP": deep, "__main__.trial": lambda **_: ()}
     assert explored(monkeypatch, changes, "--deep", "--seconds", "0")[0] == status
 
 
-def bitten(patch: pytest.MonkeyPatch, verdict: Callable[[str], str]) -> int:
+def ablation_status(patch: pytest.MonkeyPatch, verdict: Callable[[str], str]) -> int:
     """Return the exit status of the ablations, given each one's verdict."""
     for name in ("bite", "bite_operations"):
         patch.setattr(ablation, name, lambda repair, *_: Tooth(repair, verdict(repair), "", "", 0, 0, 0))
@@ -121,31 +125,31 @@ def bitten(patch: pytest.MonkeyPatch, verdict: Callable[[str], str]) -> int:
     return CliRunner().invoke(ablation.main).exit_code
 
 
-def test_a_repair_of_which_nothing_is_known_is_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert bitten(monkeypatch, lambda _: "found") == 0
-    assert bitten(monkeypatch, lambda repair: "idle" if repair == INGREDIENTS[0] else "found") == 0
-    assert bitten(monkeypatch, lambda _: "idle") == 1, "something must be found"
+def test_undecided_ablation_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert ablation_status(monkeypatch, lambda _: "found") == 0
+    assert ablation_status(monkeypatch, lambda repair: "idle" if repair == INGREDIENTS[0] else "found") == 0
+    assert ablation_status(monkeypatch, lambda _: "idle") == 1, "something must be found"
     for undecided in (INGREDIENTS[0], Semantics._fields[-1]):
-        assert bitten(monkeypatch, defaultdict(lambda: "found", {undecided: "undecided"}).__getitem__) == 1
+        assert ablation_status(monkeypatch, defaultdict(lambda: "found", {undecided: "undecided"}).__getitem__) == 1
 
 
-def test_guided_runs_go_on_while_a_repair_is_neither_found_nor_explained(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_guided_runs_continue_while_an_ablation_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
     monkeypatch.setattr(ablation, "ROUND", 2)
     monkeypatch.setattr(ablation, "MOST_ROUNDS", 3)
-    teeth_of = [bite(repair, 0) for repair in ("unique_tids", "refuse_lower_epochs")]
-    assert [(it.verdict, it.schedules) for it in teeth_of] == [("idle", 2), ("undecided", 6)]
+    results = [bite(repair, 0) for repair in ("unique_tids", "refuse_lower_epochs")]
+    assert [(it.verdict, it.schedules) for it in results] == [("idle", 2), ("undecided", 6)]
 
 
 @pytest.mark.slow
-def test_guided_runs_are_without_the_repair(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_guided_runs_disable_the_repair(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
     monkeypatch.setattr(ablation, "MOST_ROUNDS", 1)
     monkeypatch.setattr(ablation, "shortened", lambda _, found: found)
     assert bite("sound_votes", 0).verdict == "found"
 
 
-def test_a_repair_that_changes_nothing_is_idle_for_a_reason_only(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unexercised_mechanism_needs_a_stated_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", (SMALL,))
     monkeypatch.setattr(ablation, "ROUND", 0)
     assert bite("unique_tids", 0).verdict == "undecided", "no action was tried at all"
@@ -153,5 +157,5 @@ def test_a_repair_that_changes_nothing_is_idle_for_a_reason_only(monkeypatch: py
     assert bite("unique_tids", 0).verdict == "idle"
     monkeypatch.setattr(ablation, "REASONS", {"promise": "which is not true"})
     assert bite("unique_tids", 0).verdict == "undecided"
-    tooth = bite("promise", 0)
-    assert (tooth.verdict, "it changes Promise" in tooth.what) == ("undecided", True)
+    result = bite("promise", 0)
+    assert (result.verdict, "it changes Promise" in result.what) == ("undecided", True)

@@ -22,13 +22,13 @@ TURNS = st.lists(
 @pytest.mark.slow
 @settings(max_examples=RUNS, deadline=None)
 @given(st.sampled_from(WALKS), TURNS)
-def test_a_run_that_is_drawn_at_random_breaks_nothing(scenario: Scenario, turns: list[Turn]) -> None:
+def test_random_walk_finds_no_violation(scenario: Scenario, turns: list[Turn]) -> None:
     wrong = walk(scenario, turns)
     if wrong is not None:
         pytest.fail(f"after {len(wrong.moves)} steps: {wrong.what}\ndrawn by: {command(scenario, wrong.moves)}")
 
 
-def test_a_planted_mistake_is_found_by_a_walk_and_its_steps_show_it_again() -> None:
+def test_walk_finds_an_injected_bug_and_its_steps_replay() -> None:
     plant = PLANTS["early-acknowledgement"]
     with plant.planted():
         found = ((scenario, walk(scenario, drawn(random.Random(seed)))) for seed in range(20) for scenario in WALKS)
@@ -38,7 +38,7 @@ def test_a_planted_mistake_is_found_by_a_walk_and_its_steps_show_it_again() -> N
     assert f" -m hammer2_proofs.schedules {scenario.name} --steps " in command(scenario, wrong.moves)
 
 
-def test_equal_seeds_walk_equal_ways() -> None:
+def test_equal_seeds_give_equal_walks() -> None:
     def way() -> list[Move]:
         moves: list[Move] = []
         walk(WALKS[0], drawn(random.Random(7)), lambda world: moves.append(world.moves_made[-1]))
@@ -49,7 +49,7 @@ def test_equal_seeds_walk_equal_ways() -> None:
 
 
 @pytest.mark.slow
-def test_walks_meet_every_kind_of_fault() -> None:
+def test_walks_inject_every_kind_of_fault() -> None:
     met: set[str] = set()
 
     def note(world: World) -> None:
