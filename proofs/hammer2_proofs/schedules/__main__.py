@@ -106,12 +106,12 @@ def shown(found: Found) -> None:
     print(f"  actions  {', '.join(f'{name} {n:,}' for name, n in sorted(found.taken.items()))}")
     if found.faults:
         print(f"  faults   {', '.join(f'{name} {n:,}' for name, n in sorted(found.faults.items()))}")
-    ends = ", ".join(f"{n:,} times {_heard(end)}" for end, n in found.ends.most_common(3))
+    ends = ", ".join(f"{n:,} times {_outcomes_text(end)}" for end, n in found.ends.most_common(3))
     print(f"  ends     {ends or 'no run has finished'}", end="")
     print(f", and {len(found.ends) - 3} others" if len(found.ends) > 3 else "", flush=True)
 
 
-def _heard(end: Sequence[str]) -> str:
+def _outcomes_text(end: Sequence[str]) -> str:
     return " - ".join(end) or "nothing"
 
 
@@ -232,7 +232,7 @@ def main(  # noqa: PLR0913 - one for each option
         everything = not names and plant is None
         wrong = list(trial(deep=deep)) if everything else []
         runs = _all(scenarios, seconds, report, plant or "", wrong, everything=everything, jobs=jobs, shorter=shorter)
-        sys.exit(_concluded(runs, wrong, len(scenarios), deep=deep))
+        sys.exit(_summarize(runs, wrong, len(scenarios), deep=deep))
 
 
 def _all(
@@ -284,7 +284,7 @@ def _largest(scenarios: Sequence[Scenario]) -> str:
     return words.format(*map(max, zip(*sizes, strict=True))) if sizes else ""
 
 
-def _concluded(runs: Sequence[Found], wrong: Sequence[str], wanted: int, *, deep: bool) -> int:
+def _summarize(runs: Sequence[Found], wrong: Sequence[str], wanted: int, *, deep: bool) -> int:
     limited = sum(found.stopped == OUT_OF_TIME and found.scenario in DEEP for found in runs) if deep else 0
     undecided = wanted - limited - sum(found.complete or found.counterexample is not None for found in runs)
     print()

@@ -90,7 +90,7 @@ class Tooth(NamedTuple):
     """The drawn counterexample."""
 
 
-class _Hunt:
+class _Ablation:
     """The search for a violation without one mechanism."""
 
     def __init__(self, repair: str, seconds: float, seed: int) -> None:
@@ -165,17 +165,17 @@ def _with(setup: Setup, ingredient: str) -> Setup:
 def bite(repair: str, seconds: float, seed: int = 0) -> Tooth:
     """Search for a violation without a mechanism, for ``seconds`` in each scenario and in walks."""
     with without_halves(repair):
-        began, hunt = time.process_time(), _Hunt(repair, seconds, seed)
-        with patch.dict(STEPS, {action: partial(hunt.compared, action) for action in STEPS}):
-            found = hunt.explored() or hunt.walked() or hunt.guided()
+        began, ablation = time.process_time(), _Ablation(repair, seconds, seed)
+        with patch.dict(STEPS, {action: partial(ablation.compared, action) for action in STEPS}):
+            found = ablation.explored() or ablation.walked() or ablation.guided()
         spent = round(time.process_time() - began, 1)
         if found is not None:
             weak, wrong = found
             short = shortened(weak, wrong)
             drawn_run = tuple(picture(weak, short.moves))
-            return Tooth(repair, "found", short.what, weak.name, len(short.moves), hunt.schedules, spent, drawn_run)
-    verdict, what = hunt.why_not()
-    return Tooth(repair, verdict, what, "", 0, hunt.schedules, spent)
+            return Tooth(repair, "found", short.what, weak.name, len(short.moves), ablation.schedules, spent, drawn_run)
+    verdict, what = ablation.why_not()
+    return Tooth(repair, verdict, what, "", 0, ablation.schedules, spent)
 
 
 def bite_operations(repair: str) -> Tooth:
@@ -196,8 +196,8 @@ def canaries(seconds: float, seed: int) -> Iterator[str]:
     with canary.planted():
         for kind, found in (
             ("exploration", search(canary.scenario, seconds=seconds).counterexample),
-            ("walks", _Hunt("", seconds, seed).walked()),
-            ("guided runs", _Hunt("", seconds, seed).guided()),
+            ("walks", _Ablation("", seconds, seed).walked()),
+            ("guided runs", _Ablation("", seconds, seed).guided()),
         ):
             if found is None:
                 yield f"not found by {kind}: {canary.why}"

@@ -37,7 +37,7 @@ def situation(state: State) -> Hashable:
     return tuple(sorted(nodes)), tuple(sorted(clients))
 
 
-class _Way(NamedTuple):
+class _Path(NamedTuple):
     """A path to an abstract state."""
 
     spent: tuple[int, int]
@@ -50,12 +50,12 @@ def guided(
 ) -> Iterator[Counterexample | None]:
     """Yield each run's violation or None, endlessly and reproducibly. ``note`` is called after every new step."""
     chance = random.Random(seed)  # noqa: S311 - reproducible, not secret
-    ways: dict[Hashable, _Way] = {"the beginning": _Way((0, 0), ())}
+    ways: dict[Hashable, _Path] = {"the beginning": _Path((0, 0), ())}
     visits = Counter[Hashable]()
 
     def remember(world: World) -> Hashable:
         now = situation(world.judge.state)
-        way = _Way((scenario.faults - world.left_faults, len(world.judge.outcomes)), tuple(world.moves_made))
+        way = _Path((scenario.faults - world.left_faults, len(world.judge.outcomes)), tuple(world.moves_made))
         before = ways.setdefault(now, way)
         if way.spent < before.spent:
             visits[now] = 0

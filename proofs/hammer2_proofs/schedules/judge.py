@@ -1,18 +1,16 @@
 """The properties that are checked after every step of every schedule, against the checker's own ghost state."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager
 from enum import Enum
 from functools import lru_cache
 from itertools import combinations
 from traceback import walk_tb
 from typing import Any, Final
-from unittest.mock import patch
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.filesystem.directory import FilesystemError
-from hammer2_cluster.replication.control import STEPS, Control
+from hammer2_cluster.replication.control import Control
 from hammer2_cluster.runners.node import Node
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains
@@ -74,11 +72,6 @@ def _uncounted(state: State) -> State:
 @lru_cache(REMEMBERED)
 def _satisfies_invariants(setup: Setup, state: State) -> bool:
     return all(invariant(setup, state) for invariant in INVARIANTS)
-
-
-def cached_actions() -> AbstractContextManager[object]:
-    """Cache the protocol actions that the code evaluates, for the duration of a ``with`` block."""
-    return patch.dict(STEPS, {action: lru_cache(REMEMBERED)(step) for action, step in STEPS.items()})
 
 
 class Recorded(Control):

@@ -47,6 +47,7 @@ STANDARD: Final = (
         "a-resync-saves-checkpoints", (("create",),), 1, ("write-error",), watched=True, delays=0, checkpoints=True
     ),
     Scenario("two-writers-and-resync", (W, W), faults=1, watched=True, delays=0),
+    Scenario("two-writers-and-a-returning-node", (W, W), 1, ("gone",), watched=True, delays=1),
 )
 """Part of ``verify``."""
 
@@ -71,6 +72,7 @@ COMPLETE: Final = (
     Scenario("answers-in-flight-on-three-nodes", (R,), faults=1, in_flight=True),
     Scenario("every-call-fails-on-three-nodes", (W,), 1, OF_DEVICES, every_call=True),
     Scenario("every-call-fails-and-is-mended", (WR,), 1, OF_DEVICES, every_call=True, masters=2, watched=True),
+    Scenario("two-writers-and-resync-1", (W, W), faults=1, watched=True, delays=1),
     *SHORT,
 )
 """Explored completely in the nightly run."""

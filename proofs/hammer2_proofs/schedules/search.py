@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.device.faults import Count
 from hammer2_proofs.schedules.fingerprint import fingerprint
-from hammer2_proofs.schedules.judge import Violation, broken_by, cached_actions
+from hammer2_proofs.schedules.judge import Violation, broken_by
 from hammer2_proofs.schedules.world import FAULTS, Move, Scenario, Void, World
 from hammer2_spec.protocol.state import State
 
@@ -141,7 +141,7 @@ def search(
     """
     run = _Search(scenario, seconds, prune, note, progress, follow=follow)
     began = time.process_time()
-    with _manual_collection(), cached_actions():
+    with _manual_collection():
         try:
             run.all()
         except KeyboardInterrupt:
@@ -162,7 +162,7 @@ def search_all(
                 return
         return
     with ProcessPoolExecutor(jobs, get_context("fork")) as pool:
-        futures = [pool.submit(_one_of_several, scenario, seconds) for scenario in scenarios]
+        futures = [pool.submit(_search_in_worker, scenario, seconds) for scenario in scenarios]
         for future in futures:
             try:
                 wait([future])
@@ -177,7 +177,7 @@ _interrupted: Final[list[Scenario]] = []
 """The scenarios that were interrupted in this worker process."""
 
 
-def _one_of_several(scenario: Scenario, seconds: float) -> Found:
+def _search_in_worker(scenario: Scenario, seconds: float) -> Found:
     """Search, unless Ctrl-C ended the previous search: the pool queues one task ahead."""
     if _interrupted:
         return Found(scenario, stopped=INTERRUPTED)
@@ -308,7 +308,7 @@ class _Search:
     def _arrive(self, world: World, delays: int | None) -> _State:
         """Advance to the next state that is stored, and return it. Raise Violation."""
         while len(moves := world.moves()) == 1 or _is_passed_through(world, moves, delays):
-            self._meet(world)
+            self._visit(world)
             self._make(world, moves[0], [])
         mark = b"" if self._prune is None else self._prune(world)
         state = self._seen.get(mark)
@@ -316,7 +316,7 @@ class _Search:
             return state
         if state is not None:
             state.untried.clear()  # everything is tried again with more delays
-        self._meet(world)
+        self._visit(world)
         if not moves:
             world.end()
             self.found.ends[tuple(world.judge.outcomes)] += 1
@@ -327,7 +327,7 @@ class _Search:
             self._seen[mark] = state
         return state
 
-    def _meet(self, world: World) -> None:
+    def _visit(self, world: World) -> None:
         self.found.abstract.add(world.judge.state)
         self._note(world)
         must_end(world)

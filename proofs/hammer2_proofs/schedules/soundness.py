@@ -50,7 +50,7 @@ REDUCED_LARGER: Final = (
 """Also explored without partial-order reduction."""
 
 
-_WHOSE_ANSWERS: Final = re.compile(r"answers of nodes [\d, ]+")
+_AWAITED_NODES: Final = re.compile(r"answers of nodes [\d, ]+")
 """This text dates from the start of the wait. The queues show which answers are still due."""
 
 
@@ -66,7 +66,7 @@ def observed(world: World) -> Hashable:
         )
         for node, medium, volume in zip(world.sim.nodes, world.media, world.chains.volumes, strict=True)
     ]
-    waits = _WHOSE_ANSWERS.sub("answers", world.sim.who_waits())
+    waits = _AWAITED_NODES.sub("answers", world.sim.who_waits())
     return world.judge.state, tuple(world.judge.outcomes), tuple(nodes), waits, world.left_faults
 
 
@@ -160,12 +160,12 @@ def _without(part: str, world: World) -> bytes:
     return digest({name: form for name, form in form_of(world).items() if name != part})
 
 
-_NOWHERE_ELSE: Final = (
+_ESSENTIAL_PARTS: Final = (
     "clients", "queues and media of the nodes", "failures", "control state", "ghosts", "time and what is left"
 )  # fmt: skip
 """Parts of a world with state that no other part refers to."""
 PLANTED: Final[dict[str, Fingerprint]] = {
     "what coroutines hold": lambda world: digest(form_of(world, _Positions())),
-    **{part: partial(_without, part) for part in _NOWHERE_ELSE},
+    **{part: partial(_without, part) for part in _ESSENTIAL_PARTS},
 }
 """Incomplete fingerprints, by the part that they omit."""

@@ -67,5 +67,5 @@ def make_or_step(world: World, move: Move) -> None:
         world.devices[move.node].faults.clear()
         world.left_faults += 1
         world.moves_made[-1] = Move("step", move.node)
-        world._nobody_has_died()
+        world._raise_client_errors()
         world.judge.after()

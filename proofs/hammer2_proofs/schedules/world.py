@@ -321,7 +321,7 @@ class World:
             self.clients[c].on.begin()  # a cancellation ends one operation, not the whole program
             if self.scenario.pausing:
                 self.pausing.add(c)
-                await suspended(Suspended(partial(self._goes_on, c), "its next operation"))
+                await suspended(Suspended(partial(self._may_continue, c), "its next operation"))
             try:
                 await self.clients[c].on.perform(work[operation], LOST, patience)
                 outcome = Outcome.DONE
@@ -331,7 +331,7 @@ class World:
                 outcome = Outcome.REFUSED
             self.judge.ended(c, j, operation, outcome)
 
-    def _goes_on(self, c: int) -> bool:
+    def _may_continue(self, c: int) -> bool:
         return c not in self.pausing
 
     def _writing(
@@ -368,9 +368,9 @@ class World:
             if not self.scenario.in_flight and (event.what == "answer" or self.sim.wakes_up(event)):
                 return [Move(event.what, event.node, event.client)]  # a node's disconnection or return, or a timeout
             if self.scenario.reduced and self.sim.is_silent(event):
-                return [Move("step", event.node), *self._strikes(("no-room", "read-error"), [event])]
+                return [Move("step", event.node), *self._step_faults(("no-room", "read-error"), [event])]
         moves = [Move(event.what, event.node, event.client) for event in events]
-        if self.scenario.reduced and (begins := self._begins_at_once()) in moves:
+        if self.scenario.reduced and (begins := self._immediate_resync()) in moves:
             return [begins]
         moves += [Move("client", client=c) for c in range(len(self.clients)) if c in self.pausing]
         moves += [Move("back", n) for n in sorted(self.failures.away) if self.watchers]
@@ -378,7 +378,7 @@ class World:
             moves += self._faults(events)
         return moves
 
-    def _begins_at_once(self) -> Move | None:
+    def _immediate_resync(self) -> Move | None:
         """Return the start of the resync worker of a node that has just returned.
 
         Delaying it is equivalent to a longer absence, unless the return wakes workers that have given up.
@@ -401,12 +401,12 @@ class World:
                 moves.append(Move("late", late))
         for kind in ("gone", "new-medium", "power-loss"):
             moves += [Move(kind, n) for n, node in enumerate(self.sim.nodes) if kind in kinds and node.connected]
-        moves += self._strikes(STRIKES, events)
+        moves += self._step_faults(STRIKES, events)
         if "cancel" in kinds:
             moves += [Move("cancel", client=c) for c in range(len(self.clients)) if not self.sim.has_ended(c)]
         return moves
 
-    def _strikes(self, of: Sequence[str], events: Sequence[Event]) -> list[Move]:
+    def _step_faults(self, of: Sequence[str], events: Sequence[Event]) -> list[Move]:
         """Return the faults that could occur during these steps."""
         kinds = [kind for kind in of if self.left_faults and kind in self.scenario.kinds]
         return [
@@ -425,20 +425,20 @@ class World:
         self.control.judged = judged
         self.control.before_this_step = len(self.control.actions)
         try:
-            self._happen(move)
+            self._apply(move)
         except (Violation, Void):
             raise
         except Exception as error:  # raised outside any client, for example during a disconnection
             raise Violation(self.control.broken or f"{type(error).__name__}: {error}") from error
         finally:
             self.control.judged = True
-        self._nobody_has_died()
+        self._raise_client_errors()
         if judged:
             self.judge.after()
             if self.scenario.restarts:
                 self.judge.restart_loses_nothing()
 
-    def _happen(self, move: Move) -> None:
+    def _apply(self, move: Move) -> None:
         match move.what:
             case "late":
                 self.left_faults -= move.node not in self.slow
@@ -460,7 +460,7 @@ class World:
                 self.sim.cancel(move.client)
             case "no-room":
                 self.left_faults -= 1
-                self._without_room(move)
+                self._step_on_a_full_volume(move)
             case "read-error" | "write-error" | "sync-error" | "full":
                 self.left_faults -= 1
                 fault = _DEVICE_FAULTS[move.what](after=move.after)
@@ -472,21 +472,21 @@ class World:
                     raise Violation("a step makes more device calls than MOST_CALLS")
                 self.devices[move.node].faults.clear()
             case "step" if self.control.judged and self.sim.is_silent(Event("step", move.node)):
-                before = self._seen_beyond_nodes()
+                before = self._shared_state()
                 self.sim.take(Event("step", move.node))
-                if self._seen_beyond_nodes() != before:
+                if self._shared_state() != before:
                     raise Violation("a silent step has an effect outside its node")
             case _:
                 if move.what == "client":
                     self.pausing.discard(move.client)
                 self.sim.take(Event(move.what, move.node, move.client))
 
-    def _seen_beyond_nodes(self) -> Hashable:
+    def _shared_state(self) -> Hashable:
         """Return the state that a silent step must not change: control state, media and the clients' positions."""
         counts = [(device.count.writes, device.count.syncs) for device in self.devices]
         return len(self.control.actions), tuple(counts), self.sim.waits_of_clients()
 
-    def _without_room(self, move: Move) -> None:
+    def _step_on_a_full_volume(self, move: Move) -> None:
         volume = self.chains.volumes[move.node]
         if volume is None or volume.failed is not None:
             raise Void(move)
@@ -504,7 +504,7 @@ class World:
             node.disconnect()
         self.sim.close()
 
-    def _nobody_has_died(self) -> None:
+    def _raise_client_errors(self) -> None:
         for me, raised in self.sim.died():
             if isinstance(raised, Violation):
                 raise raised

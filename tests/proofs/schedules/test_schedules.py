@@ -15,7 +15,6 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.core.objects import ClusterItem
-from hammer2_cluster.replication.control import STEPS
 from hammer2_cluster.replication.failures import Failures
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store.locks import ChainLock
@@ -232,15 +231,13 @@ def test_following_that_loses_moves_is_detected(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.parametrize("was_enabled", [True, False])
-def test_search_restores_the_garbage_collector_and_the_protocol_actions(was_enabled: bool) -> None:
-    before = dict(STEPS)
+def test_search_restores_the_garbage_collector(was_enabled: bool) -> None:
     (gc.enable if was_enabled else gc.disable)()
     try:
         search(soundness.SMALL[0])
         assert gc.isenabled() == was_enabled
     finally:
         gc.enable()
-    assert before == STEPS
 
 
 @pytest.mark.slow
