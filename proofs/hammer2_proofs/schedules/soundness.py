@@ -128,9 +128,9 @@ def reduction_agrees(scenario: Scenario) -> bool:
 
 
 def following_agrees(scenario: Scenario) -> bool:
-    """Return whether runs that follow tried moves reach the same states as runs that end instead."""
+    """Return whether runs that follow tried moves cover the same states and moves as runs that end instead."""
     (one, seen), (other, also_seen) = met(scenario, fingerprint), met(scenario, fingerprint, follow=True)
-    return (one.states, one.ends, seen) == (other.states, other.ends, also_seen)
+    return (one.states, one.moves, one.ends, seen) == (other.states, other.moves, other.ends, also_seen)
 
 
 def compare(scenario: Scenario, prune: Fingerprint = fingerprint) -> Comparison:
