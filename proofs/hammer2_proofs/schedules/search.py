@@ -1,6 +1,7 @@
 """Explore every schedule by re-execution: a run is a list of moves, and each move is tried once in each state.
 
-Replaying a prefix is the largest cost. So a run that reaches a known state continues with an untried move there.
+Replaying a prefix is the largest cost. So a run that reaches a known state does not end there: it follows tried moves
+to the nearest untried one, which is shorter than a replay from the start.
 """
 
 import gc
@@ -42,7 +43,7 @@ class Found:
 
     scenario: Scenario
     schedules: int = 0
-    """Runs. Each ends in a final state, or in one without untried moves."""
+    """Runs. Each ends where no untried move can be reached."""
     states: int = 0
     moves: int = 0
     replayed: int = 0
@@ -84,19 +85,39 @@ class _State:
     delays: int | None
     """The most delays that were left on any arrival."""
     untried: list[Choice]
+    tried: list[tuple[Sequence[Move], "_State"]] = field(default_factory=list)
+    """The moves that lead to each known successor."""
+
+
+def _nearest_open(start: _State) -> tuple[list[Move], _State | None]:
+    """Return the nearest state with an untried move and the moves that lead there, or no moves and None."""
+    ways: dict[_State, list[Move]] = {start: []}
+    queue = [start]
+    for state in queue:  # the list grows during the loop
+        if state.untried:
+            return ways[state], state
+        for moves, after in state.tried:
+            if after not in ways:
+                ways[after] = [*ways[state], *moves]
+                queue.append(after)
+    for state in queue:
+        state.tried.clear()  # finished for good, so that no later call goes through them
+    return [], None
 
 
 @contextmanager
-def _little_garbage() -> Iterator[None]:
-    before = gc.get_threshold()
+def _manual_collection() -> Iterator[None]:
+    """Leave garbage collection to the search, which frees each world at once, so that the next reuses its memory."""
+    was_enabled = gc.isenabled()
     gc.freeze()
-    gc.set_threshold(100_000, 20, 100)
+    gc.disable()
     try:
         yield
     finally:
-        gc.set_threshold(*before)
         gc.collect()  # cheap while the older objects are frozen
         gc.unfreeze()
+        if was_enabled:
+            gc.enable()
 
 
 def search(
@@ -106,6 +127,7 @@ def search(
     prune: Fingerprint | None = fingerprint,
     note: Callable[[World], None] = lambda _: None,
     progress: Callable[[Found], None] = lambda _: None,
+    follow: bool = True,
 ) -> Found:
     """Explore the schedules of a scenario, up to the first violation.
 
@@ -115,10 +137,11 @@ def search(
         prune: identifies states; with None, every schedule runs to its end.
         note: called in every state that is entered.
         progress: called periodically.
+        follow: continue a run along tried moves to the nearest untried one, instead of starting a new run.
     """
-    run = _Search(scenario, seconds, prune, note, progress)
+    run = _Search(scenario, seconds, prune, note, progress, follow=follow)
     began = time.process_time()
-    with _little_garbage():
+    with _manual_collection():
         try:
             run.all()
         except KeyboardInterrupt:
@@ -139,7 +162,7 @@ def search_all(
                 return
         return
     with ProcessPoolExecutor(jobs, get_context("fork")) as pool:
-        futures = [pool.submit(_one_of_several, scenario, seconds) for scenario in scenarios]
+        futures = [pool.submit(_search_in_worker, scenario, seconds) for scenario in scenarios]
         for future in futures:
             try:
                 wait([future])
@@ -154,7 +177,7 @@ _interrupted: Final[list[Scenario]] = []
 """The scenarios that were interrupted in this worker process."""
 
 
-def _one_of_several(scenario: Scenario, seconds: float) -> Found:
+def _search_in_worker(scenario: Scenario, seconds: float) -> Found:
     """Search, unless Ctrl-C ended the previous search: the pool queues one task ahead."""
     if _interrupted:
         return Found(scenario, stopped=INTERRUPTED)
@@ -202,9 +225,12 @@ class _Search:
         prune: Fingerprint | None,
         note: Callable[[World], None],
         progress: Callable[[Found], None],
+        *,
+        follow: bool,
     ) -> None:
         self.found: Final = Found(scenario)
         self._prune: Final = prune
+        self._follow: Final = follow
         self._note: Final = note
         self._progress: Final = progress
         self._end: Final = time.process_time() + seconds
@@ -224,6 +250,7 @@ class _Search:
                 found.stopped = OUT_OF_TIME
                 return
             self._run(self._open[0])
+            gc.collect(0)
             if found.schedules % 256 == 0:
                 self._progress(found)
 
@@ -231,50 +258,65 @@ class _Search:
         """Replay the path to a state, and continue while there are untried moves."""
         found = self.found
         world = World(found.scenario)
-        known = () if begin is None else begin.path
-        for move in known:
-            world.make(move, judged=False)
         found.schedules += 1
-        found.replayed += len(known)
+        self._replay(world, () if begin is None else begin.path)
 
         def go_on(world: World) -> None:
             state = begin or self._arrive(world, found.scenario.delays)
-            while state is not None and state.untried:
-                choice = state.untried.pop(0)
-                self._make(world, choice.move, state.untried)
+            while True:
+                known, nearest = _nearest_open(state)
+                if nearest is None:
+                    return
+                self._replay(world, known)
+                choice, before = nearest.untried.pop(0), len(world.moves_made)
+                self._make(world, choice.move, nearest.untried)
                 state = self._arrive(world, choice.delays)
+                if self._follow:
+                    nearest.tried.append((world.moves_made[before:], state))
 
         found.counterexample = what_breaks(world, go_on)
         found.deepest = max(found.deepest, len(world.moves_made))
+
+    def _replay(self, world: World, moves: Sequence[Move]) -> None:
+        for move in moves:
+            world.make(move, judged=False)
+        self.found.replayed += len(moves)
 
     def _make(self, world: World, move: Move, others: list[Choice]) -> None:
         """Make and check a move. Drop the faults from ``others`` that it shows to have no effect."""
         before = len(world.control.actions)
         use = world.devices[move.node].count
-        at_first = replace(use)
-        world.make(move)
-        if move.what == "step":
+        at_first = replace(use) if others else use  # most moves have no alternatives, and need no copy
+
+        def drop_vacuous() -> None:
             others[:] = [choice for choice in others if not is_vacuous(choice.move, move.node, use, at_first)]
+
+        try:
+            world.make(move)
+        except Void:
+            if move.what != "no-room":  # a device fault without effect was a plain step
+                drop_vacuous()
+            raise
+        if move.what == "step":
+            drop_vacuous()
         self.found.moves += 1
-        self.found.taken.update(action for action, _ in world.control.actions[before:])
+        for action, _ in world.control.actions[before:]:
+            self.found.taken[action] += 1
         if move.what in FAULTS:
             self.found.faults[move.what] += 1
 
-    def _arrive(self, world: World, delays: int | None) -> _State | None:
-        """Advance to the next state that is stored, and return it. Raise Violation.
-
-        Return None if its untried moves need more delays than are left.
-        """
+    def _arrive(self, world: World, delays: int | None) -> _State:
+        """Advance to the next state that is stored, and return it. Raise Violation."""
         while len(moves := world.moves()) == 1 or _is_passed_through(world, moves, delays):
-            self._meet(world)
+            self._visit(world)
             self._make(world, moves[0], [])
         mark = b"" if self._prune is None else self._prune(world)
         state = self._seen.get(mark)
         if state is not None and (state.delays or 0) >= (delays or 0):
-            return state if state.delays == delays else None
+            return state
         if state is not None:
             state.untried.clear()  # everything is tried again with more delays
-        self._meet(world)
+        self._visit(world)
         if not moves:
             world.end()
             self.found.ends[tuple(world.judge.outcomes)] += 1
@@ -285,7 +327,7 @@ class _Search:
             self._seen[mark] = state
         return state
 
-    def _meet(self, world: World) -> None:
+    def _visit(self, world: World) -> None:
         self.found.abstract.add(world.judge.state)
         self._note(world)
         must_end(world)
@@ -294,7 +336,7 @@ class _Search:
 def _is_passed_through(world: World, moves: Sequence[Move], delays: int | None) -> bool:
     """Return whether the delay bound leaves one move, and the state is not worth a fingerprint.
 
-    A fingerprint costs as much as five moves. Such runs are therefore merged only after a protocol action, which can
+    A fingerprint costs as much as several moves. Such runs are therefore merged only after a protocol action, which can
     repeat work but cannot lose a schedule.
     """
     if delays != 0 or not moves or len(world.control.actions) > world.control.before_this_step:

@@ -50,7 +50,7 @@ REDUCED_LARGER: Final = (
 """Also explored without partial-order reduction."""
 
 
-_WHOSE_ANSWERS: Final = re.compile(r"answers of nodes [\d, ]+")
+_AWAITED_NODES: Final = re.compile(r"answers of nodes [\d, ]+")
 """This text dates from the start of the wait. The queues show which answers are still due."""
 
 
@@ -66,7 +66,7 @@ def observed(world: World) -> Hashable:
         )
         for node, medium, volume in zip(world.sim.nodes, world.media, world.chains.volumes, strict=True)
     ]
-    waits = _WHOSE_ANSWERS.sub("answers", world.sim.who_waits())
+    waits = _AWAITED_NODES.sub("answers", world.sim.who_waits())
     return world.judge.state, tuple(world.judge.outcomes), tuple(nodes), waits, world.left_faults
 
 
@@ -98,10 +98,13 @@ class Comparison:
         return not (self.missed or self.missed_ends or self.invented)
 
 
-def met(scenario: Scenario, prune: Fingerprint | None) -> tuple[Found, set[Hashable]]:
-    """Search, and return the result with all observed states."""
+def met(scenario: Scenario, prune: Fingerprint | None, *, follow: bool = False) -> tuple[Found, set[Hashable]]:
+    """Search, and return the result with all observed states.
+
+    By default a run does not follow tried moves: from a wrongly merged state, that can reach the lost states by chance.
+    """
     seen: set[Hashable] = set()
-    return search(scenario, prune=prune, note=lambda world: seen.add(observed(world))), seen
+    return search(scenario, prune=prune, note=lambda world: seen.add(observed(world)), follow=follow), seen
 
 
 def outside(scenario: Scenario) -> tuple[set[Hashable], set[Hashable], set[tuple[str, ...]]]:
@@ -122,6 +125,12 @@ def outside(scenario: Scenario) -> tuple[set[Hashable], set[Hashable], set[tuple
 def reduction_agrees(scenario: Scenario) -> bool:
     """Return whether a search without partial-order reduction reaches the same durable and final states."""
     return outside(scenario) == outside(replace(scenario, reduced=False))
+
+
+def following_agrees(scenario: Scenario) -> bool:
+    """Return whether runs that follow tried moves cover the same states and moves as runs that end instead."""
+    (one, seen), (other, also_seen) = met(scenario, fingerprint), met(scenario, fingerprint, follow=True)
+    return (one.states, one.moves, one.ends, seen) == (other.states, other.moves, other.ends, also_seen)
 
 
 def compare(scenario: Scenario, prune: Fingerprint = fingerprint) -> Comparison:
@@ -151,12 +160,12 @@ def _without(part: str, world: World) -> bytes:
     return digest({name: form for name, form in form_of(world).items() if name != part})
 
 
-_NOWHERE_ELSE: Final = (
+_ESSENTIAL_PARTS: Final = (
     "clients", "queues and media of the nodes", "failures", "control state", "ghosts", "time and what is left"
 )  # fmt: skip
 """Parts of a world with state that no other part refers to."""
 PLANTED: Final[dict[str, Fingerprint]] = {
     "what coroutines hold": lambda world: digest(form_of(world, _Positions())),
-    **{part: partial(_without, part) for part in _NOWHERE_ELSE},
+    **{part: partial(_without, part) for part in _ESSENTIAL_PARTS},
 }
 """Incomplete fingerprints, by the part that they omit."""
