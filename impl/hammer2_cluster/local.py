@@ -17,7 +17,7 @@ from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, recorded
 from hammer2_cluster.replication.restores import Evidence, History, examine
 from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.layout import INDIRECT_RADIX
 from hammer2_cluster.store.lineage import read_receipt
@@ -65,7 +65,7 @@ class Store:
         """The live PFS of each node when it was opened."""
         self._histories: Final[dict[int, History]] = {}
         self._journal: Final = Journal(cast("ChainLayer", self.chains))
-        self.on: Final = Straight(cast("ChainLayer", self._journal), semantics)
+        self.on: Final = Sequential(cast("ChainLayer", self._journal), semantics)
 
     @classmethod
     def make(
@@ -88,7 +88,7 @@ class Store:
         for slot, (device, radix) in enumerate(zip(devices, radixes, strict=True)):
             at_once(format_volume(device, ids(), clid, slot=slot, nodes=len(devices), indirect_radix=radix))
         store = cls.open(devices, ids, semantics)
-        store.run(create_pfs(Straight(store.chains, semantics), store.chains, LABEL, types, ids()))
+        store.run(create_pfs(Sequential(store.chains, semantics), store.chains, LABEL, types, ids()))
         return store
 
     @classmethod

@@ -52,7 +52,7 @@ class Service(Engine[Threads]):
         while True:
             progress()
             self.failures.evict_failed_queues()
-            behind = [n for n in range(len(self.devices)) if not (self.in_step(n) and self._has_flushed(n))]
+            behind = [n for n in range(len(self.devices)) if not (self.is_in_sync(n) and self._has_flushed(n))]
             if time.monotonic() >= end or not [n for n in behind if n not in self.failures.away]:
                 return behind
             time.sleep(TICK_SECONDS)

@@ -11,7 +11,7 @@ from typing import Any, cast
 import pytest
 from hypothesis import settings
 
-from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, Patience, fail_after
+from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, RetryPolicy, fail_after
 from hammer2_cluster.device.device import Device, WriteError
 from hammer2_cluster.device.faults import FOR_EVER, Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
@@ -126,7 +126,7 @@ def test_node_that_cannot_be_opened_is_excluded_and_rejoins_later(kind: Kind, wh
         assert why in service.trouble[1]
         put(service, b"c", BIG)
         assert get(service, b"c") == BIG
-        assert not service.in_step(1)
+        assert not service.is_in_sync(1)
         assert why in service.why(1)
         device = service.devices[1]
         assert device is not None
@@ -193,7 +193,7 @@ def test_full_node_waits_for_space_and_is_brought_into_sync_when_there_is_some()
         put(service, b"d", BIG)
         wait_until(lambda: service.watchers[2].has_given_up)
         assert "full" in service.watchers[2].trouble
-        assert not service.in_step(2)
+        assert not service.is_in_sync(2)
         device.faults.clear()
         put(service, b"e", BIG)
         assert service.wait_for_nodes(20) == []
@@ -288,7 +288,7 @@ def test_unformatted_medium_does_not_vote_and_is_not_filled() -> None:
         wait_until(lambda: service.watchers[1].has_given_up)
         put(service, b"d", BIG)
         assert get(service, b"c", 1) == BIG
-        assert not service.in_step(1)
+        assert not service.is_in_sync(1)
         assert service.control.taken["Promise"] == 2
     assert not any(blank.content)
 
@@ -449,7 +449,7 @@ def test_read_that_outlasts_its_timeout_does_not_blame_the_quorum() -> None:
                     pass
 
         with pytest.raises(TimeoutError, match=r"timed out after 0\.05 s"):
-            service.read(0, list_for_ever, Patience(again=False, ticks=5))
+            service.read(0, list_for_ever, RetryPolicy(again=False, ticks=5))
 
 
 def test_service_that_is_closed_writes_nothing_more() -> None:

@@ -19,12 +19,12 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import hammer2_conform as conform
 
-from hammer2_cluster.core.retry import Patience
+from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
 from hammer2_cluster.replication.failures import Failures
-from hammer2_cluster.replication.resync import is_out_of_step
+from hammer2_cluster.replication.resync import is_out_of_sync
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.store.chains import at_once
 from hammer2_spec.protocol.state import syncing
@@ -33,7 +33,7 @@ from tests.support.sim_kit import devices_with
 
 AUTOMATIC_RESYNC = "itself" in sys.argv[1:]
 DISABLED = [word for word in sys.argv[1:] if word != "itself"]
-FAST = Patience(again=False, ticks=200)
+FAST = RetryPolicy(again=False, ticks=200)
 ROUNDS = 3
 """Sessions needed to recover. A node that has promised to another client may refuse one."""
 
@@ -175,7 +175,7 @@ class SimulatedCluster:
             raise conform.Refused
 
     def _is_in_sync(self, n: int) -> bool:
-        return self.failures.is_mounted(n) and not is_out_of_step(self.cluster.control, n)
+        return self.failures.is_mounted(n) and not is_out_of_sync(self.cluster.control, n)
 
     def status(self) -> list[str]:
         return [

@@ -18,7 +18,7 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 
 import hammer2_conform as conform
 
-from hammer2_cluster.core.retry import Patience
+from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
@@ -31,7 +31,7 @@ from hammer2_spec.vocabulary import PfsType
 
 CLIENTS = 8
 GRACE_TICKS = 50
-RETRY_POLICY = Patience(again=False, ticks=300)
+RETRY_POLICY = RetryPolicy(again=False, ticks=300)
 
 
 class Link(MemoryDevice):

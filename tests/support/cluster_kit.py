@@ -5,7 +5,7 @@ from typing import Any, cast
 
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.core.retry import Patience
+from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.memory import MemoryDevice
@@ -21,7 +21,7 @@ from hammer2_cluster.replication.sessions import RECOVERIES, Session
 from hammer2_cluster.replication.tree_diff import elements_at
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.runners.simulated import Simulation
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
@@ -35,7 +35,7 @@ from tests.support.sim_kit import devices_with, open_on, read_all
 from tests.support.store_kit import tree_of
 
 GRACE = 50
-FAST = Patience(again=False, ticks=200)
+FAST = RetryPolicy(again=False, ticks=200)
 
 
 class Cluster:
@@ -62,7 +62,7 @@ class Cluster:
         self._checkpoint_every = checkpoint_every
         self.devices = [FaultyDevice(device, node) for device, node in zip(memories, nodes, strict=True)]
         self.chains = open_on(self.devices, nodes)
-        straight = Straight(self.chains, REPAIRED_2)
+        straight = Sequential(self.chains, REPAIRED_2)
         root, _ = straight.run(assemble(straight, self.chains, LABEL))
         tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in root.array[:count]]
         self.control = Control(tids, masters, clients, writes=writes, judged=True)
@@ -89,7 +89,7 @@ class Cluster:
         self.watchers = [self.watch(n) for n in range(count if watched else 0)]
 
     def _inode(self) -> InodeData:
-        straight, volumes = Straight(self.chains, REPAIRED_2), self.chains.volumes
+        straight, volumes = Sequential(self.chains, REPAIRED_2), self.chains.volumes
         found = (straight.run(find_root(straight, self.chains, volume, LABEL)) for volume in volumes if volume)
         return next(root.inode for root in found if root is not None)
 

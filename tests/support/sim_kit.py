@@ -14,7 +14,7 @@ from hammer2_cluster.local import LABEL
 from hammer2_cluster.operations import life_cycle
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT, Node
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.runners.simulated import Event, Pick, Simulation
 from hammer2_cluster.store import lock_order
 from hammer2_cluster.store.chain import StoredChain
@@ -112,7 +112,7 @@ class World:
         self.devices = [FaultyDevice(device, node) for device, node in zip(memories, self.sim.nodes, strict=True)]
         self.chains = open_on(self.devices, self.sim.nodes)
         self.volumes = [volume for volume in self.chains.volumes if volume is not None]
-        self.straight = Straight(self.chains, REPAIRED_2)
+        self.straight = Sequential(self.chains, REPAIRED_2)
         self.root, _ = self.straight.run(assemble(self.straight, self.chains, LABEL))
         self.ons = [self.sim.client(c, self.chains, REPAIRED_2) for c in range(clients)]
         self.roots = [self.straight.run(life_cycle.copy(self.straight, self.root)) for _ in self.ons]

@@ -7,7 +7,7 @@ import signal
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from hammer2_cluster.core.retry import Patience
+from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.service import Service
 from tests.support.store_command_kit import run as run_command
@@ -37,7 +37,7 @@ def write_files(directory: Path, run: int, pipe: "Connection[int, None]") -> Non
 def resynchronize(directory: Path, pipe: "Connection[int, None]") -> None:
     """Resync all nodes, reporting the blocks copied to the last one, and finally -1."""
     service = Service([FileDevice(directory / f"{n}.img") for n in range(3)])
-    service.run(0, service.clients[0].session.open, Patience(again=False, ticks=20 * service.grace))
+    service.run(0, service.clients[0].session.open, RetryPolicy(again=False, ticks=20 * service.grace))
     service.wait_for_nodes(60, lambda: pipe.send(service.watchers[2].progress.copied))
     pipe.send(service.watchers[2].progress.copied)
     pipe.send(-1)

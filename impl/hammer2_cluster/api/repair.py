@@ -18,7 +18,7 @@ from hammer2_cluster.filesystem.fsck import fsck
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.replication.comparison import differences, files_on
 from hammer2_cluster.replication.failures import ROOT, Cause
-from hammer2_cluster.replication.resync import is_out_of_step
+from hammer2_cluster.replication.resync import is_out_of_sync
 from hammer2_cluster.replication.scrub import recount
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import MAX_VOLUME_BYTES
@@ -61,7 +61,7 @@ class Repair:
         return [
             it.node
             for it in self._reports
-            if engine.failures.is_mounted(it.node) and not is_out_of_step(engine.control, it.node)
+            if engine.failures.is_mounted(it.node) and not is_out_of_sync(engine.control, it.node)
         ]
 
     def _totals(self) -> list[NodeReport]:

@@ -7,7 +7,7 @@ class Cancelled(Exception):
     """Raised when an operation is cancelled. Its resources have been released."""
 
 
-class Patience(NamedTuple):
+class RetryPolicy(NamedTuple):
     """Retry policy for a lost quorum: the management mode of L88."""
 
     again: bool
@@ -16,11 +16,15 @@ class Patience(NamedTuple):
     """Timeout, counted from the start of the operation. None waits forever."""
 
 
-WAIT: Final = Patience(again=True)
-FAIL: Final = Patience(again=False)
+WAIT: Final = RetryPolicy(again=True)
+FAIL: Final = RetryPolicy(again=False)
 """Fail as soon as a quorum is known to be unreachable. A silent node may still reply until it is disconnected."""
 
 
-def fail_after(ticks: int) -> Patience:
+def fail_after(ticks: int) -> RetryPolicy:
     """Return a policy that retries for at most ``ticks`` ticks."""
-    return Patience(again=True, ticks=ticks)
+    return RetryPolicy(again=True, ticks=ticks)
+
+
+# Released name.
+Patience = RetryPolicy

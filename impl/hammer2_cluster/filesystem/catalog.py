@@ -18,7 +18,7 @@ from hammer2_cluster.filesystem.replicas import Copies, Replicas, leading
 from hammer2_cluster.operations.life_cycle import from_chain
 from hammer2_cluster.operations.locking import resolve, unlock
 from hammer2_cluster.operations.snapshot import snapshot
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import UUID_BYTES, StoredChains
 from hammer2_cluster.store.inode_data import REGULAR_FILE, InodeData
@@ -113,7 +113,7 @@ def _needs_record(damaged_roots: list[bytes]) -> bool:
 async def drop_copy(root: StoredChain, key: int) -> None:
     """Remove a snapshot's PFS from the node of a live root, in memory. Raises FilesystemError."""
     chains = StoredChains([])
-    on = Straight(chains, REPAIRED_2)
+    on = Sequential(chains, REPAIRED_2)
     cparent = await super_root(on, chains, root.volume)
     try:
         await remove_key(on, cparent, key)
@@ -131,7 +131,7 @@ async def make_copy(root: StoredChain, label: bytes, semantics: Semantics) -> by
         return blake2b(repr(origin).encode(), digest_size=UUID_BYTES).digest()
 
     chains = StoredChains([*[None] * volume.hmp, volume], uuids=derived_id)
-    on = Straight(chains, semantics)
+    on = Sequential(chains, semantics)
     await chains.lock(root, Resolve.ALWAYS)
     alone = from_chain(on, root)
     alone.pmp = Pfs(0, [PfsType.MASTER, *[PfsType.NONE] * (MAXCLUSTER - 1)], 1)

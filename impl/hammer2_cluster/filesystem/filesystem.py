@@ -282,7 +282,7 @@ class Filesystem:
             for i, _ in self._root.members():
                 self._journal.begin(i, 0)
 
-    def _fail_who_missed_something(self) -> None:
+    def _fail_diverged_members(self) -> None:
         """Fail the members whose changes differ from the masters' majority, so that they do not get the new tid.
 
         Raises UnavailableError if no majority remains.
@@ -306,7 +306,7 @@ class Filesystem:
 
     async def flush(self) -> None:
         """Make all changes durable under one new tid. Raises UnavailableError if too few masters did."""
-        self._fail_who_missed_something()
+        self._fail_diverged_members()
         if self._commit is None:
             await self._sync_members()
         elif any(chain.flags & CHAIN_FLUSH_MASK for chain in self._members() if not chain.volume.failed):
@@ -372,7 +372,7 @@ class Filesystem:
         """Commit the enclosed change apart from all others."""
         if self._commit is not None and not self._has_committed:
             # Opening the session later would sync the super-root ahead of the commit.
-            self._fail_who_missed_something()
+            self._fail_diverged_members()
             self.tid, self._has_committed = self._commit(), True
         await self.flush()
         yield

@@ -112,7 +112,7 @@ class _Walk:
         return True, []
 
 
-def _what_is_wrong(use: _Use, data: bytes) -> list[Problem]:
+def _problems_in(use: _Use, data: bytes) -> list[Problem]:
     """Check a block's content against the entry that refers to it."""
     entry, _ = use
 
@@ -151,7 +151,7 @@ async def _walk(device: Device, walk: _Walk) -> AsyncIterator[Progress]:
             except ReadError as error:
                 problems.append(Problem(Kind.UNREADABLE, use.entry.offset, f"{use}: {error}"))
             else:
-                problems += _what_is_wrong(use, data)
+                problems += _problems_in(use, data)
                 if not problems:
                     path = use.path_below(data)
                     waiting.extend(_Use(entry, path) for entry in entries_in(use.entry.type, data))

@@ -18,7 +18,7 @@ Operation = TypeVar("Operation", bound=Callable[..., Any])
 Rule = Callable[[ClusterView], bool]
 
 
-def _sentence(rule: Callable[..., bool]) -> str:
+def _description(rule: Callable[..., bool]) -> str:
     return " ".join((rule.__doc__ or rule.__name__).split())
 
 
@@ -31,7 +31,7 @@ def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
-            operation = icontract.require(holds, description=_sentence(rule), enabled=True)(operation)
+            operation = icontract.require(holds, description=_description(rule), enabled=True)(operation)
         return operation
 
     return decorate
@@ -46,7 +46,7 @@ def ocluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, ocluster: Cluster | None, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or ocluster is None or rule(ocluster)
 
-            operation = icontract.require(holds, description=_sentence(rule), enabled=True)(operation)
+            operation = icontract.require(holds, description=_description(rule), enabled=True)(operation)
         return operation
 
     return decorate
@@ -61,7 +61,7 @@ def cparent_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cparent: Cluster | None, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or cparent is None or rule(cparent)
 
-            operation = icontract.require(holds, description=_sentence(rule), enabled=True)(operation)
+            operation = icontract.require(holds, description=_description(rule), enabled=True)(operation)
         return operation
 
     return decorate
@@ -76,7 +76,7 @@ def success_means(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, result: int, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or result != 0 or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
+            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
         return operation
 
     return decorate
@@ -91,7 +91,7 @@ def failure_means(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, result: int, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or result == 0 or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
+            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
         return operation
 
     return decorate
@@ -106,7 +106,7 @@ def a_chain_means(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, result: object, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or result is None or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
+            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
         return operation
 
     return decorate
@@ -121,13 +121,13 @@ def leaves_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
+            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
         return operation
 
     return decorate
 
 
-def void_in_the_seed(operation: Operation) -> Operation:
+def returns_zero_without_repairs(operation: Operation) -> Operation:
     """Ensure that the operation returns 0 without repairs, because the original's function returns void."""
 
     def holds(on: Runner, result: int) -> bool:
@@ -158,7 +158,11 @@ def returns_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
                 cluster = result[0] if isinstance(result, tuple) else result
                 return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_sentence(rule), enabled=True)(operation)
+            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
         return operation
 
     return decorate
+
+
+# Released name.
+void_in_the_seed = returns_zero_without_repairs

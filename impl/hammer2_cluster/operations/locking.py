@@ -9,8 +9,8 @@ from hammer2_cluster.operations.contracts import (
     cluster_must_be,
     failure_means,
     leaves_a_cluster_that,
+    returns_zero_without_repairs,
     success_means,
-    void_in_the_seed,
 )
 from hammer2_cluster.operations.life_cycle import ref
 from hammer2_spec import cluster_rules as rules
@@ -98,7 +98,7 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
     rules.is_locked, rules.what_is_locked_holds_its_chains_locked, rules.without_an_error_there_is_a_focus_without_error
 )
 @failure_means(rules.is_not_locked, rules.an_unlocked_cluster_has_no_focus)
-@void_in_the_seed
+@returns_zero_without_repairs
 async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     """Lock and reference the cluster and its chains, then resolve it (L327-377).
 

@@ -90,7 +90,7 @@ def identity_of(chain: Chain) -> Element | None:
     return None if inode.bref.flags & BrefFlag.PFSROOT else element(inode)
 
 
-def _what_holds(on: Runner, cluster: Cluster, said: Mapping[int, Said], focus_slot: int | None) -> list[Said]:
+def _winning_answers(on: Runner, cluster: Cluster, said: Mapping[int, Said], focus_slot: int | None) -> list[Said]:
     """Return a list of the masters' majority answer, if any. A soft or super-root focus decides alone."""
     if focus_slot is not None and type_of(cluster, focus_slot) in SOFT_AND_SUPROOT:
         return [said[focus_slot]] if focus_slot in said else []
@@ -159,7 +159,7 @@ class Match:
     def outvoted(self) -> Sequence[int] | None:
         """Discard the answers that lost the vote and return their slots, or None if no answer won."""
         found = self._found_there()
-        winners = _what_holds(self._on, self._cparent, found, self.focus_slot)
+        winners = _winning_answers(self._on, self._cparent, found, self.focus_slot)
         if not winners:
             return None
         winner = winners.pop()
@@ -387,10 +387,10 @@ async def next(  # noqa: A001 - the original's name
     return found, match.key_next() if semantics.stored_key_next else key_next  # the original drops key_accum
 
 
-async def _leave_who_moved(on: Runner, child: Cluster, cparent: Cluster, focus_slot: int | None) -> bool:
+async def _remove_moved_members(on: Runner, child: Cluster, cparent: Cluster, focus_slot: int | None) -> bool:
     """Remove members whose directory differs from the majority's from both clusters. Return False without one."""
     directories = {i: identity_of(above) for i, above in cparent.members() if not above.error}
-    holds = _what_holds(on, child, directories, focus_slot)
+    holds = _winning_answers(on, child, directories, focus_slot)
     for i in [i for i, directory in directories.items() if holds and directory not in holds]:
         await remove(on, cparent, i)
         await remove(on, child, i)
@@ -457,7 +457,7 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
     if semantics.known_ddflag:
         cparent.ddflag = 0  # the copied flag described the child
     slot = child.slot_of(child.focus)
-    agreed = await _leave_who_moved(on, child, cparent, slot) if semantics.agreeing_parents else True
+    agreed = await _remove_moved_members(on, child, cparent, slot) if semantics.agreeing_parents else True
     if semantics.superroot_parents and _is_above_its_pfs(cparent):
         cparent.pmp = None
     resolve(on, cparent)

@@ -11,8 +11,8 @@ from hammer2_cluster.operations.contracts import (
     always,
     cluster_must_be,
     cparent_must_be,
+    returns_zero_without_repairs,
     success_means,
-    void_in_the_seed,
 )
 from hammer2_cluster.operations.data import wdata
 from hammer2_cluster.operations.membership import (
@@ -46,7 +46,7 @@ TABLE = slice(INODE_U, INODE_U + EMBEDDED_BYTES)
 @cluster_must_be(rules.is_locked)
 @cparent_must_be(rules.is_locked)
 @success_means(rules.can_be_written, rules.the_focus_is_modified)
-@void_in_the_seed
+@returns_zero_without_repairs
 async def resize(
     on: Runner, ip: Inode | None, cparent: Cluster | None, cluster: Cluster | None, nradix: int, flags: int
 ) -> int:
@@ -93,7 +93,7 @@ async def resize(
     ),
     "its data is there, unless that is optional",
 )
-@void_in_the_seed
+@returns_zero_without_repairs
 async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
     """Make the chains writable, and resolve again if the focus fails (L668-697). flags: Modify bits.
 
@@ -198,7 +198,7 @@ def copy_edited(semantics: Semantics, edited: Edited, data: bytearray) -> None:
 
 @cluster_must_be(rules.is_locked, rules.the_focus_can_be_written)
 @success_means(rules.can_be_written)
-@void_in_the_seed
+@returns_zero_without_repairs
 async def modsync(on: Runner, cluster: Cluster | None) -> int:
     """Copy the focus's data to every other chain, except for block tables (L699-755).
 

@@ -10,8 +10,8 @@ from hammer2_cluster.operations.contracts import (
     always,
     cluster_must_be,
     cparent_must_be,
+    returns_zero_without_repairs,
     success_means,
-    void_in_the_seed,
 )
 from hammer2_cluster.operations.locking import resolve, unlock
 from hammer2_cluster.operations.membership import (
@@ -133,7 +133,7 @@ async def detach(on: Runner, cluster: Cluster, slots: Sequence[int], flags: int)
 @cparent_must_be(rules.is_locked)
 @cluster_must_be(rules.is_locked)
 @success_means(rules.can_be_written)
-@void_in_the_seed
+@returns_zero_without_repairs
 async def rename(
     on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int, key: tuple[int, int] | None
 ) -> int:
@@ -177,7 +177,7 @@ async def rename(
 
 @cluster_must_be(rules.is_locked)
 @success_means(rules.can_be_written)
-@void_in_the_seed
+@returns_zero_without_repairs
 async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int) -> int:
     """Delete each chain whose parent is the given one, and log mismatches (L1063-1093). flags: Delete bits.
 

@@ -154,7 +154,7 @@ class Control:
             if after is None:
                 return False
             self.is_half_done = _is_half_done(self.state.clients, after.clients, self.is_half_done)
-            self._now = self._with_room(self._name_what_is_new(after))
+            self._now = self._with_room(self._assign_media_numbers(after))
             self.taken[action] += 1
             if self._judged:
                 self._judge(action)
@@ -231,7 +231,7 @@ class Control:
             self._unknown.discard(n)
         self.changed()
 
-    def _name_what_is_new(self, after: State) -> Moment:
+    def _assign_media_numbers(self, after: State) -> Moment:
         """Assign values on media to new epochs and tids, after their predecessors."""
         _, epochs, tids = self._now
         for client in after.clients:

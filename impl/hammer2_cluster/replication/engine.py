@@ -8,7 +8,7 @@ from typing import Any, Final, Generic, NamedTuple, TypeVar, cast
 
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Chain, Cluster, Pfs
-from hammer2_cluster.core.retry import Patience
+from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import Device, DeviceError, WriteError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.queued import SLICE_SECONDS, queue_of
@@ -27,13 +27,13 @@ from hammer2_cluster.replication.control import Control
 from hammer2_cluster.replication.failures import Cause, Failures
 from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, recorded
 from hammer2_cluster.replication.restores import Evidence, History, examine
-from hammer2_cluster.replication.resync import Resync, is_out_of_step
+from hammer2_cluster.replication.resync import Resync, is_out_of_sync
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
 from hammer2_cluster.replication.sessions import LOST, RECOVERIES, Session
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.node import Node
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.chains import StoredChains
 from hammer2_cluster.store.inode_data import InodeData
@@ -208,7 +208,7 @@ class Engine(Generic[Scheduler]):
         there = [n for n, device in enumerate(self.devices) if device is not None]
         found = await self._at_nodes(on, there, lambda n: generations(self._device(n)))
         confirmed = confirmed_tid(found.values())
-        straight = Straight(self.chains, REPAIRED_2)
+        straight = Sequential(self.chains, REPAIRED_2)
 
         async def open_node(n: int) -> _Opened:
             volume = await open_volume(
@@ -301,7 +301,7 @@ class Engine(Generic[Scheduler]):
     def _client(self, c: int, root: Cluster) -> Client:
         journal = self._journals[c]
         on = self.runner.client(c, cast("ChainLayer", journal), self._semantics)
-        own_root = Straight(self.chains, REPAIRED_2).run(life_cycle.copy(Straight(self.chains, REPAIRED_2), root))
+        own_root = Sequential(self.chains, REPAIRED_2).run(life_cycle.copy(Sequential(self.chains, REPAIRED_2), root))
         on.keep(own_root)
         session = Session(on, c, own_root, journal, self.control, self.failures, self.grace)
         return Client(on, session, Served(on, self.chains, self._label, own_root, []), own_root)
@@ -328,7 +328,7 @@ class Engine(Generic[Scheduler]):
         self,
         c: int,
         operation: Callable[[], Coroutine[Any, Any, Result]],
-        patience: Patience | None = None,
+        patience: RetryPolicy | None = None,
         lost: tuple[type[Exception], ...] = (UnavailableError,),
     ) -> Result:
         """Run a client's operation in this thread, and return its result.
@@ -337,7 +337,7 @@ class Engine(Generic[Scheduler]):
         lost: the errors that mean a lost quorum.
         """
         on = self.clients[c].on
-        how = Patience(again=False, ticks=self.grace * 20) if patience is None else patience
+        how = RetryPolicy(again=False, ticks=self.grace * 20) if patience is None else patience
         began = on.clock()
         self.failures.evict_failed_queues()
         try:
@@ -358,7 +358,7 @@ class Engine(Generic[Scheduler]):
         masters = self.control.state.nodes[: self.control.setup.masters]
         return sum(node.connected and not node.blank for node in masters) >= majority(self.control.setup)
 
-    def write(self, c: int, change: Callable[[], Awaitable[Result]], patience: Patience | None = None) -> Result:
+    def write(self, c: int, change: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
         """Commit a change on a majority of the masters. See ``run`` and ``Session.write``."""
         session = self.clients[c].session
         attempt = session.writing(change)
@@ -370,7 +370,7 @@ class Engine(Generic[Scheduler]):
 
         return self.run(c, write, patience, LOST)
 
-    def read(self, c: int, look: Callable[[], Awaitable[Result]], patience: Patience | None = None) -> Result:
+    def read(self, c: int, look: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
         """Read a version that can no longer be lost. See ``run`` and ``Session.read``."""
         return self.run(c, lambda: self.clients[c].session.read(look), patience)
 
@@ -382,12 +382,12 @@ class Engine(Generic[Scheduler]):
         prefer: a node to use if it is in sync and answers in time, such as a nearby slave.
         """
         client = self.clients[c]
-        if not any(map(self.in_step, range(len(self.devices)))):
+        if not any(map(self.is_in_sync, range(len(self.devices)))):
             self.run(c, client.session.record_replacements)  # opens a session, which decides which nodes are in sync
 
         async def narrow() -> Cluster | None:
             with client.on.at_most(self.grace):
-                return await narrowed(client.on, client.root, self.in_step, prefer)
+                return await narrowed(client.on, client.root, self.is_in_sync, prefer)
 
         view = self.run(c, narrow)
         if view is None:
@@ -397,10 +397,12 @@ class Engine(Generic[Scheduler]):
         finally:
             self.run(c, lambda: life_cycle.drop(client.on, view))
 
-    def in_step(self, n: int) -> bool:
+    def is_in_sync(self, n: int) -> bool:
         """Return whether a node has the last version, takes the next, and has no damage left to repair."""
         is_whole = n not in self.failures.queue or len(self.devices) == 1
-        return self.failures.is_mounted(n) and not is_out_of_step(self.control, n) and is_whole
+        return self.failures.is_mounted(n) and not is_out_of_sync(self.control, n) and is_whole
+
+    in_step = is_in_sync  # the released name
 
     def why(self, n: int) -> str:
         """Return why a node is not in sync: the last error of its resync, or else the cause of its lag."""

@@ -24,7 +24,7 @@ from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors
 from hammer2_cluster.replication.restores import Evidence
 from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.runners.nodes import Nodes
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains, own
 from hammer2_cluster.store.inode_data import InodeData
@@ -248,7 +248,7 @@ class Failures:
             confirmed_tid=tids[n] if is_certain else max(tids),
             latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
         )
-        straight = Straight(self._chains, REPAIRED_2)
+        straight = Sequential(self._chains, REPAIRED_2)
         root = await find_root(straight, self._chains, volume, self._label)
         is_new = root is None
         if root is None:
@@ -281,7 +281,7 @@ class Failures:
             if volume is not None and self.is_mounted(n) and self.successors.has_replaced(volume):
                 self.disconnected(n, Cause.BEHIND)
 
-    async def _new_root(self, on: Straight, n: int, volume: Volume) -> Root:
+    async def _new_root(self, on: Sequential, n: int, volume: Volume) -> Root:
         """Create an empty PFS root with its own identity in a node's memory (L1425-1447).
 
         Raises UnavailableError if the medium has other PFSs, and so is not new.
@@ -324,7 +324,7 @@ class Failures:
             self.queue.pop(n, None)
             self.causes.pop(n, None)
 
-    def in_step(self, n: int, mended: Point | None) -> None:
+    def mark_in_sync(self, n: int, mended: Point | None) -> None:
         """Take a resynchronized node off the queue, unless it has read errors that the resync did not cover.
 
         mended: the point below which the resync checked every block, if any.
@@ -336,6 +336,8 @@ class Failures:
             self.causes.pop(n, None)
         elif left is not None:  # reported during the resync
             self.queue[n], self.causes[n] = left, Cause.READ
+
+    in_step = mark_in_sync  # the released name
 
     def _disable(self, n: int, cause: Cause) -> None:
         deref(self._chains.volumes[n]).fail(WriteError(cause.value))

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 
 from hammer2_cluster.filesystem.pfs import Root, remove_pfs, roots_of
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store import flush
 from hammer2_cluster.store.chains import StoredChains
 from hammer2_cluster.store.volume import Volume
@@ -14,7 +14,7 @@ from hammer2_spec.vocabulary import PfsSubtype
 
 async def snapshots_on(chains: StoredChains, volume: Volume) -> list[Root]:
     """Return a node's unmounted snapshots, the oldest first. Raises UnavailableError."""
-    roots = await roots_of(Straight(chains, REPAIRED_2), chains, volume)
+    roots = await roots_of(Sequential(chains, REPAIRED_2), chains, volume)
     unlocked = [root for root in roots if root.key not in volume.pfs]
     snapshots = [root for root in unlocked if root.inode.pfs_subtype == PfsSubtype.SNAPSHOT]
     return sorted(snapshots, key=lambda root: root.mirror_tid)
@@ -35,5 +35,5 @@ def _is_copy(root: Root, other: Root) -> bool:
 
 async def remove_snapshot(chains: StoredChains, volume: Volume, root: Root) -> None:
     """Remove a snapshot from a node durably, leaving its version unchanged. Raises DeviceError, UnavailableError."""
-    await remove_pfs(Straight(chains, REPAIRED_2), chains, volume, root.inode.name)
+    await remove_pfs(Sequential(chains, REPAIRED_2), chains, volume, root.inode.name)
     await flush.sync_beside(volume)

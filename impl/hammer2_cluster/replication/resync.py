@@ -70,7 +70,7 @@ def _by_epoch(clients: tuple[Client, ...]) -> tuple[int, ...]:
     return tuple(sorted(active, key=lambda c: -clients[c].epoch))
 
 
-def is_out_of_step(control: Control, n: int) -> bool:
+def is_out_of_sync(control: Control, n: int) -> bool:
     """Return whether a node needs a resync: it is ineligible, or has missed writes of the latest session."""
     state = control.state
     node, sessions = state.nodes[n], _by_epoch(state.clients)
@@ -170,23 +170,23 @@ class Resync:
         if self.control.state.nodes[self.target].full:
             await self._make_room()
         try:
-            mended = await self._passes()
+            repaired = await self._passes()
         finally:
             self.control.leave(self._turn)
         del self.control.cut_off[self._turn]
         self._has_room = True
-        self.failures.in_step(self.target, mended)
+        self.failures.mark_in_sync(self.target, repaired)
         return self.progress
 
     async def _passes(self) -> Point | None:
         """Run passes, and return the point below which every block was checked, if any. Raises Interrupted."""
-        mended = None
-        while is_out_of_step(self.control, self.target):
+        repaired = None
+        while is_out_of_sync(self.control, self.target):
             doubtful = self.failures.unreadable.get(self.target)
             before = self.control.state  # taken before the pass, so that no change during it is missed
             try:
                 await self._pass()
-                mended = doubtful
+                repaired = doubtful
             except _Overtaken:
                 pass
             except _Unreadable:
@@ -194,10 +194,10 @@ class Resync:
             except _Refused:
                 self.control.leave(self._turn)
                 await self.on.wait(partial(self._may_try_again, before), "another session")
-        return mended
+        return repaired
 
     def _may_try_again(self, before: State) -> bool:
-        return self.control.state is not before or not is_out_of_step(self.control, self.target)
+        return self.control.state is not before or not is_out_of_sync(self.control, self.target)
 
     async def _at(self, n: int, step: Callable[[], Awaitable[Result]]) -> Result:
         """Run a step at a node, for as long as its device is active. Raises Interrupted, or the step's error."""
@@ -250,14 +250,14 @@ class Resync:
             ]
             yield from ((c, n) for n in good if n != self.target)
 
-    def _somebody_writes(self) -> bool:
+    def _is_writing(self) -> bool:
         """Return whether the latest session is writing, which leaves no source for the moment."""
         clients = self.control.state.clients
         return any(clients[c].phase is Phase.WRITE for c in sessions_by_epoch(self.control)[:1])
 
     def _knows_of_a_source(self) -> bool:
         """Return whether there is a source, or none is needed any more."""
-        needs_one = self.failures.is_mounted(self.target) and is_out_of_step(self.control, self.target)
+        needs_one = self.failures.is_mounted(self.target) and is_out_of_sync(self.control, self.target)
         return not needs_one or any(self._sources())
 
     def _has_turn(self) -> bool:
@@ -268,7 +268,7 @@ class Resync:
 
         Without a session there is nothing to copy, so no turn is held then.
         """
-        return bool(sessions_by_epoch(self.control)) if self._has_turn() else self._somebody_writes()
+        return bool(sessions_by_epoch(self.control)) if self._has_turn() else self._is_writing()
 
     async def _pass(self) -> None:
         """Copy one virtual snapshot. Raises Interrupted."""
@@ -283,7 +283,7 @@ class Resync:
             )
         if not self.failures.is_mounted(self.target):
             raise Interrupted(f"node {self.target} is gone")
-        if not is_out_of_step(self.control, self.target):
+        if not is_out_of_sync(self.control, self.target):
             raise _Overtaken  # a session has restamped it
         if (found := next(self._sources(), None)) is None:
             raise Interrupted("there is no node to copy from")
@@ -649,3 +649,7 @@ class Resync:
     def _admit(self, root: StoredChain, tid: int, when: Callable[[], bool]) -> bool:  # noqa: ARG002 - for the contracts
         """Let the target vote again, unless the pass was overtaken."""
         return self.control.attempt("SyncFinish", self.target, when=when)
+
+
+# Released name.
+is_out_of_step = is_out_of_sync

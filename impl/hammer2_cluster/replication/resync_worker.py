@@ -12,7 +12,7 @@ from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import UnavailableError
 from hammer2_cluster.replication.failures import Cause, overlap
-from hammer2_cluster.replication.resync import Progress, Resync, is_out_of_step, sessions_by_epoch
+from hammer2_cluster.replication.resync import Progress, Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.protocol.state import Phase, majority
@@ -79,25 +79,25 @@ class SynchronizationThread:
                 has_more_room = len(self._resync.removed_snapshots) > removed
                 self.trouble, failed = str(error), 0 if has_more_room else failed + 1
                 if failed >= ATTEMPTS:
-                    before, self.has_given_up, self.is_at_work = self._what_happened(), True, False
+                    before, self.has_given_up, self.is_at_work = self._activity(), True, False
                     with self._on.at_most(self._rest):
                         await self._on.wait(partial(self._is_news, before), f"another chance for node {self._target}")
                     self.has_given_up = False
 
-    def _what_happened(self) -> tuple[object, ...]:
+    def _activity(self) -> tuple[object, ...]:
         """Return a value that changes with each write, session, and request to retry."""
         control = self._control
         return control.taken["Acknowledge"], control.taken["Ready"], self._failures.chances
 
     def _is_news(self, before: tuple[object, ...]) -> bool:
-        return self._what_happened() != before
+        return self._activity() != before
 
     def _may_go_on(self) -> bool:
         return self._target not in self._failures.away and self._has_work()
 
     def _has_work(self) -> bool:
         n = self._target
-        if not self._failures.is_mounted(n) or is_out_of_step(self._control, n):
+        if not self._failures.is_mounted(n) or is_out_of_sync(self._control, n):
             return True
         return n in self._failures.queue and self._enough_without()
 
@@ -110,13 +110,13 @@ class SynchronizationThread:
         if any(state.clients[c].phase is Phase.RECOVER for c in sessions_by_epoch(self._control)[:1]):
             return False  # the recovery would restamp it again, and may need its flush
         others = [n for n in range(len(state.nodes)) if n != self._target]
-        in_step = [n for n in others if self._failures.is_mounted(n) and state.nodes[n].eligible]
+        in_sync = [n for n in others if self._failures.is_mounted(n) and state.nodes[n].eligible]
         if setup.masters > 2:
-            return sum(n < setup.masters for n in in_step) >= majority(setup)
+            return sum(n < setup.masters for n in in_sync) >= majority(setup)
         is_calm = all(client.phase is not Phase.WRITE for client in state.clients)
-        return is_calm and any(self._can_mend(n) for n in in_step)
+        return is_calm and any(self._can_repair_from(n) for n in in_sync)
 
-    def _can_mend(self, source: int) -> bool:
+    def _can_repair_from(self, source: int) -> bool:
         """Return whether a source has no known read errors where this node has."""
         mine, theirs = (self._failures.unreadable.get(n) for n in (self._target, source))
         return mine is None or theirs is None or not overlap(mine, theirs)
@@ -124,7 +124,7 @@ class SynchronizationThread:
     async def _synchronize(self) -> None:
         """Remount the node if necessary, and resync it. Raises as ``mount_again`` does, Interrupted, TooLate."""
         n = self._target
-        if self._failures.is_mounted(n) and not is_out_of_step(self._control, n):
+        if self._failures.is_mounted(n) and not is_out_of_sync(self._control, n):
             # The node is in sync apart from read errors (L1388-1393). Such nodes are repaired one at a time.
             if not self._failures.disconnected(n, Cause.READ, self._enough_without):
                 return

@@ -90,8 +90,8 @@ class Session:
         self._control: Final = control
         self._failures: Final = failures
         self._grace: Final = grace
-        self._patience: Final = RECOVERIES * grace
-        on.longest_step = self._patience
+        self._recovery_ticks: Final = RECOVERIES * grace
+        on.longest_step = self._recovery_ticks
         journal.may_change = self._may_change
 
     @property
@@ -132,10 +132,10 @@ class Session:
         """
         control, c, on, root = self._control, self._c, self._on, self._root
         on.join(range(root.nchains))
-        if not self._enough_are_there():
+        if not self._has_enough_masters():
             self._failures.another_chance()
         with on.at_most(self._grace):
-            await on.wait(partial(self._holds_or_is_hopeless, self._enough_are_there), "a quorum")
+            await on.wait(partial(self._holds_or_is_hopeless, self._has_enough_masters), "a quorum")
         ways = ("Elect", c), ("Preempt", c)
         if control.take_first(*ways) is None and not (self._end_lost_sessions() and control.take_first(*ways)):
             raise UnavailableError("too few masters are connected")
@@ -159,10 +159,10 @@ class Session:
                 else:
                     control.attempt("Promise", c, i, when=is_asked_for)
 
-        with on.at_most(self._patience):  # a node may have a write to flush first
+        with on.at_most(self._recovery_ticks):  # a node may have a write to flush first
             async for _ in on.ask(root, promise, until=self._has_enough_promises):
                 pass
-        if not control.may("Win", c) and not on.is_out_of_patience():  # otherwise the late nodes had no time to answer
+        if not control.may("Win", c) and not on.is_past_deadline():  # otherwise the late nodes had no time to answer
             for i in root.late():
                 self._failures.disconnected(i, Cause.STALL)  # it may answer after a remount
         if control.may("Win", c) and (best := self._prior_tid()) < self._failures.evidence.committed:
@@ -193,7 +193,7 @@ class Session:
 
         # A node that is not restamped before the session serves needs a resync, even an empty one. If too few nodes
         # have the last version, wait for a copy of it or for more nodes.
-        with on.at_most(self._patience):
+        with on.at_most(self._recovery_ticks):
             while True:
                 with on.at_most(on.spare(self._grace)):
                     async for _ in on.ask(root, restamp):
@@ -201,8 +201,8 @@ class Session:
                 if self._enough_may_come_back():  # nodes with part of an unfinished write are being remounted
                     with on.at_most(self._grace):
                         await on.wait(lambda: not control.may("GiveUp", c), "nodes that come back")
-                await on.wait(lambda: is_decided() or self._somebody_can_be_stamped(), "a resynchronization")
-                if is_decided() or on.is_out_of_patience():
+                await on.wait(lambda: is_decided() or self._can_restamp_a_node(), "a resynchronization")
+                if is_decided() or on.is_past_deadline():
                     break
         await self._go_on_with("Ready", "too few masters have the last version")
 
@@ -239,7 +239,7 @@ class Session:
         others = range(len(self._control.state.clients))
         return any(self._control.attempt("GiveUp", c) for c in others if c != self._c)
 
-    def _enough_are_there(self) -> bool:
+    def _has_enough_masters(self) -> bool:
         setup, masters = self._control.setup, self._root.array[: self._control.setup.masters]
         there = [i for i, item in enumerate(masters) if item.chain is not None and not self._on.has_news_of(i)]
         return sum(not self._node(i).blank for i in there) >= majority(setup)  # a blank medium cannot promise
@@ -252,12 +252,12 @@ class Session:
         """Return whether to stop waiting. If most masters are unreachable, the retry policy decides (L85-88)."""
         return condition() or not self._enough_may_come_back()
 
-    def _somebody_can_be_stamped(self) -> bool:
+    def _can_restamp_a_node(self) -> bool:
         there = [i for i, item in enumerate(self._root.array) if item.chain is not None and not item.owes]
         return any(self._control.may("Restamp", self._c, i) for i in there)
 
     async def _is_on_media(self, counts: Callable[[State, int], bool]) -> bool:
-        return await Barrier(self._control, self._failures, counts).reached(self._on, self._root, self._patience)
+        return await Barrier(self._control, self._failures, counts).reached(self._on, self._root, self._recovery_ticks)
 
     async def _take_durably(self, action: str) -> bool:
         """Take an action that counts replies, once a majority of the nodes that replied has really synced."""
@@ -395,7 +395,7 @@ class Session:
             goes_on = partial(self._goes_on, writers, first, is_opening)
             with self._on.at_most(self._time_for(first, times, is_opening)):
                 await self._on.wait(goes_on, "the writes of others")
-            if self._on.is_out_of_patience() and _is_not_first(writers, self._c):
+            if self._on.is_past_deadline() and _is_not_first(writers, self._c):
                 raise UnavailableError("timed out behind other clients")
             if not goes_on():
                 self._control.cut_off[first] = times + 1  # assigned, so that several waiters count it once
@@ -456,14 +456,14 @@ class Session:
             if isinstance(error, UnavailableError) and self._is_cut_off():
                 self._take_back()
                 raise UnavailableError("another session has begun") from error
-            if or_nothing and await self._what_was_done() == NOTHING:
+            if or_nothing and await self._majority_digest() == NOTHING:
                 await self._commit(NOTHING)
             else:
                 self._take_back()
             raise
         finally:
             self._on.may_join = True
-        await self._commit(await self._what_was_done())
+        await self._commit(await self._majority_digest())
         return result
 
     def _is_cut_off(self) -> bool:
@@ -557,7 +557,7 @@ class Session:
                 self._failures.write_failed(self._c, i)
         self.end()
 
-    async def _what_was_done(self) -> bytes | None:
+    async def _majority_digest(self) -> bytes | None:
         """Return the journal digest that a majority of the masters shares, or None."""
         votes: Counter[bytes] = Counter()
         needed = majority(self._control.setup)

@@ -18,7 +18,7 @@ from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.pfs import LABEL, find_root, root_chain
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.replication.engine import Engine
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.making import open_volume
@@ -138,7 +138,7 @@ class SoftMember:
     async def _mount(self) -> tuple[Volume, Filesystem]:
         volume = await open_volume(self._device, name=f"node {self._node}")
         chains = StoredChains([volume])
-        on = Straight(chains, REPAIRED_2)
+        on = Sequential(chains, REPAIRED_2)
         if (found := await find_root(on, chains, volume, LABEL)) is None:
             raise UnavailableError(f"node {self._node} holds no files yet")
         pmp = Pfs(0, [PfsType.MASTER, *[PfsType.NONE] * (MAXCLUSTER - 1)], 1)

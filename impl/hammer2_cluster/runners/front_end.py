@@ -19,7 +19,7 @@ from typing import Any, Final, Generic, TypeVar
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.core.retry import WAIT, Cancelled, Patience
+from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.core.runner import Answer, Step, Until
 from hammer2_cluster.operations.locking import forget_decision, nmasters_of, resolve, tid_of
 from hammer2_cluster.operations.lookups import identity_of
@@ -65,7 +65,7 @@ class _Question(Generic[Answer]):
     def _is_over(self) -> bool:
         if not self.outstanding or (self.until is not None and self.until(self.answered)):
             return True
-        return self.client.is_out_of_patience()
+        return self.client.is_past_deadline()
 
 
 class FrontEnd:
@@ -165,7 +165,7 @@ class FrontEnd:
         """See ``Runner.known``. The wait ends at the operation's deadline."""
         for cluster in clusters:
             enough = self.quorum_of(cluster)
-            if enough is not None and not enough(()) and not self.is_out_of_patience():
+            if enough is not None and not enough(()) and not self.is_past_deadline():
                 await self.hear(partial(enough, ()), partial(_late_nodes, cluster))
             if cluster.focus is None:
                 resolve(self, cluster)
@@ -186,8 +186,8 @@ class FrontEnd:
         async def compare(i: int) -> None:
             item = cluster.array[i]
             chain = deref(item.chain)
-            in_step = chain.error == 0 and tid_of(self, chain) == tid and chain.flags & _TELLING == flags
-            if not in_step or identity_of(chain) != what:
+            in_sync = chain.error == 0 and tid_of(self, chain) == tid and chain.flags & _TELLING == flags
+            if not in_sync or identity_of(chain) != what:
                 release(self, item, locked, refs)
 
         self._send(cluster, compare, doubtful, False, (cluster,), None)
@@ -203,7 +203,7 @@ class FrontEnd:
         self,
         operation: Callable[[], Coroutine[Any, Any, Result]],
         lost: type[Exception] | tuple[type[Exception], ...],
-        patience: Patience = WAIT,
+        patience: RetryPolicy = WAIT,
     ) -> Result:
         """Run an operation, and retry it according to ``patience`` if the quorum is lost.
 
@@ -229,7 +229,7 @@ class FrontEnd:
                     return await operation()
                 except lost:
                     self.release_since(before)
-                    if not patience.again or self.is_out_of_patience():
+                    if not patience.again or self.is_past_deadline():
                         raise
                 except BaseException:
                     self.release_since(before)
@@ -281,10 +281,12 @@ class FrontEnd:
         """Return the present tick."""
         return self._nodes.clock()
 
-    def is_out_of_patience(self) -> bool:
+    def is_past_deadline(self) -> bool:
         """Return whether the operation's deadline has passed."""
         deadline = self._deadline  # read once: other threads call this too
         return deadline is not None and self._nodes.clock() >= deadline
+
+    is_out_of_patience = is_past_deadline  # the released name
 
     def spare(self, ticks: int, others: int = 1) -> int:
         """Return how many of ``ticks`` to wait for each of ``others`` nodes, keeping an equal share of the deadline."""
@@ -361,7 +363,7 @@ class FrontEnd:
             before = {n: self._nodes.pulse(n) for n in late()}
             with self.at_most(self.longest_step):
                 await self.wait(ready, why)
-            if ready() or self.is_out_of_patience():
+            if ready() or self.is_past_deadline():
                 return
             for n in late():
                 is_held_up = self._nodes.nodes[n].waits_for_a_lock(self.me)

@@ -32,7 +32,7 @@ class Inline(Simulation):
                 self.happen(pick)
             elif not (self._round(background=False) or self._waited(me) or self._round(background=True)):
                 if (tick := self._next_tick()) is None:
-                    raise Stuck(self.who_waits())
+                    raise Stuck(self.describe_waits())
                 self.now = tick
         self._drain()
         result: Result = self.result(me)

@@ -33,7 +33,7 @@ class _Answers(Generic[Answer]):
         raise StopAsyncIteration
 
 
-class Straight:
+class Sequential:
     """A runner for a chain layer that never waits."""
 
     def __init__(self, chains: ChainLayer, semantics: Semantics = SEED) -> None:
@@ -99,3 +99,7 @@ def _interruption(error: BaseException | None) -> KeyboardInterrupt | None:
     while error is not None and not isinstance(error, KeyboardInterrupt):
         error = error.__context__
     return error
+
+
+# Released name.
+Straight = Sequential

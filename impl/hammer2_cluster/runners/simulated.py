@@ -140,7 +140,7 @@ class Simulation:
             if client.serves and client.raised is not None:
                 raise client.raised
             if client.operation is not None and not client.serves:
-                raise Stuck(self.who_waits())
+                raise Stuck(self.describe_waits())
 
     # ---- events
 
@@ -196,7 +196,7 @@ class Simulation:
         """Take one chosen event. Raises Stuck if there is none."""
         events = self.events()
         if not events:
-            raise Stuck(self.who_waits())
+            raise Stuck(self.describe_waits())
         self.take(pick(events))
 
     def take(self, event: Event) -> None:
@@ -237,9 +237,11 @@ class Simulation:
         return why.wakes is not None and why.wakes <= self.now
 
     @property
-    def somebody_sleeps(self) -> bool:
+    def has_sleepers(self) -> bool:
         """Whether a client or a step waits for a tick."""
         return self._next_tick() is not None
+
+    somebody_sleeps = has_sleepers  # the released name
 
     def died(self) -> Iterator[tuple[Hashable, BaseException]]:
         """Yield each client whose operation has raised, with the error."""
@@ -249,7 +251,7 @@ class Simulation:
         """Return each client's present wait. The object changes whenever the client has run."""
         return tuple(client.waits for client in self._clients.values())
 
-    def who_waits(self) -> str:
+    def describe_waits(self) -> str:
         """Describe every wait in words."""
         waits = [
             f"client {me} waits for {client.waits.why}"
@@ -259,6 +261,8 @@ class Simulation:
         for n, node in enumerate(self.nodes):
             waits += [f"client {me} waits at node {n} for {why.why}" for me, why in node.waits()]
         return "; ".join(waits) or "no client waits"
+
+    who_waits = describe_waits  # the released name
 
     def close(self) -> None:
         """Abandon all operations."""

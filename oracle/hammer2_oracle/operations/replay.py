@@ -10,7 +10,7 @@ from hammer2_cluster.core.objects import Cluster, Inode, Iocb
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.operations.snapshot import snapshot
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_oracle.operations.changes import Watch
 from hammer2_oracle.operations.record import (
     STEPS,
@@ -81,7 +81,7 @@ class Replay:
     def __init__(self, world: RecordedWorld, semantics: Semantics = SEED, chains: Recorded | None = None) -> None:
         self.world: Final = world
         self.chains: Final = chains or Recorded(world)
-        self.on: Final = Straight(self.chains, semantics)
+        self.on: Final = Sequential(self.chains, semantics)
         self._watch = Watch(world)
 
     # ---- arguments

@@ -20,7 +20,7 @@ from hammer2_spec.claims import CLAIMS
 from hammer2_spec.findings import Finding
 from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
 from hammer2_spec.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
-from hammer2_spec.protocol.model import WHY
+from hammer2_spec.protocol.model import DESCRIPTIONS
 from hammer2_spec.protocol.tree_model import DESCRIPTIONS as TREE_WHY
 from hammer2_spec.transition_system import Model, for_display
 
@@ -148,7 +148,7 @@ def _head(number: str, row: Row) -> Iterator[str]:
 
 def mechanisms() -> dict[str, str]:
     """Return the description of each mechanism of the protocol and tree models."""
-    return {**TREE_WHY, **WHY}
+    return {**TREE_WHY, **DESCRIPTIONS}
 
 
 def drawn(row: Row) -> Iterator[str]:

@@ -57,25 +57,25 @@ def opened(directory: Path, semantics: Semantics, *, must_write: bool) -> Iterat
             raise
         except FilesystemError as error:
             if not isinstance(error, UnavailableError):  # that error names the nodes itself
-                _name_who_dropped_out(store)
-            _remember_who_cannot_read(directory, store)
+                _report_failed_nodes(store)
+            _remember_read_errors(directory, store)
             raise StoreError(f"{directory}: {in_words(error)}") from None
         except (BadVolumeError, DeviceError, Fatal) as error:
             raise StoreError(f"{directory}: {in_words(error)}") from None
-        _name_who_dropped_out(store)
-        _remember_who_cannot_read(directory, store)
+        _report_failed_nodes(store)
+        _remember_read_errors(directory, store)
         if must_write:
-            failures.remember(directory, failures.CAUSES, _who_missed_it(store))
+            failures.remember(directory, failures.CAUSES, _missed_writes(store))
 
 
-def _who_missed_it(store: Store) -> dict[int, str]:
+def _missed_writes(store: Store) -> dict[int, str]:
     """Return the nodes that have missed a write, with the causes."""
     failed = [about(volume.name, volume.failed or "") if volume else "" for volume in store.volumes]
     why = [trouble or error for trouble, error in zip(store.trouble, failed, strict=True)]
     return {node: text for node, text in enumerate(why) if text}
 
 
-def _remember_who_cannot_read(directory: Path, store: Store) -> None:
+def _remember_read_errors(directory: Path, store: Store) -> None:
     """Note read errors for ``status``, except injected ones."""
     told = failures.kept(directory)
     found = {
@@ -86,7 +86,7 @@ def _remember_who_cannot_read(directory: Path, store: Store) -> None:
     failures.remember(directory, failures.UNREADABLE, found)
 
 
-def _name_who_dropped_out(store: Store) -> None:
+def _report_failed_nodes(store: Store) -> None:
     for node, volume in enumerate(store.volumes):
         if volume is None or store.trouble[node]:
             continue

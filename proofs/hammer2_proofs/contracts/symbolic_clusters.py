@@ -16,7 +16,7 @@ from crosshair.util import CrosshairUnsupported
 
 from hammer2_cluster.core.objects import Blockref, Chain, Cluster, Pfs
 from hammer2_cluster.core.runner import Runner
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_spec.semantics import REPAIRED_2, SEED, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, NMASTERS_MAX, TID_MAX, ChainFlag
 
@@ -160,10 +160,10 @@ class _NoNodes:
         raise CrosshairUnsupported(name)  # type: ignore[no-untyped-call] # CrossHair's
 
 
-def make_runner(make: SymbolicFactory) -> Straight:
+def make_runner(make: SymbolicFactory) -> Sequential:
     """Return a sequential runner without nodes, with all repairs or none."""
     layer: Any = _NoNodes()
-    return Straight(layer, make_semantics(make))
+    return Sequential(layer, make_semantics(make))
 
 
 def make_semantics(make: SymbolicFactory) -> Semantics:

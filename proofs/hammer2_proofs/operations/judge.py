@@ -16,7 +16,7 @@ from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
 from hammer2_cluster.operations import lookups
 from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_proofs.operations.frame_rules import Frame
 from hammer2_spec import cluster_rules as rules
 from hammer2_spec import resolve as specification
@@ -104,7 +104,7 @@ def specified(slots: tuple[Slot, ...], nmasters: int | None) -> Verdict:
     return specification.resolve(slots, nmasters, None, 0, REPAIRED)
 
 
-class LoggingRunner(Straight):
+class LoggingRunner(Sequential):
     """A sequential runner that logs the members that leave a cluster."""
 
     def __init__(self, chains: ChainLayer, semantics: Semantics, notes: list[tuple[object, ...]]) -> None:
@@ -218,7 +218,7 @@ class Judge:
 
     def run(self, operation: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401 - whatever it returns
         """Run an operation's coroutine and return its result."""
-        assert isinstance(self.on, Straight)  # noqa: S101 - subclasses with other runners override this
+        assert isinstance(self.on, Sequential)  # noqa: S101 - subclasses with other runners override this
         return self.on.run(operation)
 
     def had_answered(self, cluster: Cluster, i: int) -> bool:  # noqa: ARG002 - all members answer here

@@ -38,7 +38,7 @@ from hammer2_proofs.schedules.search import Counterexample, search
 from hammer2_proofs.schedules.walks import drawn_for, walk
 from hammer2_proofs.schedules.world import Scenario
 from hammer2_proofs.support.options import report_option, seed_option
-from hammer2_spec.protocol.state import INGREDIENTS, Setup, State
+from hammer2_spec.protocol.state import MECHANISMS, Setup, State
 from hammer2_spec.semantics import Semantics, all_but
 
 MOST_BAD: Final = 1
@@ -214,7 +214,7 @@ def canaries(seconds: float, seed: int) -> Iterator[str]:
 def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None) -> None:
     """Run the ablations. Exit with 1 if one is undecided or a canary fails."""
     for name in repairs:
-        if name not in (*INGREDIENTS, *Semantics._fields):
+        if name not in (*MECHANISMS, *Semantics._fields):
             raise click.UsageError(f"there is no repair {name!r}")
     wrong = list(canaries(min(seconds, 10), seed))
     print(f"canaries: {'; '.join(wrong) or 'each method finds an injected bug, and nothing without one'}")
@@ -228,7 +228,7 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
         if result.verdict == "undecided":
             wrong.append(f"{result.repair} shows no violation, and no reason is known")
 
-    total = sum(not repairs or name in repairs for name in (*INGREDIENTS, *Semantics._fields))
+    total = sum(not repairs or name in repairs for name in (*MECHANISMS, *Semantics._fields))
     results = run_mutants(_all(repairs, seconds, seed), total, show)
     if report:
         report.write_text(json.dumps([result._asdict() for result in results], indent=1) + "\n", encoding="utf-8")
@@ -241,7 +241,7 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
 
 def _all(repairs: Sequence[str], seconds: float, seed: int) -> Iterator[Tooth]:
     """Yield the results for the protocol, then for the operations. Two names occur in both."""
-    for name in INGREDIENTS:
+    for name in MECHANISMS:
         if not repairs or name in repairs:
             yield bite(name, seconds, seed)
     for name in Semantics._fields:

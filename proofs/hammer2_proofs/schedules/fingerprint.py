@@ -327,7 +327,7 @@ def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
     known = (failures.queue, failures.unreadable, failures.away, failures.successors, failures.making_room)
     failed = [roots, *map(canon, known)]  # the causes are only for messages
     own = [(canon(client.journal), canon(client.session)) for client in world.clients]
-    watchers = [(canon(it), canon(it._resync), it.has_given_up and it._what_happened()) for it in world.watchers]
+    watchers = [(canon(it), canon(it._resync), it.has_given_up and it._activity()) for it in world.watchers]
     said = (
         _state_form(control.state),
         control.is_half_done,

@@ -140,7 +140,7 @@ PLANTS: Final[dict[str, Plant]] = {
     "reused-tid": Plant(
         "a write reuses the previous tid",
         Control,
-        "_name_what_is_new",
+        "_assign_media_numbers",
         (("tids[client.prior_tid] + 1", "tids[client.prior_tid]"),),
         ONE_WRITE,
         "tid 1.0 is write 0, and on node 1 it is no write",

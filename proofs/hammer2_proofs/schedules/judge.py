@@ -321,8 +321,8 @@ class Judge:
         next one. Without a node in sync at the session's version, there is no source.
         """
         state = self._control.state
-        in_step = {node.durable_tid for node in state.nodes if node.eligible}
-        serving = [client.epoch for client in state.clients if client.phase is Phase.READY and client.tid in in_step]
+        in_sync = {node.durable_tid for node in state.nodes if node.eligible}
+        serving = [client.epoch for client in state.clients if client.phase is Phase.READY and client.tid in in_sync]
         for n in nodes:
             node = state.nodes[n]
             if node.promised <= max(serving, default=-1) and not (node.eligible or node.blank):

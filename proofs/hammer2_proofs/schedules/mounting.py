@@ -12,7 +12,7 @@ from hammer2_cluster.core.waiting import NeverWaits, Waiting
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.filesystem.pfs import assemble, find_root
 from hammer2_cluster.local import LABEL
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store.chains import StoredChains, at_once
 from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.making import open_volume
@@ -31,7 +31,7 @@ class Mounted(NamedTuple):
 def mount(devices: Sequence[Device], nodes: Sequence[Waiting]) -> Mounted:
     """Mount each device on its node."""
     chains = StoredChains([at_once(open_volume(device, n, "", nodes[n])) for n, device in enumerate(devices)])
-    on = Straight(chains, REPAIRED_2)
+    on = Sequential(chains, REPAIRED_2)
     root, _ = on.run(assemble(on, chains, LABEL))
     return Mounted(chains, root, deref(on.run(find_root(on, chains, deref(chains.volumes[0]), LABEL))).inode)
 

@@ -66,7 +66,7 @@ def observed(world: World) -> Hashable:
         )
         for node, medium, volume in zip(world.sim.nodes, world.media, world.chains.volumes, strict=True)
     ]
-    waits = _AWAITED_NODES.sub("answers", world.sim.who_waits())
+    waits = _AWAITED_NODES.sub("answers", world.sim.describe_waits())
     return world.judge.state, tuple(world.judge.outcomes), tuple(nodes), waits, world.left_faults
 
 

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple, cast
 
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Cluster
-from hammer2_cluster.core.retry import Cancelled, Patience
+from hammer2_cluster.core.retry import Cancelled, RetryPolicy
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.filesystem.directory import FilesystemError, lock_again
@@ -23,7 +23,7 @@ from hammer2_cluster.replication.resync_worker import SynchronizationThread
 from hammer2_cluster.replication.sessions import LOST, RECOVERIES, Session, Unwritten
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Suspended, suspended
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.runners.simulated import Event, Simulation
 from hammer2_cluster.store import lock_order
 from hammer2_cluster.store.write_digest import Journal
@@ -42,12 +42,12 @@ from hammer2_proofs.schedules.media import (
     new_image,
 )
 from hammer2_proofs.schedules.mounting import mounted
-from hammer2_spec.protocol.state import INGREDIENTS
+from hammer2_spec.protocol.state import MECHANISMS
 from hammer2_spec.semantics import REPAIRED_2, Semantics, all_but
 from hammer2_spec.vocabulary import EMBEDDED_BYTES
 
 GRACE: Final = 50
-PATIENCE: Final = Patience(again=False, ticks=200)
+PATIENCE: Final = RetryPolicy(again=False, ticks=200)
 
 
 class Move(NamedTuple):
@@ -239,16 +239,16 @@ class World:
         self.devices = [FaultyDevice(cast("Device", it), node) for it, node in zip(self.media, nodes, strict=True)]
         self.chains, self.root, inode = mounted(self.devices, nodes, scenario.slaves)
         without = scenario.without
-        of_operations = without in Semantics._fields and without not in INGREDIENTS
+        of_operations = without in Semantics._fields and without not in MECHANISMS
         self.semantics = all_but(without) if of_operations else REPAIRED_2
-        straight = Straight(self.chains, REPAIRED_2)
+        straight = Sequential(self.chains, REPAIRED_2)
         tids = [None if item.chain is None else item.chain.bref.mirror_tid for item in self.root.array[: len(nodes)]]
         count = len(scenario.programs)
         losses = scenario.faults if "new-medium" in scenario.kinds else 0
         most_writes = sum(map(len, scenario.programs)) + scenario.again * scenario.faults
         writes = most_writes if scenario.told_apart is None else scenario.told_apart
         self.control = Recorded(tids, masters, count, writes=writes, replacements=losses)
-        if without in INGREDIENTS:
+        if without in MECHANISMS:
             self.control.weaken(without)
         elif without and self.semantics is REPAIRED_2:
             raise ValueError(f"there is no repair {without!r}")
@@ -276,7 +276,7 @@ class World:
 
     # ---- setup
 
-    def _client(self, c: int, straight: Straight) -> Client:
+    def _client(self, c: int, straight: Sequential) -> Client:
         journal = Journal(cast("ChainLayer", self.chains))
         numbers = iter(range(1000 * (c + 1), 1000 * (c + 2)))
         # Cluster ids must not depend on what other clients do.
@@ -397,7 +397,7 @@ class World:
         busy = {event.node for event in events if event.what in ("step", "answer")}
         if len(busy) == 1 and all(event.what in ("step", "answer") for event in events):
             [late] = busy
-            if ("late" in kinds or late in self.slow) and self.sim.somebody_sleeps:
+            if ("late" in kinds or late in self.slow) and self.sim.has_sleepers:
                 moves.append(Move("late", late))
         for kind in ("gone", "new-medium", "power-loss"):
             moves += [Move(kind, n) for n, node in enumerate(self.sim.nodes) if kind in kinds and node.connected]
@@ -513,7 +513,7 @@ class World:
     def end(self) -> None:
         """Check a final state: no client is stuck, and locks and references balance. Raise Violation."""
         all_ended = all(self.sim.has_ended(c) for c in range(len(self.clients)))
-        self.judge.nobody_is_stuck("" if all_ended else self.sim.who_waits())
+        self.judge.nobody_is_stuck("" if all_ended else self.sim.describe_waits())
         roots = [self.failures.root(n) for n in range(len(self.media))]
         self.judge.nothing_is_held(roots, [client.root for client in self.clients])
         tried = [n for n, it in enumerate(self.watchers) if it.is_within_bounds() and not it.has_given_up]

@@ -6,7 +6,7 @@ from functools import partial
 from random import Random
 from typing import Any, Final
 
-from hammer2_cluster.core.retry import Cancelled, Patience
+from hammer2_cluster.core.retry import Cancelled, RetryPolicy
 from hammer2_cluster.filesystem.directory import ExistsError, FilesystemError, NotFoundError, lock_again
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.operations.lookups import lookup_done
@@ -56,8 +56,8 @@ class Clients:
             self._runner.paused.discard(c)
             self._runner.start(c, operation(c))
 
-    def _retry_policy(self) -> Patience:
-        return Patience(again=self._chance.random() < 0.3, ticks=20 * self.engine.grace)
+    def _retry_policy(self) -> RetryPolicy:
+        return RetryPolicy(again=self._chance.random() < 0.3, ticks=20 * self.engine.grace)
 
     def lock(self, *, shared: bool) -> None:
         """Let an idle client lock the root directory until ``finish``."""

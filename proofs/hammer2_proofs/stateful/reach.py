@@ -24,7 +24,7 @@ NOT_CALLED_BY_COMMANDS: Final = (
     "sessions.Session.write ",
     "engine.Engine.leave_protocol ",
     "engine.Engine.as_of",
-    "engine.Engine.in_step",
+    "engine.Engine.is_in_sync",
     "engine.Served.flush",
     "control.Control.take ",
     "resync_worker.SynchronizationThread.is_idle",

@@ -22,7 +22,7 @@ from hammer2_cluster.api.errors import (
 )
 from hammer2_cluster.api.media import Devices
 from hammer2_cluster.api.repair import NodeReport
-from hammer2_cluster.core.retry import Patience
+from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.device.memory import MemoryDevice
@@ -125,7 +125,7 @@ class System:
         self._rack: Final = Rack(tuple(self._backups.values()), queue_chance)
         self._model: Final = Model(_first_contents(crowded))
         self._connection: Final = Connection(self._rack, clients=1 + len(CLIENTS))
-        self._connection.patience = Patience(again=False, ticks=10_000)
+        self._connection.patience = RetryPolicy(again=False, ticks=10_000)
         self._cluster: Final = Cluster(self._connection, auto_resync=seed % 3 == 2)
         self._numbers: Final = count(2)
         self._clients: Clients | None = None

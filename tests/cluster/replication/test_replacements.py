@@ -16,7 +16,7 @@ from hammer2_cluster.filesystem.pfs import roots_of
 from hammer2_cluster.replication import tree_diff
 from hammer2_cluster.replication.failures import Cause
 from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, recorded, to_record
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.service import Service
 from hammer2_cluster.store import lookup
 from hammer2_cluster.store.chains import at_once
@@ -90,7 +90,7 @@ def test_session_waits_for_a_quorum_that_excludes_blank_media() -> None:
     cluster.failures.disconnected(0)
     cluster.sim.settle()
     cluster.sim.start(0, cluster.put(0, b"c", BIG))
-    while "client 0 waits for a quorum" not in cluster.sim.who_waits():
+    while "client 0 waits for a quorum" not in cluster.sim.describe_waits():
         cluster.sim.happen()
     cluster.failures.returned(0)
     cluster.sim.settle()
@@ -128,7 +128,7 @@ def test_replacement_record_is_hidden_and_holds_the_new_volume_id() -> None:
     identities = set()
     for volume in cluster.chains.volumes:
         assert volume is not None
-        straight = Straight(cluster.chains, REPAIRED)
+        straight = Sequential(cluster.chains, REPAIRED)
         [root] = straight.run(roots_of(straight, cluster.chains, volume))
         identities.add(root.inode.pfs_fsid)
         assert root.inode.pfs_nmasters == 3

@@ -14,7 +14,7 @@ from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.directory import UnavailableError
 from hammer2_cluster.replication import tree_diff
 from hammer2_cluster.replication.failures import Cause
-from hammer2_cluster.replication.resync import Interrupted, Progress, is_out_of_step, sessions_by_epoch
+from hammer2_cluster.replication.resync import Interrupted, Progress, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.replication.resync_worker import ATTEMPTS, SynchronizationThread
 from hammer2_cluster.replication.scrub import scrub
 from hammer2_cluster.replication.sessions import RECOVERIES
@@ -116,7 +116,7 @@ def test_slow_copy_finishes_despite_continuous_writes() -> None:
     cluster.failures.returned(2)
     for n in range(10):
         cluster.sim.run(0, cluster.put(0, b"c", b"%d" % n + BIG))
-    assert not is_out_of_step(cluster.control, 2)
+    assert not is_out_of_sync(cluster.control, 2)
     assert not cluster.control.cut_off
 
 
@@ -309,18 +309,18 @@ def test_active_sessions_are_listed_newest_first() -> None:
 
 def test_node_is_out_of_sync_if_disabled_or_behind_the_latest_session() -> None:
     cluster = Cluster(clients=2)
-    assert is_out_of_step(cluster.control, 0), "before the first session"
+    assert is_out_of_sync(cluster.control, 0), "before the first session"
     cluster.sim.run(0, cluster.put(0, b"c", b"x"))
     cluster.sim.settle()
-    assert not any(is_out_of_step(cluster.control, n) for n in range(3))
+    assert not any(is_out_of_sync(cluster.control, n) for n in range(3))
     cluster.sim.stalled.add(2)
     cluster.sim.run(0, cluster.put(0, b"d", b"x"))
     cluster.sim.run(1, cluster.put(1, b"e", b"x"))
     assert cluster.control.state.nodes[2].eligible
-    assert [is_out_of_step(cluster.control, n) for n in range(3)] == [False, False, True]
+    assert [is_out_of_sync(cluster.control, n) for n in range(3)] == [False, False, True]
     for session in cluster.sessions:
         session.end()
-    assert not is_out_of_step(cluster.control, 2), "without a session it cannot lag"
+    assert not is_out_of_sync(cluster.control, 2), "without a session it cannot lag"
 
 
 def test_refused_pass_ends_when_its_node_is_lost() -> None:
@@ -333,7 +333,7 @@ def test_refused_pass_ends_when_its_node_is_lost() -> None:
         for _ in range(moment):
             if cluster.sim.events():
                 cluster.sim.happen()
-        waited += "another session" in cluster.sim.who_waits()
+        waited += "another session" in cluster.sim.describe_waits()
         cluster.failures.disconnected(2)
         cluster.sim.exhaust()
         assert cluster.sim.has_ended("task 2"), moment
@@ -347,7 +347,7 @@ def test_pass_does_not_start_from_an_unacknowledged_write() -> None:
     cluster.control.take("Flush", 0)
     cluster.sim.start("task 2", cluster.resync(2).run())
     cluster.sim.exhaust()
-    assert "waits for a node to copy from" in cluster.sim.who_waits()
+    assert "waits for a node to copy from" in cluster.sim.describe_waits()
     assert cluster.control.taken["SyncBegin"] == 0
 
 
@@ -673,7 +673,7 @@ def lagging_after_resync() -> Cluster:
     cluster.sim.stalled.clear()
     cluster.sim.exhaust()
     assert cluster.control.state.nodes[2].eligible
-    assert is_out_of_step(cluster.control, 2)
+    assert is_out_of_sync(cluster.control, 2)
     return cluster
 
 

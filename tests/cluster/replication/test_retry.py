@@ -7,7 +7,7 @@ import pytest
 
 from hammer2_cluster.core.objects import Cluster, Iocb
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, Patience, fail_after
+from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, RetryPolicy, fail_after
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.filesystem.directory import NotFoundError, UnavailableError
 from hammer2_cluster.filesystem.filesystem import Filesystem
@@ -48,7 +48,7 @@ MANY = FILES | {b"%d" % n: b"" for n in range(9)}
 WITH_PARENTS: dict[str, Operation] = OPERATIONS | {"climb": lambda world: climb(world.on, world.roots[0])}
 
 
-def perform(world: World, operation: Operation, policy: Patience = WAIT) -> Coroutine[Any, Any, object]:
+def perform(world: World, operation: Operation, policy: RetryPolicy = WAIT) -> Coroutine[Any, Any, object]:
     return world.on.perform(lambda: operation(world), UnavailableError, policy)
 
 
@@ -64,7 +64,7 @@ def test_waiting_operation_resumes_when_nodes_return() -> None:
     world.sim.disconnect(2)
     world.sim.exhaust()
     assert not world.sim.has_ended(0)
-    assert world.sim.who_waits() == "client 0 waits for a quorum"
+    assert world.sim.describe_waits() == "client 0 waits for a quorum"
     world.come_back(2)
     world.sim.settle()
     assert world.sim.result(0) == FILES[b"a"]

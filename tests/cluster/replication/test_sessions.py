@@ -15,7 +15,7 @@ from hammer2_cluster.filesystem.directory import NoSpaceError, NotFoundError, Un
 from hammer2_cluster.local import Store
 from hammer2_cluster.replication import sessions
 from hammer2_cluster.replication.failures import ROOT, Cause, common
-from hammer2_cluster.replication.resync import is_out_of_step
+from hammer2_cluster.replication.resync import is_out_of_sync
 from hammer2_cluster.replication.sessions import LOST, OPENING, RECOVERIES, Unwritten
 from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.runners.simulated import Event
@@ -143,7 +143,7 @@ def test_stalled_node_that_already_needs_a_resync_is_not_evicted() -> None:
     cluster.sim.run(0, cluster.put(0, b"d", BIG))
     cluster.sim.run(1, cluster.put(1, b"e", BIG))
     assert cluster.control.state.nodes[2].eligible
-    assert is_out_of_step(cluster.control, 2), "it lacks the second session's first version"
+    assert is_out_of_sync(cluster.control, 2), "it lacks the second session's first version"
     cluster.sim.stalled.clear()
     cluster.sim.settle()
     cluster.sim.run(1, cluster.put(1, b"f", BIG))
@@ -203,7 +203,7 @@ def test_session_dequeues_a_node_that_missed_nothing() -> None:
 def test_write_cancelled_before_it_begins_keeps_the_session() -> None:
     cluster = with_a_stalled_node()
     cluster.sim.start(0, cluster.ons[0].perform(partial(cluster.put, 0, b"e", BIG), UnavailableError))
-    while cluster.sim.who_waits() != "client 0 waits for the last write to reach all nodes":
+    while cluster.sim.describe_waits() != "client 0 waits for the last write to reach all nodes":
         cluster.sim.happen()
     cluster.sim.cancel(0)
     with pytest.raises(Cancelled):
@@ -831,7 +831,7 @@ def test_write_yields_to_a_pending_replacement_record() -> None:
     cluster.sim.stalled.add(4)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     cluster.sim.start(0, cluster.put(0, b"d", BIG))
-    while cluster.sim.who_waits() != "client 0 waits for the last write to reach all nodes":
+    while cluster.sim.describe_waits() != "client 0 waits for the last write to reach all nodes":
         cluster.sim.happen()
     cluster.control.take("LoseMedia", 1)
     while not cluster.sim.has_ended(0):
@@ -1005,7 +1005,7 @@ def test_overtaken_read_is_retried_without_a_membership_change() -> None:
             sim.run(1, cluster.ons[1].perform(partial(cluster.put, 1, b"c", b"two"), UnavailableError, FAST))
         sim.paused.clear()
         sim.exhaust()
-        assert sim.has_ended(0), f"paused after {events} events: {sim.who_waits()}"
+        assert sim.has_ended(0), f"paused after {events} events: {sim.describe_waits()}"
     assert overtaken > 5
 
 

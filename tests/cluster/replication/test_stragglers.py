@@ -2,13 +2,13 @@
 
 import pytest
 
-from hammer2_cluster.core.retry import FAIL, WAIT, Patience, fail_after
+from hammer2_cluster.core.retry import FAIL, WAIT, RetryPolicy, fail_after
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.filesystem.directory import UnavailableError
 from hammer2_cluster.operations.locking import lock, unlock
 from hammer2_cluster.replication.control import Copying
 from hammer2_cluster.replication.failures import ROOT
-from hammer2_cluster.replication.resync import is_out_of_step
+from hammer2_cluster.replication.resync import is_out_of_sync
 from hammer2_cluster.replication.sessions import DOUBLINGS_OF_A_COPY, LOST
 from hammer2_cluster.runners.simulated import Stuck
 from hammer2_spec.vocabulary import Resolve
@@ -18,7 +18,7 @@ SHORT = 20
 """Less than half the grace period."""
 
 
-def ticks_of_a_write(cluster: Cluster, policy: Patience, c: int = 0) -> int:
+def ticks_of_a_write(cluster: Cluster, policy: RetryPolicy, c: int = 0) -> int:
     began = cluster.sim.now
     cluster.sim.run(c, cluster.ons[c].perform(lambda: cluster.put(c, b"k", b"x"), LOST, policy))
     return cluster.sim.now - began
@@ -93,7 +93,7 @@ def test_unreadable_element_stays_queued_after_a_restamp() -> None:
     cluster = Cluster(tasks=3)
     cluster.failures.cannot_be_read(2, ROOT)
     cluster.sim.start("task 2", cluster.resync(2).run())
-    assert not is_out_of_step(in_sync(cluster).control, 2)
+    assert not is_out_of_sync(in_sync(cluster).control, 2)
     assert cluster.failures.queue == {2: ROOT}
 
 

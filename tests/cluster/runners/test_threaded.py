@@ -17,7 +17,7 @@ from hammer2_cluster.operations import life_cycle
 from hammer2_cluster.runners import threaded
 from hammer2_cluster.runners.node import Errand, Node
 from hammer2_cluster.runners.nodes import Gone
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.runners.threaded import Threads
 from hammer2_spec.semantics import REPAIRED
 from tests.support.sim_kit import FILES, devices_with, open_on, read_all
@@ -36,7 +36,7 @@ class Running:
             FaultyDevice(device, node) for device, node in zip(devices_with(3), self.threads.nodes, strict=True)
         ]
         self.chains = open_on(self.devices, self.threads.nodes)
-        straight = Straight(self.chains, REPAIRED)
+        straight = Sequential(self.chains, REPAIRED)
         root, _ = straight.run(assemble(straight, self.chains, LABEL))
         self.rounds_done = [0] * CLIENTS
         self.ons = [self.threads.client(c, self.chains) for c in range(CLIENTS)]

@@ -13,7 +13,7 @@ from hammer2_cluster.operations import lookups
 from hammer2_cluster.operations.locking import lock, unlock
 from hammer2_cluster.operations.lookups import lookup, lookup_done, lookup_init, parent
 from hammer2_cluster.runners.node import Errand, Node, Suspended, suspended
-from hammer2_cluster.runners.sequential import Straight
+from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.runners.simulated import Event, Stuck
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
@@ -220,19 +220,19 @@ def of(chains: Sequence[Chain], pfs: Pfs) -> Cluster:
     return cluster
 
 
-async def down(on: Straight, parents: Cluster, children: Cluster) -> None:
+async def down(on: Sequential, parents: Cluster, children: Cluster) -> None:
     for cluster in (parents, children):
         await lock(on, cluster, Resolve.ALWAYS)
     for cluster in (children, parents):
         await unlock(on, cluster)
 
 
-async def up(on: Straight, child: Cluster) -> None:
+async def up(on: Sequential, child: Cluster) -> None:
     await unlock(on, await parent(on, child))
     await unlock(on, child)
 
 
-async def scan(on: Straight, cparent: Cluster, element: Cluster) -> None:
+async def scan(on: Sequential, cparent: Cluster, element: Cluster) -> None:
     following, _ = await lookups.next(on, cparent, element, 0, 1, 1, 0)
     for cluster in (deref(following), cparent):
         await unlock(on, cluster)
@@ -255,13 +255,13 @@ def locked(chains: Sequence[Chain], held: dict[Chain, list[str]]) -> Cluster:
     return cluster
 
 
-def a_parent(ons: dict[str, Straight], held: dict[Chain, list[str]]) -> dict[str, Coroutine[Any, Any, None]]:
+def a_parent(ons: dict[str, Sequential], held: dict[Chain, list[str]]) -> dict[str, Coroutine[Any, Any, None]]:
     above = two(BrefType.INODE, (None, None))
     below = two(BrefType.INODE, above)
     return {"up": up(ons["up"], locked(below, held)), "down": down(ons["down"], of(above, PFS), of(below, PFS))}
 
 
-def a_scan(ons: dict[str, Straight], held: dict[Chain, list[str]]) -> dict[str, Coroutine[Any, Any, None]]:
+def a_scan(ons: dict[str, Sequential], held: dict[Chain, list[str]]) -> dict[str, Coroutine[Any, Any, None]]:
     """Both elements are in one block table on node 0; on node 1 the table has room for the first one only."""
     directory = two(BrefType.INODE, (None, None))
     tables = two(BrefType.INDIRECT, directory, keybits=1)
@@ -274,14 +274,14 @@ def a_scan(ons: dict[str, Straight], held: dict[Chain, list[str]]) -> dict[str, 
     }
 
 
-Ways = Callable[[dict[str, Straight], dict[Chain, list[str]]], dict[str, Coroutine[Any, Any, None]]]
+Ways = Callable[[dict[str, Sequential], dict[Chain, list[str]]], dict[str, Coroutine[Any, Any, None]]]
 
 
 def deadlocked_clients(schedule: Sequence[int], semantics: Semantics, ways: Ways) -> list[str]:
     """Return the deadlocked clients after these choices, followed by the first choice each time."""
     held: dict[Chain, list[str]] = {}
     layers = {me: Locks(me, held) for me in ("up", "down")}
-    going = ways({me: Straight(cast("ChainLayer", layer), semantics) for me, layer in layers.items()}, held)
+    going = ways({me: Sequential(cast("ChainLayer", layer), semantics) for me, layer in layers.items()}, held)
     choices = iter(schedule)
     while going:
         able = [me for me in going if (layer := layers[me].waits) is None or layers[me].is_free(layer)]

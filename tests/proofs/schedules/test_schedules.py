@@ -32,7 +32,7 @@ from hammer2_proofs.schedules.mounting import mount
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, GUIDED, STANDARD, WALKS
 from hammer2_proofs.schedules.search import Counterexample, search, search_all
 from hammer2_proofs.schedules.world import ANY, FAULTS, Move, Scenario, World
-from hammer2_spec.protocol.state import INGREDIENTS
+from hammer2_spec.protocol.state import MECHANISMS
 from tests.support.paths import ROOT
 from tests.support.scripted_schedules import SCRIPTS
 
@@ -313,7 +313,7 @@ def test_ablation_self_test_passes_and_reports_missed_bugs(
     monkeypatch.setattr(ablation, "ROUND", 0)
     why = "a write is acknowledged when one node has flushed it"
     assert [*canaries(1, 0)] == [f"not found by walks: {why}", f"not found by guided runs: {why}"]
-    assert REASONS.keys() <= {*INGREDIENTS}
+    assert REASONS.keys() <= {*MECHANISMS}
 
 
 def test_skipping_faults_without_effect_loses_no_state(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,7 +18,7 @@ from hammer2_proofs.schedules.judge import Judge
 from hammer2_proofs.schedules.search import Found
 from hammer2_proofs.schedules.soundness import Comparison
 from hammer2_proofs.schedules.world import Scenario
-from hammer2_spec.protocol.state import INGREDIENTS
+from hammer2_spec.protocol.state import MECHANISMS
 from hammer2_spec.semantics import Semantics
 
 
@@ -127,9 +127,9 @@ def ablation_status(patch: pytest.MonkeyPatch, verdict: Callable[[str], str]) ->
 
 def test_undecided_ablation_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> None:
     assert ablation_status(monkeypatch, lambda _: "found") == 0
-    assert ablation_status(monkeypatch, lambda repair: "idle" if repair == INGREDIENTS[0] else "found") == 0
+    assert ablation_status(monkeypatch, lambda repair: "idle" if repair == MECHANISMS[0] else "found") == 0
     assert ablation_status(monkeypatch, lambda _: "idle") == 1, "something must be found"
-    for undecided in (INGREDIENTS[0], Semantics._fields[-1]):
+    for undecided in (MECHANISMS[0], Semantics._fields[-1]):
         assert ablation_status(monkeypatch, defaultdict(lambda: "found", {undecided: "undecided"}).__getitem__) == 1
 
 
