@@ -465,8 +465,9 @@ class FrontEnd:
         """Empty a disconnected node's slots. A cluster whose focus was there has none until it is resolved again."""
         self.owed[n] = 0
         if self._question is not None:
-            outstanding = self._question.outstanding
-            self._question.outstanding = {slot: node for slot, node in outstanding.items() if node != n}
+            outstanding = self._question.outstanding  # changed in place, because ``hear`` watches it
+            for slot in [slot for slot, node in outstanding.items() if node == n]:
+                del outstanding[slot]
         for cluster in list(self._known.values()):
             for i in range(len(cluster.array)) if cluster.pmp is None else (n,):
                 item = cluster.array[i]

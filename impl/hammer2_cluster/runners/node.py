@@ -12,6 +12,7 @@ import types
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator, Hashable, Iterator
 from contextlib import AbstractContextManager, nullcontext
+from contextvars import Context
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -107,6 +108,8 @@ class _Begun:
     errand: Errand
     coroutine: Coroutine[Suspended, None, object]
     waits: Suspended = _NOTHING_YET
+    context: Context = field(default_factory=Context)
+    """icontract skips a function's contracts while another call of it is in progress in the same context."""
 
 
 class _Ending(threading.local):
@@ -195,7 +198,7 @@ class Node:
             self._running, times_lost = begun.errand, self.times_lost
         errand = begun.errand
         try:
-            begun.waits = begun.coroutine.send(None)
+            begun.waits = begun.context.run(begun.coroutine.send, None)
         except StopIteration as stop:
             errand.answer = stop.value
         except Exception as error:  # noqa: BLE001 - every error goes to the client

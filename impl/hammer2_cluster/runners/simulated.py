@@ -5,6 +5,7 @@ The same choices give the same run, so a seed or a list of choices reproduces it
 
 from collections import deque
 from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
+from contextvars import Context
 from dataclasses import dataclass, field
 from functools import cache
 from inspect import CORO_RUNNING, getcoroutinestate
@@ -56,6 +57,8 @@ class _Client:
     raised: BaseException | None = None
     serves: bool = False
     """Whether it is a background client, which never ends."""
+    context: Context = field(default_factory=Context)
+    """icontract skips a function's contracts while another call of it is in progress in the same context."""
 
 
 @dataclass(slots=True, eq=False)
@@ -227,7 +230,7 @@ class Simulation:
         """Run a client until it waits or ends."""
         while client.operation is not None and (client.waits is None or self._can_go_on(client)):
             try:
-                client.waits = client.operation.send(None)
+                client.waits = client.context.run(client.operation.send, None)
             except StopIteration as stop:
                 client.operation, client.waits, client.result = None, None, stop.value
             except Exception as error:  # noqa: BLE001 - result() raises it

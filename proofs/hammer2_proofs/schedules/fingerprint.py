@@ -14,6 +14,7 @@ import types
 from collections import Counter, deque
 from collections.abc import Callable, Iterable
 from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager, nullcontext, suppress
+from contextvars import Context
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import lru_cache, partial
@@ -80,6 +81,7 @@ class Canon:
     def __init__(self) -> None:
         self._numbers: dict[int, int] = {}
         self._kept: list[object] = []
+        self.control_state: State | None = None
 
     def __call__(self, it: object) -> Form:
         """Return the form of an object."""
@@ -259,6 +261,11 @@ def _front_end(canon: Canon, it: FrontEnd) -> Form:
     return ("FrontEnd", values, None if is_over else canon(question))
 
 
+@lru_cache(maxsize=4096)
+def _state_form(state: State) -> bytes:
+    return marshal.dumps(Canon().each(state), 2)
+
+
 def _node(_: Canon, it: Node) -> Form:
     return ("node", it.number)
 
@@ -286,6 +293,8 @@ HANDLERS: Final[dict[type, Handler]] = {
     _AsyncGeneratorContextManager: _once(lambda canon, it: canon(it.gen)),
     suppress: lambda canon, it: canon(it._exceptions),
     _Ending: lambda _, __: "empty between events",
+    Context: lambda _, __: "the calls in progress, which the coroutine's frames show too",
+    State: lambda canon, it: (it is canon.control_state, _state_form(it)),  # a resync waits for a new object
     Progress: lambda _, __: "statistics",
     _Question: _once(_question),
     Suspended: lambda canon, it: ("suspended", canon(it.ready), it.wakes),  # its reason is only for messages
@@ -302,15 +311,11 @@ HANDLERS: Final[dict[type, Handler]] = {
 }
 
 
-@lru_cache(maxsize=4096)
-def _state_form(state: State) -> bytes:
-    return marshal.dumps(Canon()(state), 2)
-
-
 def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
     """Return the form of each part of a world."""
     canon = Canon() if canon is None else canon
     sim, failures, control, judge = world.sim, world.failures, world.control, world.judge
+    canon.control_state = control.state
     # A disconnected node's memory is irrelevant, because it is mounted anew on its return.
     there = [node.connected for node in sim.nodes]
     volumes = [canon(volume) for volume, is_there in zip(world.chains.volumes, there, strict=True) if is_there]

@@ -1,11 +1,13 @@
 """The operations with nodes that answer in any order, late or never, in simulation."""
 
 from collections.abc import Callable, Coroutine, Hashable, Sequence
+from contextlib import closing
 from typing import Any
 
+import icontract
 import pytest
 
-from hammer2_cluster.core.objects import Chain, Cluster
+from hammer2_cluster.core.objects import Chain, Cluster, Pfs
 from hammer2_cluster.core.outcomes import KernelPanic, deref
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.device.faults import Fault, Kind
@@ -18,13 +20,13 @@ from hammer2_cluster.operations.modifying import modify
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Errand, Node
 from hammer2_cluster.runners.nodes import Gone
-from hammer2_cluster.runners.simulated import Event, Pick, Stuck, first
+from hammer2_cluster.runners.simulated import Event, Pick, Simulation, Stuck, first
 from hammer2_cluster.store import flush
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.lock_order import to_be_flushed
 from hammer2_cluster.store.modification import modify as modify_chain
-from hammer2_spec.vocabulary import CLUSTER_WROK, DIRHASH_VISIBLE, KEY_MAX, ChainFlag, Lookup, Resolve
+from hammer2_spec.vocabulary import CLUSTER_WROK, DIRHASH_VISIBLE, KEY_MAX, ChainFlag, Lookup, PfsType, Resolve
 from tests.support.sim_kit import FILES, World, by_seed, every_run, read_all
 from tests.support.store_kit import problems, tree_of
 
@@ -451,3 +453,26 @@ def test_reply_posted_after_a_disconnect_is_ignored() -> None:
     world.sim.exhaust()
     assert world.on.owed[1] == 0
     assert not world.roots[0].array[1].owes
+
+
+@pytest.mark.parametrize("where", ["client", "node"])
+def test_contracts_are_checked_while_another_call_of_the_function_waits(where):
+    sim = Simulation(2)
+
+    @icontract.require(lambda n: n == 0)
+    async def wait_for_ever(n):
+        await sim.nodes[n].for_ever("nothing")
+
+    async def at_node(on, n):
+        cluster = Cluster(n)
+        cluster.pmp = Pfs(0, [PfsType.MASTER] * 2, 2)
+        async for _ in on.ask(cluster, wait_for_ever, slots=[n], even_empty=True):
+            pass
+
+    with closing(sim):
+        for n in range(2):
+            on = sim.client(n, None)
+            sim.start(n, wait_for_ever(n) if where == "client" else at_node(on, n))
+            while sim.events():
+                sim.happen()
+        assert [(me, type(error)) for me, error in sim.died()] == [(1, icontract.ViolationError)]
