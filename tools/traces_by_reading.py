@@ -1,8 +1,7 @@
 """Scripted traces for calls that the recordings do not cover.
 
 These calls end before they reach the chain layer, in a NULL dereference, a KKASSERT or a panic, so their outcome
-follows
-from the original's source. They were not recorded. They use the format of data/golden/FORMAT.md.
+follows from the original's source. They were not recorded. They use the format of data/golden/FORMAT.md.
 """
 
 import json

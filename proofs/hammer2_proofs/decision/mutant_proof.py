@@ -1,8 +1,7 @@
 """Proofs that a mutant of resolve is equivalent to the original.
 
 Only the mutated function is compared, for 0 to 8 slots with symbolic repair switches. Its callees are unchanged, so
-they
-are treated as uninterpreted functions. Any fact needed about them is a lemma that is proved here.
+they are treated as uninterpreted functions. Any fact needed about them is a lemma that is proved here.
 """
 
 import inspect

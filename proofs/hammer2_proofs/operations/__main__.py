@@ -3,8 +3,7 @@
     python -m hammer2_proofs.operations [MOST_BAD [SHARE]]
 
 A "bad" answer is a fault, or any other answer but the usual one. MOST_BAD limits the bad answers in one run. Only one
-in
-SHARE of the cases gets the full limit; the others get one less.
+in SHARE of the cases gets the full limit; the others get one less.
 """
 
 import sys

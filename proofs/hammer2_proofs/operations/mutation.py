@@ -2,8 +2,7 @@
 
 A Judge is a set of test cases that all pass on the real code. A mutant counts against it only if it changes code that
 is live under the judge's semantics (see ``specialised``). The mutant runs the cases that cover its line, simplest
-first,
-until one fails.
+first, until one fails.
 """
 
 import ast

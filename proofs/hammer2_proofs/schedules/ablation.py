@@ -2,8 +2,7 @@
 
 For a protocol mechanism, small scenarios are explored first, then random walks, then guided runs. The verdict is
 "found" (a violation), "idle" (not exercised: it changes no action that the code attempts), "spare" (redundant: the
-model
-holds without it too), "progress" (needed only for liveness) or "undecided", which fails the run. A repair of the
+model holds without it too), "progress" (needed only for liveness) or "undecided", which fails the run. A repair of the
 operations must be found by the programs of `python -m hammer2_proofs.operations`. Named repairs are also drawn.
 
 Canaries run first: each method must find an injected bug, and none may report the unchanged code.

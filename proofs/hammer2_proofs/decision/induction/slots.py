@@ -1,8 +1,7 @@
 """An unbounded sequence of slots: functions of the index, quantifiers and counts.
 
 A bound may be an int or a term. With an int, quantifiers and counts are unrolled, so the same code serves both fixed
-and
-unbounded sizes.
+and unbounded sizes.
 """
 
 import ast
