@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
@@ -155,6 +156,9 @@ def scaling(own: Run) -> Iterator[Figure]:
         demand("two workers", (second["states"], second["transitions"]), (states, first["transitions"]))
         name = f"explore {model}, {states:,} states"
         yield Figure(f"{name}: two workers beside one, wall time", one.seconds / two.seconds, "times", at_least=1.7)
+        with ThreadPoolExecutor(2) as pool:  # the most that this machine's second core adds, without any exchange
+            pair = max(it.seconds for it in pool.map(run, [command] * 2, [ROOT] * 2))
+        yield Figure(f"{name}: two independent searches beside one, throughput", 2 * one.seconds / pair, "times")
         yield Figure(f"{name}: CPU time per state beside 3,1,5", one.cpu_seconds / states * own.rate, "times")
         yield Figure(f"{name}: stored per state", second["stored_bytes"] / states, "bytes")
         yield Figure(f"{name}: exchanged per state, two workers", second["exchanged_bytes"] / states, "bytes")

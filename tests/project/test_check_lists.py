@@ -157,6 +157,7 @@ def test_every_verify_step_is_listed_and_documented() -> None:
         "answers-in-flight-on-three-nodes",
         "every-call-fails-on-three-nodes",
         "every-call-fails-and-is-mended",
+        "two-writers-and-resync-1",
         "two-writers-and-a-pass",
         "write-and-read-on-two-nodes",
         "a-read-during-a-write",

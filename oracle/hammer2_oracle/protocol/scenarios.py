@@ -85,7 +85,7 @@ UNREACHABLE: Final[dict[str, str]] = {
     "refused: node.durable_tid > node.snapshot_tid: true": "the target of a pass takes nothing else while it runs",
     "sync_finish: node.connected: false": "a node that goes away ends its pass",
     "stuck: client.phase in (Phase.RECOVER, Phase.WRITE): false": "a session that serves holds no replies",
-    "quorum_answers: outdone(m, s, i): true": "only where the highest tid decides",
+    "quorum_answers: higher_tid_exists(m, s, i): true": "only where the highest tid decides",
 }
 """The branches that are unreachable with every mechanism enabled, and the reasons.
 
