@@ -16,6 +16,7 @@ from hammer2_oracle.claims.ledger import Check, Means, checks, findings_of, muta
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.claims import CLAIMS, GAPS
 from hammer2_spec.findings import FINDINGS
+from hammer2_spec.transition_system import for_display
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
 HEAD: Final = """# Claims and their checks
@@ -70,7 +71,7 @@ def _line(check: Check, records: Mapping[str, Record]) -> str:
     statement = f": {check.says}" if check.says else ""
     count = sum(map(len, mutants(check, records).values()))
     killed = f" *{counted(count, 'mutant')}.*" if count else ""
-    return f"- {WORDS[check.means]} ({by}) `{check.name}`{statement}{killed}"
+    return f"- {WORDS[check.means]} ({by}) `{for_display(check.name)}`{statement}{killed}"
 
 
 def wrong() -> Iterator[str]:

@@ -27,9 +27,9 @@ def stable_name(function: Callable[..., object]) -> str:
 
 
 def for_display(text: str) -> str:
-    """Replace the stable names in a text by the predicates' present names."""
+    """Replace the stable names in a text, with spaces or underscores, by the predicates' present names."""
     for present, released in RELEASED_NAMES.items():
-        text = text.replace(released.replace("_", " "), present.replace("_", " "))
+        text = text.replace(released, present).replace(released.replace("_", " "), present.replace("_", " "))
     return text
 
 

@@ -14,6 +14,7 @@ from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.claims import CLAIMS, GAPS, Claim
+from hammer2_spec.transition_system import for_display
 
 WIDTH: Final = 110
 STYLES: Final = {Outcome.FAILED: "bold red", Outcome.NOT_RUN: "yellow", Outcome.STALE: "yellow", Outcome.PASSED: ""}
@@ -197,7 +198,7 @@ def _print_one(it: ClaimStatus, claim: Claim) -> None:
         screen.line(f"  $ {pasted('findings', finding)}")
     for check, outcome in it.checks:
         screen.line()
-        screen.line(f"{METHODS[check.means]}: {check.name}", STYLES[outcome])
+        screen.line(f"{METHODS[check.means]}: {for_display(check.name)}", STYLES[outcome])
         for line in textwrap.wrap(check.says, WIDTH, initial_indent="  ", subsequent_indent="  "):
             screen.line(line)
         screen.line(f"  {check.by}: {outcome.value}")
