@@ -214,17 +214,17 @@ CLAIMS: dict[str, Claim] = {
         "546-551",
         "rdok / wrok tell whether reading / writing is possible; before writing, modify must be called.",
     ),
-    "C43": Claim(
-        "Locking and resolving",
-        "632, 767, 813, 822, 986, 991",
-        "A cluster's PFS may be NULL.",
-    ),
     "C42": Claim(
         "Locking and resolving",
         "",
         "resolve is a function of the members' types, tids and errors; resolving twice gives the same; "
         "the order of the slots decides only between equals.",
         derived=True,
+    ),
+    "C43": Claim(
+        "Locking and resolving",
+        "632, 767, 813, 822, 986, 991",
+        "A cluster's PFS may be NULL.",
     ),
     "C50": Claim(
         "Modifying",

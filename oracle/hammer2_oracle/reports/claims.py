@@ -76,7 +76,7 @@ class ClaimStatus(NamedTuple):
     def lines(self) -> Iterator[str]:
         """Yield the findings, then every step under its result, then the number of killed mutants."""
         if self.findings:
-            yield f"violated by the original ({', '.join(self.findings)}), checked with all repairs"
+            yield f"violated by the original ({', '.join(self.findings)}); the checks apply to the repaired code"
         if not self.checks:
             yield "no check"
         for outcome in Outcome:
@@ -85,7 +85,9 @@ class ClaimStatus(NamedTuple):
         killed = {(by, mutant) for its in self.mutants.values() for by, some in its.items() for mutant in some}
         stale = sum(by.endswith(Outcome.STALE.value) for by, _ in killed)
         if killed:
-            yield f"{counted(len(killed), 'mutant')} killed" + f" ({stale} in earlier sources)" * bool(stale)
+            yield f"{counted(len(killed), 'mutant')} killed" + f" ({stale} of them before the sources changed)" * bool(
+                stale
+            )
 
     def _steps_with(self, outcome: Outcome) -> str:
         """List the steps and count the tests with a result. Only a step that passed is said to establish anything."""

@@ -91,8 +91,9 @@ def _counts(console: "Console", found: "Found", result: Mapping[str, Any]) -> No
         table.add_row(name, f"{count:,}")
     console.print(table)
     witnesses = Table("witness", "reached after", box=None)
+    unreached = "never" if found.complete else "not so far"
     for name, steps in result["witnesses"].items():
-        witnesses.add_row(for_display(name), "never" if steps is None else f"{steps} steps")
+        witnesses.add_row(for_display(name), unreached if steps is None else f"{steps} steps")
     console.print(witnesses)
 
 

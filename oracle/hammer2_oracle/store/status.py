@@ -132,3 +132,5 @@ def report(
         screen.line(f"snapshots {', '.join(printable(label) for label in snapshots)}")
     problems = "; ".join(f"node {node.node}: {node.problem}" for node in health.nodes if node.problem)
     screen.line(f"health    {health.conflict or problems or 'ok'}")
+    if unreadable:
+        screen.line("          a read error is shown until 'store resync' has checked the node")

@@ -224,8 +224,8 @@ PROTOCOL_FINDINGS: dict[str, Finding] = {
         lines="1411-1413, 1429-1431",
         claims=("C91", "C92"),
         story=(
-            "Like any change, copying a leaf raises the tids of its ancestors. If the pass is interrupted there, the "
-            "directory has the snapshot's tid and the next pass skips it."
+            "A pass marks the elements that it is copying only in memory. If a flush stores part of the copy and the "
+            "node then restarts, the tids on its disk suggest a complete version, and a later pass may skip it."
         ),
         mended="An element carries a durable mark from the start of its copy until its whole subtree is certified.",
     ),

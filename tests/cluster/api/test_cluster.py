@@ -53,6 +53,17 @@ def test_an_overwrite_leaves_nothing_of_the_old_content_and_spares_snapshots(tmp
     assert b"b" + b"a" * 511 not in (tmp_path / "store" / "0.img").read_bytes()
 
 
+def test_damage_found_by_a_later_operation_is_noted_for_status(tmp_path):
+    with h2.create(tmp_path, size=SIZE) as cluster:
+        cluster.put("good", b"a")
+        cluster.put("bad", b"marker" * 1000)
+    image = tmp_path / "0.img"
+    image.write_bytes(image.read_bytes().replace(b"marker", b"broken"))
+    with h2.open(tmp_path) as cluster:
+        assert (cluster.get("good"), h2.status(tmp_path).healthy) == (b"a", True)
+        assert (cluster.get("bad"), h2.status(tmp_path).healthy) == (b"marker" * 1000, False)
+
+
 def test_threads_share_a_cluster():
     with h2.create(size=SIZE) as cluster, ThreadPoolExecutor(4) as pool:
 

@@ -430,7 +430,7 @@ def waits(*steps: str) -> str:
         clients.who = who
         if what == "U":
             lock.release(clients)
-        else:
+        elif not lock.try_acquire(clients, what == "S"):  # as Volume.lock does
             at_once(lock.acquire(clients, what == "S", "a chain"))
     return "".join(clients.waited)
 

@@ -230,7 +230,7 @@ def test_the_status_names_the_methods_when_all_checks_passed() -> None:
     assert run().exit_code == Status.AGREE
     report = {it.claim: it.summary for it in claim_statuses()}
     assert report["C36"] == (
-        "violated by the original (F01), checked with all repairs; "
+        "violated by the original (F01); the checks apply to the repaired code; "
         "passed: properties (proved for all inputs); 3 mutants killed"
     )
     assert report["C96"] == "passed: protocol (explored to bounds), 1 test"

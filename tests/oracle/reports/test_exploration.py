@@ -221,3 +221,8 @@ def test_help_gives_the_meaning_range_and_default_of_each_bound() -> None:
             assert name in line
     assert "elections: 0 to 15 (no bound), default 2 (protocol)" in output
     assert "the interpreter, some 100 MiB, comes on top" in output
+
+
+def test_a_search_that_stopped_early_does_not_call_a_witness_unreachable() -> None:
+    output = run_explore("protocol", "--semantics", "seed").output
+    assert re.search(r"all writes are acknowledged +not so far", output)

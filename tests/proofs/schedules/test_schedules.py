@@ -24,7 +24,7 @@ from hammer2_proofs.schedules.__main__ import main
 from hammer2_proofs.schedules.ablation import REASONS, bite, canaries
 from hammer2_proofs.schedules.abstraction import never_taken, visited
 from hammer2_proofs.schedules.counterexample import run, shortened
-from hammer2_proofs.schedules.fingerprint import Canon, fingerprint
+from hammer2_proofs.schedules.fingerprint import Canon, fingerprint, form_of
 from hammer2_proofs.schedules.frames import live_after
 from hammer2_proofs.schedules.injected_bugs import PLANTS, without_halves
 from hammer2_proofs.schedules.judge import Violation
@@ -443,6 +443,12 @@ def test_form_of_a_coroutine_has_its_live_locals_and_no_dead_ones() -> None:
     assert form(1, 5, 6) == form(2, 5, 6) == form(5, 5, 6)
     assert form(1, 5, 6) != form(1, 5, 7)
     assert form(1, 5, None) != form(1, None, 5), "the same values, in different locals"
+
+
+def test_form_distinguishes_the_present_control_state_from_an_equal_one() -> None:
+    with closing(World(EVERY["one-write"])) as world:
+        form_of(world, canon := Canon())
+        assert canon(world.control.state) != canon(world.control.state._replace())
 
 
 def test_form_distinguishes_shared_objects_from_equal_ones() -> None:
