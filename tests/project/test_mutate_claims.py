@@ -29,7 +29,7 @@ def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
 @pytest.mark.parametrize(
     ("changes", "status", "said"),
     [
-        ({}, 0, "noticed by test_data_that_is_there"),
+        ({}, 0, "noticed by test_cached_data_is_delivered_without_reading"),
         ({"new": "    if len(ready):"}, 1, "survives: C71"),
         ({"new": "    no Python"}, 1, "survives: C71"),
         ({"old": "what stood there once"}, 2, "0 times"),

@@ -177,7 +177,7 @@ def test_reproduce_finds_the_stored_counterexample(number: str) -> None:
     assert found == {name: what for name, what in efforts()[number].items() if name != "cpu_seconds"}
     assert printed(number, "--again").splitlines() == [
         f"{number} is reproduced: {found['size']}, after searching {found['seen']}",
-        f"violated: {found['breaks']}",
+        f"violated: {for_display(found['breaks'])}",
     ]
 
 
