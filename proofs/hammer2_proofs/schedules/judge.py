@@ -18,7 +18,7 @@ from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.schedules.media import MARKS, STRANGE, WRITES, Medium, after_power_loss, names_at
 from hammer2_proofs.schedules.restart import restarted
-from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, INVARIANTS, LOSE_MEDIA, SPACE
+from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, SPACE
 from hammer2_spec.protocol.state import UNLIMITED, Phase, Setup, State, replacement, syncing
 from hammer2_spec.vocabulary import ChainFlag
 
@@ -69,9 +69,8 @@ def _uncounted(state: State) -> State:
     return state._replace(elections=0, faults=0)
 
 
-@lru_cache(REMEMBERED)
-def _satisfies_invariants(setup: Setup, state: State) -> bool:
-    return all(invariant(setup, state) for invariant in INVARIANTS)
+_VALID: Final[set[tuple[Setup, State]]] = set()
+"""States in which the invariants were found to hold."""
 
 
 class Recorded(Control):
@@ -103,12 +102,15 @@ class Recorded(Control):
         return True
 
     def _judge(self, action: str) -> None:
-        if self.judged and not _satisfies_invariants(self.setup, self.state):
+        if self.judged and (self.setup, self.state) not in _VALID:
             try:
                 super()._judge(action)
             except AssertionError as error:
                 self.broken = str(error)
                 raise
+            if len(_VALID) >= REMEMBERED:
+                _VALID.clear()
+            _VALID.add((self.setup, self.state))
 
 
 class Judge:

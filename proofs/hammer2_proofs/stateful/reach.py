@@ -27,10 +27,9 @@ NOT_CALLED_BY_COMMANDS: Final = (
     "engine.Engine.is_in_sync",
     "engine.Served.flush",
     "control.Control.take ",
-    "control.Control._judge ",  # reports a violated invariant to a checker
     "resync_worker.SynchronizationThread.is_idle",
 )
-"""Prefixes of the functions that only ``Store``, ``Service``, their users or a failing check call."""
+"""Prefixes of the functions that only ``Store``, ``Service`` and their users call."""
 
 
 def _name(code: CodeType) -> str:
