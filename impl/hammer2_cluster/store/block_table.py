@@ -86,8 +86,8 @@ class BlockTable:
 
     def update(self, entry: Entry) -> bool:
         """Replace the entry that covers exactly the same keys, and return whether there is one."""
-        index = self.first_from(entry.key)
-        if index == len(self) or (old := self[index]).key != entry.key or old.keybits != entry.keybits:
+        index = self.find(entry.key)
+        if index is None or self[index].keybits != entry.keybits:
             return False
         self._writable()[self._at(index) : self._at(index + 1)] = pack(entry)
         return True

@@ -85,9 +85,8 @@ class ClaimStatus(NamedTuple):
         killed = {(by, mutant) for its in self.mutants.values() for by, some in its.items() for mutant in some}
         stale = sum(by.endswith(Outcome.STALE.value) for by, _ in killed)
         if killed:
-            yield f"{counted(len(killed), 'mutant')} killed" + f" ({stale} of them before the sources changed)" * bool(
-                stale
-            )
+            remark = f" ({stale} of them before the sources changed)" if stale else ""
+            yield f"{counted(len(killed), 'mutant')} killed{remark}"
 
     def _steps_with(self, outcome: Outcome) -> str:
         """List the steps and count the tests with a result. Only a step that passed is said to establish anything."""

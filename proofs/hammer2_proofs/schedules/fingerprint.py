@@ -90,8 +90,8 @@ class Canon:
     def each(self, them: Iterable[object]) -> list[Form]:
         """Return the forms of several objects. Most are atoms, which need no call."""
         forms = []
-        for it in them:  # before Python 3.12, a comprehension is a call too
-            forms.append(it if type(it) in ATOMS else _HANDLER_OF[type(it)](self, it))  # noqa: PERF401 - see above
+        for it in them:
+            forms.append(it if type(it) in ATOMS else _HANDLER_OF[type(it)](self, it))  # noqa: PERF401 - before Python 3.12, a comprehension costs a call
         return forms
 
     def frame(self, it: Any, code: types.CodeType, frame: types.FrameType | None) -> Form:  # noqa: ANN401 - any coroutine
