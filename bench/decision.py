@@ -13,7 +13,7 @@ from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.decision.kind import KIND
 from hammer2_proofs.decision.enumeration import compare
 from hammer2_proofs.decision.kernel import decide_all
-from hammer2_spec.configuration import Configuration
+from hammer2_spec.decision.configuration import Configuration
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 
 COMMAND = Path(sys.executable).with_name("hammer2-cluster")

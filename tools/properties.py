@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Final
 
 from hammer2_proofs.decision import stored_matrix
-from hammer2_spec.properties import PROPERTIES, hypothesis_of
+from hammer2_spec.decision.properties import PROPERTIES, hypothesis_of
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "properties.md"
 HEAD: Final = """# Properties of resolve
@@ -13,7 +13,7 @@ z3 proves or refutes each property of the [2015 decision](../explanation/decisio
 eight slots. The last column gives the smallest sets of repairs that make it hold. A *view* is the cluster as one client
 sees it.
 
-The properties are defined in [properties.py](../../spec/hammer2_spec/properties.py), and formalize the
+The properties are defined in [properties.py](../../spec/hammer2_spec/decision/properties.py), and formalize the
 [claims](claims.md) in the first column. `make regenerate` writes this page. Current HAMMER2 has
 [its own table](current-findings.md#properties).
 

@@ -4,7 +4,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from hammer2_cluster._aliases import MOVED
-from hammer2_cluster._compat import install_aliases
+from hammer2_spec._compat import install_aliases
 
 install_aliases(__name__, MOVED)
 

@@ -1,6 +1,7 @@
-"""Released module paths and their present locations, relative to this package."""
+"""Released module paths and their present locations, relative to this package unless they name another."""
 
 MOVED = {
+    "_compat": "hammer2_spec._compat",
     "accessors": "operations.accessors",
     "as_of": "operations.as_of",
     "chain_layer": "core.chain_layer",

@@ -26,7 +26,7 @@ from hammer2_cluster.store.members import Members, in_one_line, members_of
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_cluster.store.write_digest import Journal
-from hammer2_spec.resolve import majority
+from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 

@@ -7,9 +7,9 @@ import os
 import sys
 from types import TracebackType
 
-from hammer2_cluster._compat import install_aliases
 from hammer2_cluster.core.program import NAME
 from hammer2_oracle._aliases import MOVED
+from hammer2_spec._compat import install_aliases
 
 __all__ = ["conform", "history", "image", "testing"]
 

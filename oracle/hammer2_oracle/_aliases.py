@@ -1,4 +1,4 @@
-"""Released module paths and their present locations, relative to this package."""
+"""Released module paths and their present locations, relative to this package unless they name another."""
 
 MOVED = {
     "changes": "operations.changes",

@@ -23,7 +23,7 @@ from hammer2_oracle.conform.messages import (
     Started,
     answer,
 )
-from hammer2_spec.configuration import FOREIGN, Outcome
+from hammer2_spec.decision.configuration import FOREIGN, Outcome
 from hammer2_spec.semantics import parse
 
 semantics_text, claimed, how, after = [*sys.argv[1:], *["seed", "", "", "0"][len(sys.argv) - 1 :]]

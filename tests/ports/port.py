@@ -14,7 +14,7 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 import hammer2_conform as conform
 
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_spec.configuration import ABSENT, FOREIGN, Slot
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Slot
 from hammer2_spec.semantics import parse
 
 SEMANTICS = parse(sys.argv[1])

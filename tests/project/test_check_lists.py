@@ -27,7 +27,7 @@ from hammer2_proofs.protocol.mutation import EXPLORATIONS, TREES
 from hammer2_proofs.proving import FAMILIES
 from hammer2_proofs.schedules.scenarios import COMPLETE
 from hammer2_proofs.smt.obligations import SOLVERS, Obligation, Wanted
-from hammer2_spec.properties import PROPERTIES, hypothesis_of
+from hammer2_spec.decision.properties import PROPERTIES, hypothesis_of
 from hammer2_spec.protocol.inductive import CONSEQUENCES, INDUCTIVE
 from hammer2_spec.protocol.model import (
     ACTIONS,
@@ -283,7 +283,7 @@ def test_the_naive_reference_imports_only_data_definitions() -> None:
     tree = ast.parse(Path(str(naive.__file__)).read_text())
     modules = {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
     assert {it for it in modules if it and it.startswith("hammer2")} == {
-        "hammer2_spec.configuration", "hammer2_spec.semantics", "hammer2_spec.vocabulary",
+        "hammer2_spec.decision.configuration", "hammer2_spec.semantics", "hammer2_spec.vocabulary",
     }  # fmt: skip
     assert not any(isinstance(node, ast.Import) for node in ast.walk(tree))
 

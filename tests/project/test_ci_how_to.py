@@ -87,7 +87,7 @@ def test_the_pytest_adapter_saves_its_failing_example(tmp_path: Path) -> None:
     text = textwrap.dedent(block).replace("...  # call your port", decision).replace("database=", quickly)
     assert decision in text
     assert quickly in text
-    beginning = "from hypothesis import Phase\nfrom hammer2_spec.configuration import Outcome\n"
+    beginning = "from hypothesis import Phase\nfrom hammer2_spec.decision.configuration import Outcome\n"
     (tmp_path / "test_my_port.py").write_text(beginning + text)
     words = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "test_my_port.py"]
     found = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=False)

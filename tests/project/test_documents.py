@@ -18,7 +18,7 @@ from tests.support.toolchain_kit import needs
 
 DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("data/**/*.md")])
 LINK = re.compile(r"\]\((?!https?://)([^)\s#]*)(?:#([^)\s]*))?\)")
-SOURCE_PAGE = "repository/spec/hammer2_spec/resolve.py/index.html"
+SOURCE_PAGE = "repository/spec/hammer2_spec/decision/resolve.py/index.html"
 
 
 def anchors(text: str) -> set[str]:
@@ -95,7 +95,7 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
     page = "docs/how-to/add-a-property.md"
     [code] = re.findall(r"(?s)```python\n(.*?)```", (ROOT / page).read_text())
     shutil.copytree(ROOT / "spec", tmp_path / "spec")
-    with (tmp_path / "spec/hammer2_spec/properties.py").open("a") as file:
+    with (tmp_path / "spec/hammer2_spec/decision/properties.py").open("a") as file:
         file.write(code)
     check_shell_examples(page, tmp_path, PYTHONPATH=str(tmp_path / "spec"))
 

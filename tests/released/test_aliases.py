@@ -6,14 +6,15 @@ import subprocess
 import sys
 from importlib import import_module
 
-from hammer2_cluster._compat import ALIASES
 from hammer2_cluster.core.objects import Cluster
 from hammer2_oracle.claims.evidence import every_source
+from hammer2_proofs.support.paths import PACKAGES
 from hammer2_proofs.support.source_hash import syntax_of
+from hammer2_spec._compat import ALIASES
 
 
 def test_an_old_path_is_the_same_module_as_the_new_one():
-    assert {name.partition(".")[0] for name in ALIASES} == {"hammer2_cluster", "hammer2_proofs", "hammer2_oracle"}
+    assert {name.partition(".")[0] for name in ALIASES} == set(PACKAGES)
     for old, new in ALIASES.items():
         assert import_module(old) is import_module(new)
         assert sys.modules[old].__spec__.name == new

@@ -9,7 +9,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.testing import DecisionMachine, configurations
-from hammer2_spec.configuration import FOREIGN, Configuration, Outcome, Verdict
+from hammer2_spec.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import PfsType
 

@@ -19,7 +19,7 @@ from hammer2_cluster.store.members import Members, members_of
 from hammer2_cluster.store.promises import read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
-from hammer2_spec.resolve import majority
+from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import PfsType
 

@@ -4,9 +4,9 @@ import icontract
 
 from hammer2_cluster.core.outcomes import KernelAssert
 from hammer2_cluster.decision import resolve as kernel
-from hammer2_spec import resolve as specification
-from hammer2_spec.configuration import Configuration, Outcome, Verdict, validate
-from hammer2_spec.properties import served
+from hammer2_spec.decision import resolve as specification
+from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict, validate
+from hammer2_spec.decision.properties import served
 from hammer2_spec.semantics import REPAIRED, Semantics, is_repaired
 
 

@@ -4,8 +4,8 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from hammer2_cluster.decision import resolve
-from hammer2_spec import resolve as specification
-from hammer2_spec.configuration import Slot, Verdict
+from hammer2_spec.decision import resolve as specification
+from hammer2_spec.decision.configuration import Slot, Verdict
 from hammer2_spec.semantics import Semantics
 
 Decide = Callable[[Sequence[Slot], int | None, int | None, int, Semantics], Verdict]

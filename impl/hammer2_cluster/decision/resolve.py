@@ -6,7 +6,7 @@ bools, None, NamedTuples, loops over slots, if, match and early return.
 
 from collections.abc import Sequence
 
-from hammer2_spec.configuration import Outcome, Quorum, Slot, Verdict
+from hammer2_spec.decision.configuration import Outcome, Quorum, Slot, Verdict
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
 

@@ -32,7 +32,7 @@ from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.chains import StoredChains, own
 from hammer2_cluster.store.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.store.volume import Volume
-from hammer2_spec.resolve import majority
+from hammer2_spec.decision.resolve import majority
 from hammer2_spec.vocabulary import (
     DIRHASH_VISIBLE,
     KEY_MAX,

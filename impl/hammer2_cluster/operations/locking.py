@@ -14,7 +14,7 @@ from hammer2_cluster.operations.contracts import (
 )
 from hammer2_cluster.operations.life_cycle import ref
 from hammer2_spec import cluster_rules as rules
-from hammer2_spec.configuration import ABSENT, FOREIGN, Outcome, Slot
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType, Resolve
 
 KEY_BITS = 64

@@ -20,7 +20,7 @@ from hammer2_cluster.operations.membership import (
     remove,
 )
 from hammer2_spec import cluster_rules as rules
-from hammer2_spec.resolve import majority
+from hammer2_spec.decision.resolve import majority
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
     CLUSTER_WROK,

@@ -7,7 +7,7 @@ from hammer2_cluster.runners.sequential import Sequential
 from hammer2_cluster.store import flush
 from hammer2_cluster.store.chains import StoredChains
 from hammer2_cluster.store.volume import Volume
-from hammer2_spec.resolve import majority
+from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsSubtype
 

@@ -27,7 +27,7 @@ from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT, release
 from hammer2_cluster.runners.node import Errand, Fenced, Suspended, suspended
 from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
 from hammer2_spec.cluster_rules import is_locked
-from hammer2_spec.resolve import majority
+from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
 

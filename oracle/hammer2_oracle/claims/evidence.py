@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hammer2_cluster._compat import ALIASES
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.source_hash import Syntax, module_name, source_hash, syntax_of
+from hammer2_spec._compat import ALIASES
 
 ROOT: Final = paths.ROOT
 HOMES: Final = ("spec", "impl", "proofs", "oracle", "tools")
@@ -141,7 +141,7 @@ def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax
         if any(it == FACADE or (it.rpartition(".")[0] == FACADE and it not in modules) for it in imported):
             imported |= {it for it in modules if it.startswith(API)}
         waiting |= imported
-        if syntax.names & DYNAMIC and name != "hammer2_cluster._compat":  # aliases are resolved above
+        if syntax.names & DYNAMIC and name != "hammer2_spec._compat":  # aliases are resolved above
             prefixes = tuple(text.partition(":")[0] for text in syntax.strings if text.startswith("hammer2_"))
             loadable = {it for it in modules if it.startswith(prefixes)}
             if not loadable:

@@ -26,8 +26,8 @@ from hammer2_oracle.claims.marked_tests import (
 from hammer2_proofs.support import paths
 from hammer2_spec import cluster_rules
 from hammer2_spec.claims import CLAIMS, GAPS
+from hammer2_spec.decision.properties import PROPERTIES, sentence_of
 from hammer2_spec.findings import FINDINGS
-from hammer2_spec.properties import PROPERTIES, sentence_of
 from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 from hammer2_spec.transition_system import stable_name

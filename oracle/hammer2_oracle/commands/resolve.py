@@ -14,8 +14,8 @@ from hammer2_oracle.terminal.options import (
     semantics_option,
 )
 from hammer2_oracle.terminal.status import Status
-from hammer2_spec.configuration import FOREIGN, Configuration, validate
-from hammer2_spec.notation import parse_slot, read_integer
+from hammer2_spec.decision.configuration import FOREIGN, Configuration, validate
+from hammer2_spec.decision.notation import parse_slot, read_integer
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import ClusterFlag
 from hammer2_spec.vote.repairs import Repairs

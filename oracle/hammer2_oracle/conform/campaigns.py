@@ -5,7 +5,7 @@ from itertools import product
 from typing import Final
 
 from hammer2_proofs.decision import stored_matrix
-from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, NMASTERS_MAX, ClusterFlag, PfsType
 
 MEMBERS: Final = (

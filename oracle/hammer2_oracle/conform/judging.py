@@ -13,7 +13,7 @@ from hammer2_oracle.conform.examination import Failed, Reply, Skipped
 from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.messages import Answer, answer
 from hammer2_oracle.decision.rules import broken, rules
-from hammer2_spec.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.semantics import BASES, REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
 
 DECISION_REPAIRS: Final = (*RESOLVE_REPAIRS, "counted_masters")

@@ -20,8 +20,8 @@ from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.operations.picture import draw as draw_world
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.configuration import Configuration
-from hammer2_spec.notation import arguments, format_flags, format_nmasters, format_slot, type_name
+from hammer2_spec.decision.configuration import Configuration
+from hammer2_spec.decision.notation import arguments, format_flags, format_nmasters, format_slot, type_name
 
 ENVIRONMENT: Final = Environment(
     loader=FileSystemLoader(Path(__file__).parent),

@@ -11,7 +11,7 @@ from hammer2_oracle.conform.messages import Answer
 from hammer2_oracle.conform.searching import Notes, smallest_bad
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.testing import configurations
-from hammer2_spec.configuration import FOREIGN, Configuration, Outcome
+from hammer2_spec.decision.configuration import FOREIGN, Configuration, Outcome
 from hammer2_spec.semantics import Semantics
 
 LIFE: Final = 24

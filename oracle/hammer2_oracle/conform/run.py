@@ -18,7 +18,7 @@ from hammer2_oracle.conform.report import AnyJudgement, Report
 from hammer2_oracle.conform.scenarios import ScenarioJudgement, alike, judge_program, smallest
 from hammer2_oracle.conform.shrinking import smallest as smallest_decision
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.configuration import Configuration
+from hammer2_spec.decision.configuration import Configuration
 from hammer2_spec.semantics import Semantics, parse
 
 __all__ = ["Plan", "Report", "run_conformance"]

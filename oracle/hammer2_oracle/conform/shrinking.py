@@ -6,7 +6,7 @@ from itertools import islice
 from hammer2_oracle.conform.campaigns import size
 from hammer2_oracle.conform.examination import BATCH, Examination
 from hammer2_oracle.conform.judging import Judgement, asserts, judge
-from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 

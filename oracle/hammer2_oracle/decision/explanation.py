@@ -7,10 +7,10 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.decision.resolve import pfs_type, quorum, resolve, votes_for
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.configuration import Configuration, Outcome, Quorum, Slot, Verdict
-from hammer2_spec.master_count import with_raised_count
-from hammer2_spec.notation import format_focus
-from hammer2_spec.resolve import majority
+from hammer2_spec.decision.configuration import Configuration, Outcome, Quorum, Slot, Verdict
+from hammer2_spec.decision.master_count import with_raised_count
+from hammer2_spec.decision.notation import format_focus
+from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, Error, PfsType
 

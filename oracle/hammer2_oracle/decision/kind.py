@@ -9,9 +9,9 @@ from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.decision.record import OUTCOMES, Vector, path_name
 from hammer2_oracle.records.kinds import Contradiction, Difference, RecordKind
 from hammer2_proofs.support.optional import missing
-from hammer2_spec.configuration import Verdict
-from hammer2_spec.notation import draw as draw_slots
-from hammer2_spec.notation import format_flags, format_focus, format_nmasters
+from hammer2_spec.decision.configuration import Verdict
+from hammer2_spec.decision.notation import draw as draw_slots
+from hammer2_spec.decision.notation import format_flags, format_focus, format_nmasters
 from hammer2_spec.semantics import Semantics
 
 FEW: Final = 500

@@ -1,8 +1,8 @@
 """A state machine that compares resolve with its specification while members join, change and leave."""
 
 from hammer2_oracle.testing import DecisionMachine
-from hammer2_spec.configuration import Configuration, Slot, Verdict
-from hammer2_spec.resolve import resolve
+from hammer2_spec.decision.configuration import Configuration, Slot, Verdict
+from hammer2_spec.decision.resolve import resolve
 from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType
 

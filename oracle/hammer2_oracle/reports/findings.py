@@ -22,9 +22,9 @@ from hammer2_proofs.decision import stored_matrix
 from hammer2_proofs.decision.examples import Example, drawn, judge
 from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.claims import CLAIMS
-from hammer2_spec.configuration import FOREIGN
+from hammer2_spec.decision.configuration import FOREIGN
+from hammer2_spec.decision.properties import PROPERTIES, AnyProperty
 from hammer2_spec.findings import FINDINGS, Finding
-from hammer2_spec.properties import PROPERTIES, AnyProperty
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, all_but, describe
 from hammer2_spec.vocabulary import PfsType
 from hammer2_spec.vote.findings import FINDINGS as VOTE_FINDINGS

@@ -20,7 +20,7 @@ from hammer2_proofs.decision.mutation import (
 )
 from hammer2_proofs.mutation.mutants import Mutation
 from hammer2_proofs.mutation.runner import run_mutants
-from hammer2_spec.notation import arguments, format_slot
+from hammer2_spec.decision.notation import arguments, format_slot
 from hammer2_spec.semantics import describe
 
 STYLES = {Outcome.REFUTED: "", Outcome.EQUIVALENT: "cyan", Outcome.UNDECIDED: "bold red"}

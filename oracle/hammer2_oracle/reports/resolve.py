@@ -15,8 +15,8 @@ from hammer2_oracle.decision.explanation import (
     quorum_tid,
 )
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_spec.configuration import FOREIGN, Configuration
-from hammer2_spec.notation import draw, format_flags, format_focus
+from hammer2_spec.decision.configuration import FOREIGN, Configuration
+from hammer2_spec.decision.notation import draw, format_flags, format_focus
 from hammer2_spec.semantics import REPAIRED, REPAIRED_2, Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 

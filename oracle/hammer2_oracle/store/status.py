@@ -17,8 +17,8 @@ from hammer2_oracle.store.directory import name_in_json
 from hammer2_oracle.store.failures import How
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_spec.configuration import ABSENT, Configuration, Slot
-from hammer2_spec.notation import format_focus
+from hammer2_spec.decision.configuration import ABSENT, Configuration, Slot
+from hammer2_spec.decision.notation import format_focus
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
 

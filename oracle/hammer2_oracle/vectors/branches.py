@@ -7,7 +7,7 @@ from functools import cache
 from inspect import isfunction
 from typing import Any, Final
 
-import hammer2_spec.resolve
+import hammer2_spec.decision.resolve
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
@@ -67,7 +67,7 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
 
 def decision_branches(vectors: Sequence[Vector], semantics: Semantics) -> dict[str, Any]:
     """Return the branch coverage of the specification of resolve under one semantics."""
-    conditions, module, switches = Conditions(), hammer2_spec.resolve, semantics._asdict()
+    conditions, module, switches = Conditions(), hammer2_spec.decision.resolve, semantics._asdict()
     functions = {name: it for name, it in vars(module).items() if isfunction(it) and it.__module__ == module.__name__}
     trees = {name: folded(inspect.getsource(it), "semantics", switches) for name, it in functions.items()}
     waiting, used = ["resolve"], set[str]()

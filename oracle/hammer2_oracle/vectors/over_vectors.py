@@ -25,7 +25,7 @@ from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, text_as_named
 from hammer2_oracle.vectors.receipt import handed_over
-from hammer2_spec.configuration import Outcome, Verdict
+from hammer2_spec.decision.configuration import Outcome, Verdict
 from hammer2_spec.semantics import Semantics, parse
 
 UNDEFINED: Final = "undefined in the original, and done otherwise"

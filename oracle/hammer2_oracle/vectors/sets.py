@@ -23,7 +23,7 @@ from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.protocol.scenarios import Size, edited_scenarios, right_coverage, scenarios, wrong_coverage
 from hammer2_oracle.vectors.branches import decision_branches, operation_branches
 from hammer2_oracle.vectors.covering_traces import RARE, alone, covering_operations, covering_recordings, covering_runs
-from hammer2_spec.configuration import FOREIGN, Configuration, Outcome
+from hammer2_spec.decision.configuration import FOREIGN, Configuration, Outcome
 from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag
 

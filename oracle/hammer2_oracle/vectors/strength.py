@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Final
 
-import hammer2_spec.resolve
+import hammer2_spec.decision.resolve
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.decision.rules import broken
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
@@ -15,7 +15,7 @@ from hammer2_proofs.mutation.runner import run_mutants
 from hammer2_proofs.operations.probes import text_of
 from hammer2_proofs.operations.specialised import Code
 from hammer2_proofs.support.cpu_timer import cpu_limit
-from hammer2_spec.configuration import Configuration, Verdict
+from hammer2_spec.decision.configuration import Configuration, Verdict
 from hammer2_spec.semantics import Semantics
 
 CPU_SECONDS: Final = 2.0
@@ -69,14 +69,14 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) ->
     A survivor may be equivalent to the specification.
     """
     asked = [(it.configuration, it.answer) for it in vectors]
-    code = Code({"resolve": text_of(hammer2_spec.resolve)}, semantics, ["resolve"])
+    code = Code({"resolve": text_of(hammer2_spec.decision.resolve)}, semantics, ["resolve"])
 
     def check(mutant: Mutant) -> set[str] | None:
         with limited(CPU_SECONDS):
             wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
         return {name for it in wrong for name in _violated_properties(*it)} if wrong else None
 
-    mutants = mutate(hammer2_spec.resolve).mutants[::every]
+    mutants = mutate(hammer2_spec.decision.resolve).mutants[::every]
     return score([it for it in mutants if code.is_changed_by("resolve", it.function, it.text)], check)
 
 
@@ -92,7 +92,7 @@ def _differing(
     mutant: Mutant, asked: Sequence[tuple[Configuration, tuple[object, ...]]], semantics: Semantics
 ) -> Iterator[tuple[Configuration, Verdict, Verdict | None]]:
     """Yield each input on which a mutant differs, with both results. Its result is None if it raises."""
-    right = hammer2_spec.resolve.resolve
+    right = hammer2_spec.decision.resolve.resolve
     try:
         decide = load(mutant).resolve
     except Exception:  # noqa: BLE001 - a mutant may raise anything

@@ -7,7 +7,7 @@ from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decision.cluster_check import may_vote
 from hammer2_oracle.records.kinds import Difference
 from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed, decision_of, violated
-from hammer2_spec.notation import format_focus, type_name
+from hammer2_spec.decision.notation import format_focus, type_name
 from hammer2_spec.vote.calls import Call, Collected, Run, Slot
 from hammer2_spec.vote.check import finished, holds, pending
 from hammer2_spec.vote.constants import EDEADLK, EINPROGRESS, ENOENT, ESRCH, FEMOD, INVALID, OK, TOP, VOTERS

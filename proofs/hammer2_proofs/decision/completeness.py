@@ -13,9 +13,9 @@ from hammer2_proofs.decision.inputs import any_configuration, any_verdict
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import Obligation, Read, Wanted, anything
 from hammer2_proofs.smt.values import Optional, Truth, conjunction, disjunction, equal, negation
-from hammer2_spec import resolve as specification
-from hammer2_spec.configuration import Configuration, Outcome, Verdict
-from hammer2_spec.properties import PROPERTIES, AnyProperty, Property
+from hammer2_spec.decision import resolve as specification
+from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.decision.properties import PROPERTIES, AnyProperty, Property
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

@@ -12,7 +12,7 @@ import z3
 
 from hammer2_proofs.smt.obligations import Obligation
 from hammer2_proofs.smt.values import Members, Number, Truth, conjunction, count, disjunction, equal, negation
-from hammer2_spec.configuration import Slot
+from hammer2_spec.decision.configuration import Slot
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 

@@ -25,8 +25,8 @@ from hammer2_proofs.decision.compiled import compiled
 from hammer2_proofs.decision.kernel import NO_PFS, SLOT, focus_number, focus_of
 from hammer2_proofs.decision.naive import decide as naive
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.configuration import ABSENT, Configuration, Slot, Verdict
-from hammer2_spec.notation import arguments, draw
+from hammer2_spec.decision.configuration import ABSENT, Configuration, Slot, Verdict
+from hammer2_spec.decision.notation import arguments, draw
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
 from hammer2_spec.vocabulary import Error, PfsType
 

@@ -16,14 +16,14 @@ from types import ModuleType
 from typing import Any, Final, NamedTuple, TypeAlias
 
 import hammer2_cluster.decision.resolve
-import hammer2_spec.resolve
+import hammer2_spec.decision.resolve
 from hammer2_proofs.decision.inputs import any_configuration, any_quorum, any_switches
 from hammer2_proofs.smt.lift import Demanded, Lifter, Stand
 from hammer2_proofs.smt.obligations import NotReproduced, Obligation, Read, Solver
 from hammer2_proofs.smt.values import Truth, Value, bit_and, disjunction, equal, negation
-from hammer2_spec.configuration import Slot, Verdict
-from hammer2_spec.notation import draw
-from hammer2_spec.resolve import members, votes_at
+from hammer2_spec.decision.configuration import Slot, Verdict
+from hammer2_spec.decision.notation import draw
+from hammer2_spec.decision.resolve import members, votes_at
 from hammer2_spec.semantics import Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag, PfsType
 
@@ -72,7 +72,7 @@ def obligations(
 
 
 def _pairs(program: ModuleType, configuration: Mapping[str, Value], *, whole: bool) -> Iterator[Pair]:
-    specification = hammer2_spec.resolve
+    specification = hammer2_spec.decision.resolve
     passes: Cut = {program.quorum: specification.quorum, program.choose: specification.choose}
     every = {**configuration, "semantics": any_switches()}
     view = {name: every[name] for name in ("slots", "pfs_nmasters", "semantics")}

@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decision import resolve
-from hammer2_spec.configuration import Configuration, Outcome, Verdict
-from hammer2_spec.notation import arguments, draw, format_flags, format_focus, format_nmasters
-from hammer2_spec.properties import AnyProperty, Property
+from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.decision.notation import arguments, draw, format_flags, format_focus, format_nmasters
+from hammer2_spec.decision.properties import AnyProperty, Property
 from hammer2_spec.semantics import Semantics, describe
 
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 import z3
 
 from hammer2_proofs.smt.values import Bits, Number, Optional, Truth, conjunction, disjunction, equal
-from hammer2_spec.configuration import FOREIGN, Configuration, Quorum, Slot, Verdict
+from hammer2_spec.decision.configuration import FOREIGN, Configuration, Quorum, Slot, Verdict
 from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED, Semantics
 from hammer2_spec.vocabulary import NMASTERS_MAX, TID_MAX
 

@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_proofs.decision.compiled import compiled
-from hammer2_spec.configuration import Configuration, Outcome, Slot, Verdict
+from hammer2_spec.decision.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import Semantics
 
 NOTHING: Final = -2

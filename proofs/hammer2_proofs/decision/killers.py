@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from hammer2_spec import resolve as specification
-from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot, Verdict
+from hammer2_spec.decision import resolve as specification
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot, Verdict
 from hammer2_spec.semantics import (
     REPAIRED,
     REPAIRED_2,

@@ -9,9 +9,9 @@ from hammer2_proofs.decision.inputs import any_configuration
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import Obligation, Wanted
 from hammer2_proofs.smt.values import Optional, conjunction, equal, optional
-from hammer2_spec.configuration import Configuration
-from hammer2_spec.master_count import INTERSECTION, with_raised_count
-from hammer2_spec.resolve import resolve, votes_at
+from hammer2_spec.decision.configuration import Configuration
+from hammer2_spec.decision.master_count import INTERSECTION, with_raised_count
+from hammer2_spec.decision.resolve import resolve, votes_at
 from hammer2_spec.semantics import REPAIRED, REPAIRED_2
 from hammer2_spec.vocabulary import MAXCLUSTER
 

@@ -27,7 +27,7 @@ from hammer2_proofs.decision.stored_matrix import (
     load,
 )
 from hammer2_proofs.smt.obligations import NotReproduced, Status, discharge
-from hammer2_spec.properties import PROPERTIES, AnyProperty
+from hammer2_spec.decision.properties import PROPERTIES, AnyProperty
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
 
 FEW: Final = 3

@@ -17,8 +17,8 @@ from hammer2_cluster.decision import resolve as original
 from hammer2_proofs.decision.inputs import Inputs, any_configuration, any_quorum, any_switches
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
-from hammer2_spec.configuration import ABSENT, Configuration, Quorum, Slot, Verdict
-from hammer2_spec.resolve import members
+from hammer2_spec.decision.configuration import ABSENT, Configuration, Quorum, Slot, Verdict
+from hammer2_spec.decision.resolve import members
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 

@@ -20,8 +20,8 @@ from hammer2_proofs.decision.killers import Bank, Kill, asked, bank, disagreemen
 from hammer2_proofs.decision.mutant_proof import Undecided, difference, same_function, unproved_lemmas
 from hammer2_proofs.mutation.mutants import Mutant, Mutation, load, mutate
 from hammer2_proofs.smt.lift import Refused
-from hammer2_spec.configuration import Configuration, Verdict
-from hammer2_spec.properties import PROPERTIES, Property
+from hammer2_spec.decision.configuration import Configuration, Verdict
+from hammer2_spec.decision.properties import PROPERTIES, Property
 from hammer2_spec.semantics import REPAIRED, Semantics, describe
 
 LEAST_MUTANTS: Final = 900

@@ -6,7 +6,7 @@ It shares only names and constants with the implementation and the specification
 
 from collections.abc import Sequence
 
-from hammer2_spec.configuration import Outcome, Slot, Verdict
+from hammer2_spec.decision.configuration import Outcome, Slot, Verdict
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
 

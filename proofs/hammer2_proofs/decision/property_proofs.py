@@ -32,10 +32,10 @@ from hammer2_proofs.smt.obligations import (
     discharge,
 )
 from hammer2_proofs.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
-from hammer2_spec import resolve as specification
-from hammer2_spec.configuration import FOREIGN, Configuration
-from hammer2_spec.master_count import INTERSECTION, with_raised_count
-from hammer2_spec.properties import (
+from hammer2_spec.decision import resolve as specification
+from hammer2_spec.decision.configuration import FOREIGN, Configuration
+from hammer2_spec.decision.master_count import INTERSECTION, with_raised_count
+from hammer2_spec.decision.properties import (
     PROPERTIES,
     AnyProperty,
     PairProperty,

@@ -11,8 +11,8 @@ from hammer2_proofs.decision.inputs import any_configuration, any_verdict
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import Obligation, Wanted, anything
 from hammer2_proofs.smt.values import Optional, Truth, Value, conjunction, disjunction, equal
-from hammer2_spec.configuration import ABSENT, Configuration, Verdict
-from hammer2_spec.properties import (
+from hammer2_spec.decision.configuration import ABSENT, Configuration, Verdict
+from hammer2_spec.decision.properties import (
     PROPERTIES,
     AnyProperty,
     PairProperty,

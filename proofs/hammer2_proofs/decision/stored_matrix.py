@@ -8,22 +8,22 @@ from types import ModuleType
 from typing import Any, Final, TypeAlias
 
 import hammer2_cluster.decision.resolve
-import hammer2_spec.configuration
-import hammer2_spec.properties
-import hammer2_spec.resolve
+import hammer2_spec.decision.configuration
+import hammer2_spec.decision.properties
+import hammer2_spec.decision.resolve
 import hammer2_spec.vocabulary
 from hammer2_proofs.decision.examples import Example
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.source_hash import source_hash
-from hammer2_spec.configuration import Configuration, Slot
+from hammer2_spec.decision.configuration import Configuration, Slot
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 
 STORED: Final = RESULTS / "resolve.json"
 SOURCES: Final[tuple[ModuleType, ...]] = (
     hammer2_cluster.decision.resolve,
-    hammer2_spec.configuration,
-    hammer2_spec.properties,
-    hammer2_spec.resolve,
+    hammer2_spec.decision.configuration,
+    hammer2_spec.decision.properties,
+    hammer2_spec.decision.resolve,
     hammer2_spec.vocabulary,
 )
 

@@ -34,7 +34,7 @@ from hammer2_proofs.smt.values import (
     negation,
     optional,
 )
-from hammer2_spec.configuration import ABSENT, Slot
+from hammer2_spec.decision.configuration import ABSENT, Slot
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, NMASTERS_MAX, PfsType
 

@@ -19,9 +19,9 @@ from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT
 from hammer2_cluster.runners.sequential import Sequential
 from hammer2_proofs.operations.frame_rules import Frame
 from hammer2_spec import cluster_rules as rules
-from hammer2_spec import resolve as specification
-from hammer2_spec.configuration import ABSENT, Slot, Verdict
-from hammer2_spec.resolve import majority
+from hammer2_spec.decision import resolve as specification
+from hammer2_spec.decision.configuration import ABSENT, Slot, Verdict
+from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import REPAIRED, VERSION_2_REPAIRS, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error, PfsType
 

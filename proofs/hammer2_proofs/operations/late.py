@@ -16,7 +16,7 @@ from hammer2_cluster.runners.simulated import Event, Simulation
 from hammer2_proofs.operations.client import Client
 from hammer2_proofs.operations.judge import is_cluster
 from hammer2_spec.cluster_rules import is_locked
-from hammer2_spec.configuration import Verdict
+from hammer2_spec.decision.configuration import Verdict
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 

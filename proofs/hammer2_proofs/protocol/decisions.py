@@ -18,7 +18,7 @@ import click
 from hammer2_cluster.decision import resolve as implemented
 from hammer2_proofs.explorer.search import search
 from hammer2_proofs.protocol.models import build
-from hammer2_spec.configuration import Quorum, Slot, Verdict
+from hammer2_spec.decision.configuration import Quorum, Slot, Verdict
 from hammer2_spec.protocol import invariants, reading, writing
 from hammer2_spec.protocol.state import Node, Setup, State, majority, reached, usable
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics

@@ -7,7 +7,7 @@ and ``waitall``. STATE is a tid, ``ended`` or ``pending``, then optionally ``/ER
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from hammer2_spec.notation import TYPE_NUMBERS, read_integer, type_name
+from hammer2_spec.decision.notation import TYPE_NUMBERS, read_integer, type_name
 from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote import constants
 from hammer2_spec.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Entry, Event, Run, Slot

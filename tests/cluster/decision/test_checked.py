@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from hammer2_cluster.decision.checked import decide
-from hammer2_spec.configuration import FOREIGN, Configuration, Slot
+from hammer2_spec.decision.configuration import FOREIGN, Configuration, Slot
 from hammer2_spec.semantics import SEED
 
 MASTER = Slot(True, 6, 1, 0)

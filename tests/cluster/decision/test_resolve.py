@@ -14,11 +14,11 @@ from hammer2_cluster.core.outcomes import KernelAssert
 from hammer2_cluster.decision import checked
 from hammer2_cluster.decision import resolve as implementation
 from hammer2_oracle.testing import configurations, semantics
-from hammer2_spec import resolve as specification
 from hammer2_spec.claims import CLAIMS
-from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.decision import resolve as specification
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.decision.properties import PROPERTIES, PairProperty
 from hammer2_spec.findings import FINDINGS
-from hammer2_spec.properties import PROPERTIES, PairProperty
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag, PfsType, names_of
 from tests.support.paths import ROOT

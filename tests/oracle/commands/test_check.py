@@ -30,7 +30,7 @@ from hammer2_oracle.records.kinds import Contradiction, Difference, kind_named
 from hammer2_oracle.records.reading import Lines
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import kernel
-from hammer2_spec.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
 from tests.support.paths import ROOT
 from tests.support.terminal_kit import shown_on_a_terminal

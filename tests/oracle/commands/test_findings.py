@@ -18,9 +18,9 @@ from hammer2_proofs.decision import stored_matrix
 from hammer2_proofs.decision.examples import judge
 from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.claims import CLAIMS
+from hammer2_spec.decision.properties import PROPERTIES
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
-from hammer2_spec.properties import PROPERTIES
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED
 from hammer2_spec.transition_system import for_display

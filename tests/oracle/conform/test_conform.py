@@ -36,7 +36,7 @@ from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.conform.shrinking import smallest
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations, semantics
-from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, parse
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import PORTS, ROOT

@@ -20,7 +20,7 @@ from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.conform.scenario_questions import smoke
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_spec.configuration import Configuration
+from hammer2_spec.decision.configuration import Configuration
 from hammer2_spec.semantics import REPAIRED, SEED
 from tests.support import toolchain_kit
 from tests.support.paths import PORTS

@@ -18,7 +18,7 @@ from hammer2_oracle.conform.page import page, picture
 from hammer2_oracle.conform.report import Report, records
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
-from hammer2_spec.configuration import Configuration, Slot
+from hammer2_spec.decision.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import PORTS
 from tests.support.toolchain_kit import needs

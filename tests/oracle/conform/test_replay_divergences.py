@@ -19,7 +19,7 @@ from hammer2_oracle.conform.divergence import ENDING, Divergence, file_name
 from hammer2_oracle.decision.rules import broken, rules
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations
-from hammer2_spec.configuration import Configuration, Outcome, Slot, Verdict
+from hammer2_spec.decision.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import PORTS, ROOT

@@ -9,7 +9,7 @@ from pathlib import Path
 import itf_py
 import pytest
 
-import hammer2_spec.resolve
+import hammer2_spec.decision.resolve
 from hammer2_cluster.operations import locking
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.protocol import scenarios
@@ -25,7 +25,7 @@ from hammer2_spec.semantics import REPAIRED, SEED
 
 EVERY = 60
 VECTORS = resolve_vectors(REPAIRED, "quick")
-TEXT = Path(hammer2_spec.resolve.__file__).read_text()
+TEXT = Path(hammer2_spec.decision.resolve.__file__).read_text()
 EQUIVALENT = TEXT.replace("prior, flags, quorum(", "prior, flags | 0, quorum(")
 """An equivalent mutant."""
 

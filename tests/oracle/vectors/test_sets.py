@@ -35,8 +35,8 @@ from hammer2_oracle.vectors import checking, sets
 from hammer2_oracle.vectors.branches import decision_branches, every_way, reasons
 from hammer2_oracle.vectors.covering_traces import covering_operations
 from hammer2_oracle.vectors.manifest import Executed, Receipt, differences
-from hammer2_spec import resolve as resolve_specification
-from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.decision import resolve as resolve_specification
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, parse
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import PORTS

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from hammer2_cluster.decision.registry import DECISIONS, Decision
 from hammer2_oracle.testing import configurations
 from hammer2_proofs.decision.comparisons import leaks
-from hammer2_spec.configuration import Configuration, Quorum, Slot, Verdict
+from hammer2_spec.decision.configuration import Configuration, Quorum, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import Error
 

@@ -33,7 +33,7 @@ from hammer2_proofs.decision.enumeration import (
 from hammer2_proofs.decision.kernel import SLOT
 from hammer2_proofs.decision.naive import decide as naive
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_spec.configuration import Configuration, Outcome, Slot, Verdict
+from hammer2_spec.decision.configuration import Configuration, Outcome, Slot, Verdict
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
 from hammer2_spec.vocabulary import Error, PfsType
 

@@ -15,7 +15,7 @@ from hammer2_proofs.decision.inputs import any_configuration
 from hammer2_proofs.smt.obligations import Status, discharge
 from hammer2_proofs.smt.source import load
 from hammer2_proofs.smt.values import conjunction
-from hammer2_spec.configuration import FOREIGN, Configuration, Slot, validate
+from hammer2_spec.decision.configuration import FOREIGN, Configuration, Slot, validate
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 TEXT = Path(hammer2_cluster.decision.resolve.__file__).read_text()

@@ -9,7 +9,7 @@ from hammer2_cluster.decision.registry import DECISIONS, Decision
 from hammer2_oracle.testing import configurations
 from hammer2_proofs.decision.kernel import decide_all, rank_tids, verdict_of
 from hammer2_proofs.decision.naive import decide as naive
-from hammer2_spec.configuration import Configuration
+from hammer2_spec.decision.configuration import Configuration
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import TID_MAX
 

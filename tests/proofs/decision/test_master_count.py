@@ -11,7 +11,7 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.testing import configurations
 from hammer2_proofs.decision import naive
 from hammer2_proofs.decision.property_proofs import Search
-from hammer2_spec.master_count import INTERSECTION
+from hammer2_spec.decision.master_count import INTERSECTION
 from hammer2_spec.semantics import REPAIRED_2, all_but
 
 

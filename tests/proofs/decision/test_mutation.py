@@ -18,8 +18,8 @@ from hammer2_proofs.decision.killers import Bank, asked, bank
 from hammer2_proofs.decision.mutation import LEAST_MUTANTS, SEED_OF_CALLS, MutationTester, Outcome, Summary
 from hammer2_proofs.mutation.mutants import Mutant, Mutation, load, mutate
 from hammer2_proofs.smt.lift import Refused
-from hammer2_spec.configuration import Configuration, Verdict, validate
-from hammer2_spec.properties import PROPERTIES, AnyProperty, Property
+from hammer2_spec.decision.configuration import Configuration, Verdict, validate
+from hammer2_spec.decision.properties import PROPERTIES, AnyProperty, Property
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 
 

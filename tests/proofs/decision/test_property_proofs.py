@@ -18,8 +18,8 @@ from hammer2_proofs.decision.property_proofs import PropertyStatus, Search, judg
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import Obligation, Status, discharge
 from hammer2_proofs.smt.values import Optional, Truth, count, equal, negation
-from hammer2_spec.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.properties import PROPERTIES, AnyProperty, PairProperty, Property
+from hammer2_spec.decision.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.decision.properties import PROPERTIES, AnyProperty, PairProperty, Property
 from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, parse
 from hammer2_spec.vocabulary import PfsType
 
@@ -68,7 +68,7 @@ def test_loop_that_can_assert_is_not_a_fold() -> None:
     ],
 )
 def test_original_is_refuted_by_the_smallest_example(name: str, smallest: str) -> None:
-    from hammer2_spec.notation import format_slot
+    from hammer2_spec.decision.notation import format_slot
 
     example = Search(NAMED[name], SEED).smallest()
     assert example is not None

@@ -13,7 +13,7 @@ from hammer2_cluster.decision import resolve
 from hammer2_cluster.operations import accessors, data
 from hammer2_proofs.mutation.mutants import Mutant, Mutation, load, mutate
 from hammer2_proofs.smt.lift import Lifter
-from hammer2_spec.configuration import Configuration, Slot
+from hammer2_spec.decision.configuration import Configuration, Slot
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 
@@ -84,7 +84,7 @@ def test_enum_members_are_substituted_for_each_other(mutated: Callable[[str], Mu
 
 def test_fields_and_arguments_of_the_same_type_are_swapped(mutated: Callable[[str], Mutation]) -> None:
     text = (
-        "from hammer2_spec.configuration import Quorum\n"
+        "from hammer2_spec.decision.configuration import Quorum\n"
         "def f(agreed: Quorum, n: int):\n"
         "    return Quorum(agreed.tid, n, agreed.nmasters, agreed.reached)\n"
     )

@@ -6,7 +6,7 @@ import pytest
 
 from hammer2_cluster.decision import resolve as implemented
 from hammer2_proofs.protocol import decisions
-from hammer2_spec.configuration import Quorum, Slot, Verdict
+from hammer2_spec.decision.configuration import Quorum, Slot, Verdict
 from hammer2_spec.protocol.state import Setup, State
 from hammer2_spec.transition_system import Model, stable_name
 from hammer2_spec.vocabulary import ClusterFlag

@@ -9,10 +9,10 @@ import pytest
 import z3
 
 import hammer2_cluster.decision.resolve
-import hammer2_spec.resolve
+import hammer2_spec.decision.resolve
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.values import Bits, Optional, Value, concrete, concrete_truth, disjunction
-from hammer2_spec.configuration import FOREIGN, Configuration, Outcome, Slot, validate
+from hammer2_spec.decision.configuration import FOREIGN, Configuration, Outcome, Slot, validate
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, TID_MAX, PfsType
 
@@ -100,7 +100,7 @@ def leaves(x: Value) -> list[z3.ExprRef]:
 @pytest.mark.parametrize("n", range(MAXCLUSTER + 1))
 def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
     arguments, semantics = symbolic(n)
-    decisions = [hammer2_cluster.decision.resolve.resolve, hammer2_spec.resolve.resolve]
+    decisions = [hammer2_cluster.decision.resolve.resolve, hammer2_spec.decision.resolve.resolve]
     lifter = Lifter()
     lifted = [lifter.lift(decide, *arguments, semantics) for decide in decisions]
     undefined = disjunction(*(demanded.when for demanded in lifter.demanded))

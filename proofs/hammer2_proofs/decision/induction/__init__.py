@@ -3,7 +3,7 @@
 ``any_number_of_slots`` proves votes_for, quorum, choose and resolve against a quantified ``specification``. It applies
 the induction ``rule`` to the lifted loop bodies, with checked ``invariants``.
 
-``same_specification`` ties the quantified specification to hammer2_spec.resolve: the latter satisfies it for 0 to
+``same_specification`` ties the quantified specification to hammer2_spec.decision.resolve: the latter satisfies it for 0 to
 MAXCLUSTER slots, and it allows only one result for any number of slots.
 """
 
@@ -15,7 +15,7 @@ from typing import Any, Final
 import z3
 
 import hammer2_cluster.decision.resolve
-import hammer2_spec.resolve
+import hammer2_spec.decision.resolve
 from hammer2_proofs.decision.induction.instance import few_slots
 from hammer2_proofs.decision.induction.invariants import in_choose, in_quorum, in_votes_for
 from hammer2_proofs.decision.induction.rule import Claim, Contract, by_induction, lemma, written_out
@@ -23,7 +23,7 @@ from hammer2_proofs.decision.induction.slots import BOOL, INT, Kind, Slots, impl
 from hammer2_proofs.decision.induction.specification import FLAG_BITS, Situation, agreed, chosen, decided, first_best
 from hammer2_proofs.smt.obligations import SOLVERS, Obligation
 from hammer2_proofs.smt.values import Bits, Members, Number, Optional, Truth, disjunction, equal, optional
-from hammer2_spec.configuration import Quorum, Verdict
+from hammer2_spec.decision.configuration import Quorum, Verdict
 from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
@@ -109,8 +109,8 @@ def whole_decision(semantics: Semantics, program: ModuleType) -> Claim:
 
 
 def same_specification(semantics: Semantics) -> Iterator[Obligation]:
-    """Yield the obligations that the quantified specification equals hammer2_spec.resolve."""
-    specification, told = hammer2_spec.resolve, describe(semantics)
+    """Yield the obligations that the quantified specification equals hammer2_spec.decision.resolve."""
+    specification, told = hammer2_spec.decision.resolve, describe(semantics)
     for length in range(MAXCLUSTER + 1):
         for claim in declared(semantics, length):
             yield from _named(f"specified {claim.function.__name__}, {length} slots, {told}", written_out(claim))
@@ -121,8 +121,8 @@ def same_specification(semantics: Semantics) -> Iterator[Obligation]:
 
 
 def declared(semantics: Semantics, length: int) -> list[Claim]:
-    """Return the claims about the functions of hammer2_spec.resolve for a fixed number of slots."""
-    specification = hammer2_spec.resolve
+    """Return the claims about the functions of hammer2_spec.decision.resolve for a fixed number of slots."""
+    specification = hammer2_spec.decision.resolve
     given = any_situation(semantics, length)
     counted = replace(given, opaque_votes=True)
     slots = tuple(slot(i) for i in range(length))

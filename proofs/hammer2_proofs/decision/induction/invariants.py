@@ -21,7 +21,7 @@ from hammer2_proofs.decision.induction.specification import (
 )
 from hammer2_proofs.smt import values
 from hammer2_proofs.smt.values import Number, Truth, Value, choose_truth, conjunction, disjunction, equal, negation
-from hammer2_spec.configuration import Quorum
+from hammer2_spec.decision.configuration import Quorum
 from hammer2_spec.vocabulary import ClusterFlag, PfsType
 
 

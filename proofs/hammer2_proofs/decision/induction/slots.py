@@ -16,7 +16,7 @@ from hammer2_proofs.smt import values
 from hammer2_proofs.smt.expressions import Here
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.values import Number, Truth, Value, conjunction, disjunction, negation
-from hammer2_spec.configuration import Slot
+from hammer2_spec.decision.configuration import Slot
 
 Kind: TypeAlias = Callable[[Number], Truth]
 """A predicate on slot indices."""

@@ -1,7 +1,7 @@
 """The decision's specification with quantifiers over indices instead of sets.
 
 It computes no result, but states field by field whether a result is correct. ``same_specification`` proves that it
-agrees with hammer2_spec.resolve up to MAXCLUSTER slots, and that it determines the result for any number.
+agrees with hammer2_spec.decision.resolve up to MAXCLUSTER slots, and that it determines the result for any number.
 """
 
 from collections.abc import Callable, Mapping
@@ -23,8 +23,8 @@ from hammer2_proofs.smt.values import (
     equal,
     negation,
 )
-from hammer2_spec import resolve as declared
-from hammer2_spec.configuration import Outcome, Quorum, Verdict
+from hammer2_spec.decision import resolve as declared
+from hammer2_spec.decision.configuration import Outcome, Quorum, Verdict
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
 
@@ -95,7 +95,7 @@ class Situation:
 
 
 def agreed(situation: Situation, quorum: Quorum) -> Fields:
-    """State the requirements of hammer2_spec.resolve.quorum."""
+    """State the requirements of hammer2_spec.decision.resolve.quorum."""
     n, votes = situation.length, situation.votes
     any_believed = some(n, situation.believed)
     highest = conjunction(
@@ -297,7 +297,7 @@ def verdict_is(
 
 
 def chosen(situation: Situation, quorum: Quorum, verdict: Verdict) -> Fields:
-    """State the requirements of hammer2_spec.resolve.choose."""
+    """State the requirements of hammer2_spec.decision.resolve.choose."""
     n, focus, error = situation.length, verdict.focus, verdict.error
     incomplete = int(Error.INCOMPLETE) if situation.semantics.no_focus_error else 0
     well = verdict_is(
@@ -330,7 +330,7 @@ def chosen(situation: Situation, quorum: Quorum, verdict: Verdict) -> Fields:
 
 
 def decided(situation: Situation, quorum: Quorum, verdict: Verdict) -> Fields:
-    """State the requirements of hammer2_spec.resolve.resolve, given the masters' quorum."""
+    """State the requirements of hammer2_spec.decision.resolve.resolve, given the masters' quorum."""
     well = chosen(situation, quorum, verdict)
     if situation.semantics.no_pfs_root:
         return well

@@ -5,8 +5,16 @@ from hypothesis import given
 
 from hammer2_oracle.commands.resolve import read_configuration
 from hammer2_oracle.testing import configurations
-from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot
-from hammer2_spec.notation import arguments, draw, format_flags, format_focus, format_slot, parse_slot, type_name
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.decision.notation import (
+    arguments,
+    draw,
+    format_flags,
+    format_focus,
+    format_slot,
+    parse_slot,
+    type_name,
+)
 from hammer2_spec.vocabulary import PfsType
 
 

@@ -6,8 +6,8 @@ number of slots configured as masters. Those properties then hold for the raised
 
 from dataclasses import replace
 
-from hammer2_spec.configuration import Configuration, Verdict
-from hammer2_spec.properties import (
+from hammer2_spec.decision.configuration import Configuration, Verdict
+from hammer2_spec.decision.properties import (
     PROPERTIES,
     PairProperty,
     both_served,

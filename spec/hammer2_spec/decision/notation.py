@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from hammer2_spec.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.vocabulary import ClusterFlag, PfsType, names_of
 
 TYPE_NUMBERS: Final = {pfs_type.name.lower(): int(pfs_type) for pfs_type in PfsType}

@@ -8,8 +8,8 @@ a property or hypothesis is its statement in English, and reports print it.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from hammer2_spec.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.resolve import majority, member_type, members, outranks, votes_at
+from hammer2_spec.decision.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.decision.resolve import majority, member_type, members, outranks, votes_at
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag, Error, PfsType
 
 

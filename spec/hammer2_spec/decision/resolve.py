@@ -7,7 +7,7 @@ Semantics: the branch taken when a repair is off is the original's behaviour.
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 
-from hammer2_spec.configuration import Outcome, Quorum, Slot, Verdict
+from hammer2_spec.decision.configuration import Outcome, Quorum, Slot, Verdict
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
 

@@ -39,4 +39,5 @@ def install_aliases(package: str, moved: Mapping[str, str]) -> None:
     if not ALIASES:
         # First, or the path finder would load a second copy of each module of a moved package.
         sys.meta_path.insert(0, _AliasImporter())
-    ALIASES.update({f"{package}.{old}": f"{package}.{new}" for old, new in moved.items()})
+    for old, new in moved.items():
+        ALIASES[f"{package}.{old}"] = new if new.startswith("hammer2_") else f"{package}.{new}"
