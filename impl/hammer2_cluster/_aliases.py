@@ -22,6 +22,7 @@ MOVED = {
     "lock_order": "store.lock_order",
     "locking": "operations.locking",
     "lookups": "operations.lookups",
+    "model": "hammer2_proofs.operations.chain_model",
     "modifying": "operations.modifying",
     "node": "runners.node",
     "nodes": "runners.nodes",

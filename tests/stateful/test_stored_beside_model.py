@@ -18,8 +18,8 @@ from hypothesis.stateful import run_state_machine_as_test as run_machine
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Blockref, Chain, ClusterItem, Iocb
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.model import Model, NodeSpec, inode_above
 from hammer2_cluster.store.chains import StoredChains, at_once
+from hammer2_proofs.operations.chain_model import Model, NodeSpec, inode_above
 from hammer2_spec.vocabulary import (
     INODE_BYTES,
     KEY_MAX,

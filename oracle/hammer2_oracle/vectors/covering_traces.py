@@ -7,7 +7,6 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET, structs
 
-from hammer2_cluster.model import NodeSpec
 from hammer2_oracle.conform.hypotheses import right_for
 from hammer2_oracle.conform.messages import OperationQuestion
 from hammer2_oracle.conform.operation_case import OperationCase
@@ -21,6 +20,7 @@ from hammer2_oracle.operations.recorder import record_case
 from hammer2_oracle.operations.replay import Replay, check_trace
 from hammer2_oracle.operations.results import CONTRACT
 from hammer2_oracle.vectors.branches import every_way, reasons
+from hammer2_proofs.operations.chain_model import NodeSpec
 from hammer2_proofs.operations.probes import Way, note_ways
 from hammer2_proofs.operations.programs import PROGRAMS
 from hammer2_proofs.operations.search import Case, Coverage, World, runs

@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from hammer2_cluster.core.objects import Chain, Cluster, Pfs
-from hammer2_cluster.model import NEW_DIRECTORY
 from hammer2_cluster.operations import accessors, data, locking, lookups, modifying, topology
 from hammer2_cluster.operations.modifying import TABLE
 from hammer2_cluster.operations.snapshot import CLID, FSID, snapshot
+from hammer2_proofs.operations.chain_model import NEW_DIRECTORY
 from hammer2_proofs.operations.judge import ALONE, Violation, Write
 from hammer2_proofs.operations.reading import Reader
 from hammer2_spec import cluster_rules as rules

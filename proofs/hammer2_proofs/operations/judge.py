@@ -13,10 +13,10 @@ from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Chain, Cluster
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.core.runner import Runner
-from hammer2_cluster.model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
 from hammer2_cluster.operations import lookups
 from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT
 from hammer2_cluster.runners.sequential import Sequential
+from hammer2_proofs.operations.chain_model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
 from hammer2_proofs.operations.frame_rules import Frame
 from hammer2_spec import cluster_rules as rules
 from hammer2_spec.decision import resolve as specification

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from typing import Any
 
 from hammer2_cluster.core.objects import Cluster
-from hammer2_cluster.model import Chooser, NodeSpec
 from hammer2_cluster.operations.membership import SOFT_AND_SUPROOT
 from hammer2_cluster.runners.simulated import Event, Simulation
+from hammer2_proofs.operations.chain_model import Chooser, NodeSpec
 from hammer2_proofs.operations.client import Client
 from hammer2_proofs.operations.judge import is_cluster
 from hammer2_spec.cluster_rules import is_locked

@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 
 from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import Fatal, deref
-from hammer2_cluster.model import NodeSpec
 from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.operations.snapshot import snapshot
+from hammer2_proofs.operations.chain_model import NodeSpec
 from hammer2_proofs.operations.client import Client
 from hammer2_proofs.operations.search import Script
 from hammer2_spec.semantics import REPAIRED

@@ -2,7 +2,7 @@
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.model import NodeSpec
+from hammer2_proofs.operations.chain_model import NodeSpec
 from hammer2_proofs.operations.client import Client
 from hammer2_proofs.operations.search import Program, World
 from hammer2_spec import cluster_rules as rules

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.objects import Chain, Cluster, Iocb
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.model import inode_above
 from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups
+from hammer2_proofs.operations.chain_model import inode_above
 from hammer2_proofs.operations.judge import ALONE, Judge
 from hammer2_spec import cluster_rules as rules
 from hammer2_spec.vocabulary import (

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from hammer2_cluster.model import QUESTIONS, NodeSpec
+from hammer2_proofs.operations.chain_model import QUESTIONS, NodeSpec
 from hammer2_proofs.operations.client import Client, Violation
 from hammer2_proofs.operations.late import LateClient
 from hammer2_spec.semantics import Semantics

@@ -12,11 +12,11 @@ import pytest
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.model import Model, NodeSpec
 from hammer2_cluster.store.chains import at_once
 from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.recorder import Recording
+from hammer2_proofs.operations.chain_model import Model, NodeSpec
 from hammer2_proofs.operations.client import Client
 from hammer2_spec.semantics import SEED
 from hammer2_spec.vocabulary import (

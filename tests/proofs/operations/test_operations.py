@@ -14,7 +14,6 @@ from hammer2_cluster.core.objects import Blockref, Chain, Cluster
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.decision.registry import DECISIONS
-from hammer2_cluster.model import QUESTIONS
 from hammer2_cluster.operations import life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.operations import snapshot as snapshots
 from hammer2_cluster.operations.snapshot import Ids
@@ -26,6 +25,7 @@ from hammer2_oracle.operations.replay import check_trace
 from hammer2_proofs.operations import __main__ as run_all
 from hammer2_proofs.operations import search as search_module
 from hammer2_proofs.operations.__main__ import MOST_QUESTIONS, is_small
+from hammer2_proofs.operations.chain_model import QUESTIONS
 from hammer2_proofs.operations.client import Client, Violation
 from hammer2_proofs.operations.machine import OperationsMachine
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS

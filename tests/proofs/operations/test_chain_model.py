@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from hammer2_cluster import model
 from hammer2_cluster.core.objects import Chain, Cluster, ClusterItem, Iocb
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.model import QUESTIONS, WRITTEN_BY_OTHERS, Misuse, Model, NodeSpec, inode_above
 from hammer2_cluster.store.chains import at_once
+from hammer2_proofs.operations import chain_model as model
+from hammer2_proofs.operations.chain_model import QUESTIONS, WRITTEN_BY_OTHERS, Misuse, Model, NodeSpec, inode_above
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, ChainFlag, Error, Modify, PfsType, Resolve
 
 
