@@ -13,14 +13,14 @@ from typing import NamedTuple
 import msgspec
 
 from bench import ROOT, Figure
-from hammer2_oracle.conform import campaigns
-from hammer2_oracle.conform.examination import BATCH, Examination
 from hammer2_oracle.conform.judging import CaseResult
-from hammer2_oracle.conform.messages import ASKED, PROTOCOL, Answered, Introduction, RunResolve, Started, question
-from hammer2_oracle.conform.operation_case import OperationCase
-from hammer2_oracle.conform.operation_questions import DRAWERS, fault_free_cases
-from hammer2_oracle.conform.operations import judge_performance
-from hammer2_oracle.conform.report import Report
+from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.checker import judge_performance
+from hammer2_oracle.conform.operation.generation import DRAWERS, fault_free_cases
+from hammer2_oracle.conform.output.report import Report
+from hammer2_oracle.conform.port.examination import BATCH, Examination
+from hammer2_oracle.conform.port.messages import ASKED, PROTOCOL, Answered, Introduction, RunResolve, Started, question
+from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_spec.semantics import REPAIRED
 

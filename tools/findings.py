@@ -63,7 +63,8 @@ TAIL: Final = """
 ## Suspicious code that is not a defect
 
 - `parent` relocks a shared child exclusively (L1232-1233). It unlocks the child first, so it cannot deadlock with
-  itself. The [model](../../../proofs/hammer2_proofs/operations/chain_model.py) checks that no client upgrades a lock that it holds.
+  itself. The [model](../../../proofs/hammer2_proofs/operations/chain_model.py) checks that no client
+  upgrades a lock that it holds.
 - `parent` retries for as long as the child keeps moving (L1229-1238). Each retry means that another client made
   progress.
 - `drop` and `unlock` read the reference count before they decrement it (L310, L608). A caller that reads 1 is the only

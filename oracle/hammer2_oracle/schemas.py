@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import msgspec
 
-from hammer2_oracle.conform.divergence import Divergence, OperationDivergence, ScenarioDivergence, VoteDivergence
-from hammer2_oracle.conform.messages import MESSAGES
+from hammer2_oracle.conform.output.divergence import Divergence, OperationDivergence, ScenarioDivergence, VoteDivergence
+from hammer2_oracle.conform.port.messages import MESSAGES
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations import record
 from hammer2_oracle.protocol import record as protocol_record

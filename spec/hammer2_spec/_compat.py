@@ -40,4 +40,19 @@ def install_aliases(package: str, moved: Mapping[str, str]) -> None:
         # First, or the path finder would load a second copy of each module of a moved package.
         sys.meta_path.insert(0, _AliasImporter())
     for old, new in moved.items():
-        ALIASES[f"{package}.{old}"] = new if new.startswith("hammer2_") else f"{package}.{new}"
+        target = ALIASES[f"{package}.{old}"] = new if new.startswith("hammer2_") else f"{package}.{new}"
+        # `from OLD_PACKAGE import MODULE` looks for the module in the package's present location.
+        parent, _, leaf = old.rpartition(".")
+        if parent in moved and (beside := f"{package}.{moved[parent]}.{leaf}") != target:
+            ALIASES[beside] = target
+
+
+def forward_released_names(module: str, to: str) -> None:
+    """Let a module find the names that have left it in the module ``to``, which is loaded on first use."""
+
+    def find(name: str) -> object:
+        if name.startswith("_") or name not in (names := vars(import_module(to))):
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        return names[name]
+
+    vars(sys.modules[module])["__getattr__"] = find

@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_oracle.conform.messages import (
+from hammer2_oracle.conform.port.messages import (
     PROTOCOL,
     Answered,
     Introduction,

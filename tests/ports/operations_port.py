@@ -16,10 +16,10 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 import hammer2_conform as conform
 import msgspec
 
-from hammer2_oracle.conform.hypotheses import Watched
-from hammer2_oracle.conform.messages import GivenWorld
-from hammer2_oracle.conform.operation_case import world_of
-from hammer2_oracle.conform.operations import wire_format
+from hammer2_oracle.conform.operation.case import world_of
+from hammer2_oracle.conform.operation.checker import wire_format
+from hammer2_oracle.conform.operation.hypotheses import Watched
+from hammer2_oracle.conform.port.messages import GivenWorld
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay

@@ -33,3 +33,8 @@ def test_our_own_code_uses_no_old_path():
     old = re.compile(rf"({'|'.join(map(re.escape, ALIASES))})\b")
     files = [it for it in every_source() if it.suffix == ".py"]
     assert [(it, name) for it in files for name, _ in syntax_of(it.read_bytes()).imports if old.match(name)] == []
+
+
+def test_an_old_module_can_be_imported_from_its_old_package():
+    imports = [f"from {old.rpartition('.')[0]} import {old.rpartition('.')[2]}" for old in ALIASES]
+    subprocess.run([sys.executable, "-c", "\n".join(imports)], check=True)

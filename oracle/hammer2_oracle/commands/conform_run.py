@@ -10,14 +10,14 @@ from typing import NamedTuple
 import click
 
 from hammer2_cluster.core.program import pasted
-from hammer2_oracle.conform import report as reports
-from hammer2_oracle.conform.divergence import AnyDivergence, save
-from hammer2_oracle.conform.examination import Examination
-from hammer2_oracle.conform.implementation import ProtocolError
+from hammer2_oracle.conform.cluster.saved_history import Rerun
 from hammer2_oracle.conform.judging import CaseResult
-from hammer2_oracle.conform.report import Report
+from hammer2_oracle.conform.output import report as reports
+from hammer2_oracle.conform.output.divergence import AnyDivergence, save
+from hammer2_oracle.conform.output.report import Report
+from hammer2_oracle.conform.port.examination import Examination
+from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.run import Plan, run_conformance
-from hammer2_oracle.conform.saved_history import Rerun
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
@@ -84,12 +84,12 @@ def _write_outputs(
         kept.extend(save(divergences, outputs.divergences))
 
     def write_junit(path: Path) -> None:
-        from hammer2_oracle.conform.junit import write
+        from hammer2_oracle.conform.output.junit import write
 
         write(path, report, divergences)
 
     def write_page(path: Path) -> None:
-        from hammer2_oracle.conform.page import page
+        from hammer2_oracle.conform.output.page import page
 
         write_whole(path, page(report, divergences, kept).encode(errors="backslashreplace"))
 

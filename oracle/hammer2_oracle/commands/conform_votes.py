@@ -10,12 +10,21 @@ import msgspec
 
 from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.commands.conform_run import Outputs
-from hammer2_oracle.conform import baseline, votes
-from hammer2_oracle.conform.divergence import VoteDivergence, save
-from hammer2_oracle.conform.examination import Examination, GivenUp, Skipped
-from hammer2_oracle.conform.implementation import ProtocolError, ProtocolErrorKind
+from hammer2_oracle.conform.output.divergence import VoteDivergence, save
+from hammer2_oracle.conform.port.examination import Examination, GivenUp, Skipped
+from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
 from hammer2_oracle.conform.run import Plan
-from hammer2_oracle.conform.votes import AS_UPSTREAM, ONLY_HERE, VERDICTS, Counterexample, NoAnswer, Port, VoteReport
+from hammer2_oracle.conform.vote import baseline
+from hammer2_oracle.conform.vote import checker as votes
+from hammer2_oracle.conform.vote.checker import (
+    AS_UPSTREAM,
+    ONLY_HERE,
+    VERDICTS,
+    Counterexample,
+    NoAnswer,
+    Port,
+    VoteReport,
+)
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
@@ -74,7 +83,7 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         _show(examination, reports)
     save(kept, outputs.divergences)
     if outputs.junit:
-        from hammer2_oracle.conform.junit import write_votes
+        from hammer2_oracle.conform.output.junit import write_votes
 
         write_votes(outputs.junit, examination.introduction, reports)
     if options.baseline and options.update_baseline and not status:

@@ -10,15 +10,15 @@ import click
 import msgspec
 
 from hammer2_cluster.core.program import NAME, from_here, pasted
-from hammer2_oracle.conform import saved_history
-from hammer2_oracle.conform.divergence import ENDING, read
-from hammer2_oracle.conform.implementation import ProtocolError
-from hammer2_oracle.conform.messages import Answer
-from hammer2_oracle.conform.operations import OperationJudgement
+from hammer2_oracle.conform.cluster import saved_history
+from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement
+from hammer2_oracle.conform.operation.checker import OperationJudgement
+from hammer2_oracle.conform.output.divergence import ENDING, read
+from hammer2_oracle.conform.output.report import AnyJudgement, drawn
+from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.conform.replaying import Replayed, ReplayOutcome, replay
-from hammer2_oracle.conform.report import AnyJudgement, drawn
-from hammer2_oracle.conform.scenarios import ScenarioJudgement
-from hammer2_oracle.conform.votes import Counterexample
+from hammer2_oracle.conform.vote.checker import Counterexample
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst

@@ -8,10 +8,9 @@ from itertools import product
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_oracle.conform.campaigns import size
-from hammer2_oracle.conform.examination import Failed, Reply, Skipped
-from hammer2_oracle.conform.implementation import ProtocolError
-from hammer2_oracle.conform.messages import Answer, answer
+from hammer2_oracle.conform.port.examination import Failed, Reply, Skipped
+from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.port.messages import Answer, answer
 from hammer2_oracle.decision.rules import broken, rules
 from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.semantics import BASES, REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
@@ -38,6 +37,14 @@ NOBODY: Final = "nobody known"
 
 INTRODUCTION: Final = "introduction"
 """The name of the phase before the first campaign."""
+
+
+def size(configuration: Configuration) -> tuple[object, ...]:
+    """Return a sort key: fewer slots, fewer masters, no focus and smaller numbers come first."""
+    slots, pfs_nmasters, prior, flags = configuration
+    number_or_last = (pfs_nmasters is None, pfs_nmasters or 0)
+    members = [(slot.present, slot.type, slot.tid, abs(slot.error), slot.error < 0) for slot in slots]
+    return len(slots), number_or_last, (prior is not None, prior or 0), members, flags
 
 
 class Judgement(NamedTuple):

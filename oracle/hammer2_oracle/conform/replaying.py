@@ -6,22 +6,22 @@ from enum import Enum
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hammer2_oracle.conform.divergence import (
+from hammer2_oracle.conform.cluster.scenario_checker import Guarantees
+from hammer2_oracle.conform.cluster.scenarios import Program, ScenarioJudgement, judge_program
+from hammer2_oracle.conform.judging import GOOD, judge
+from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_performance
+from hammer2_oracle.conform.output.divergence import (
     AnyDivergence,
     OperationDivergence,
     ScenarioDivergence,
     Stored,
     VoteDivergence,
 )
-from hammer2_oracle.conform.examination import Examination, Skipped
-from hammer2_oracle.conform.ghost import Guarantees
-from hammer2_oracle.conform.implementation import ProtocolError
-from hammer2_oracle.conform.judging import GOOD, judge
-from hammer2_oracle.conform.operation_case import OperationCase
-from hammer2_oracle.conform.operations import OperationJudgement, judge_performance
-from hammer2_oracle.conform.report import AnyJudgement
-from hammer2_oracle.conform.scenarios import Program, ScenarioJudgement, judge_program
-from hammer2_oracle.conform.votes import Counterexample, NoAnswer, Port
+from hammer2_oracle.conform.output.report import AnyJudgement
+from hammer2_oracle.conform.port.examination import Examination, Skipped
+from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.vote.evaluation import decision_of

@@ -5,18 +5,18 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Final, NamedTuple
 
-from hammer2_oracle.conform import campaigns
-from hammer2_oracle.conform.cluster_report import ClusterReport
-from hammer2_oracle.conform.concurrent import ConcurrentResult, Workload, run_concurrent
-from hammer2_oracle.conform.examination import Examination, GivenUp
-from hammer2_oracle.conform.ghost import STRICT, Guarantees
-from hammer2_oracle.conform.implementation import ProtocolError
+from hammer2_oracle.conform.cluster.concurrent import ConcurrentResult, Workload, run_concurrent
+from hammer2_oracle.conform.cluster.report import ClusterReport
+from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
+from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, alike, judge_program, smallest
 from hammer2_oracle.conform.judging import DECISION_REPAIRS, CaseResult, Judgement, asserts, inferred, judge
-from hammer2_oracle.conform.messages import Answer, Introduction
-from hammer2_oracle.conform.operations import OperationJudgement, judge_performance
-from hammer2_oracle.conform.report import AnyJudgement, Report
-from hammer2_oracle.conform.scenarios import ScenarioJudgement, alike, judge_program, smallest
-from hammer2_oracle.conform.shrinking import smallest as smallest_decision
+from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_performance
+from hammer2_oracle.conform.output.report import AnyJudgement, Report
+from hammer2_oracle.conform.port.examination import Examination, GivenUp
+from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.port.messages import Answer, Introduction
+from hammer2_oracle.conform.resolve import campaigns
+from hammer2_oracle.conform.resolve.shrinking import smallest as smallest_decision
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.decision.configuration import Configuration
 from hammer2_spec.semantics import Semantics, parse
@@ -146,7 +146,7 @@ def _test_decisions(examination: Examination, report: Report, plan: Plan, tell: 
             if n % 1000 == 0:
                 tell(report)
     if plan.lives and not report.tally.bad:
-        from hammer2_oracle.conform.random_questions import search
+        from hammer2_oracle.conform.resolve.random_cases import search
 
         report.tally.begin(f"{plan.lives:,} random lives")
         found = search(examination, report.semantics, plan.lives, plan.seed, avoid_assertions, report.tally.note)
@@ -155,7 +155,7 @@ def _test_decisions(examination: Examination, report: Report, plan: Plan, tell: 
 
 
 def _test_operations(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
-    from hammer2_oracle.conform.operation_questions import drawn_ahead, search
+    from hammer2_oracle.conform.operation.generation import drawn_ahead, search
 
     before = report.tally.bad
     if plan.infer:
@@ -179,7 +179,7 @@ def _test_operations(examination: Examination, report: Report, plan: Plan, tell:
 
 
 def _infer_from_operations(examination: Examination, report: Report) -> None:
-    from hammer2_oracle.conform.operation_inference import Inquiry
+    from hammer2_oracle.conform.operation.inference import Inquiry
 
     report.tally.begin("operations that tell repairs apart")
     claimed = parse(report.introduction.semantics)
@@ -199,7 +199,7 @@ def _infer_from_operations(examination: Examination, report: Report) -> None:
 def _test_scenarios(
     examination: Examination, report: Report, cluster: ClusterReport, plan: Plan, tell: Callable[[Report], None]
 ) -> None:
-    from hammer2_oracle.conform.scenario_questions import search, smoke
+    from hammer2_oracle.conform.cluster.generation import search, smoke
 
     def note(judgement: ScenarioJudgement) -> None:
         cluster.note(judgement)

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from hypothesis.errors import Flaky
 from hypothesis.internal.conjecture.providers import AVAILABLE_PROVIDERS, HypothesisProvider
 
-from hammer2_oracle.conform.examination import GivenUp
 from hammer2_oracle.conform.judging import GOOD, Judged
+from hammer2_oracle.conform.port.examination import GivenUp
 
 J = TypeVar("J", bound=Judged)
 T = TypeVar("T")

@@ -7,11 +7,11 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET, structs
 
-from hammer2_oracle.conform.hypotheses import right_for
-from hammer2_oracle.conform.messages import OperationQuestion
-from hammer2_oracle.conform.operation_case import OperationCase
-from hammer2_oracle.conform.operation_questions import every_case
-from hammer2_oracle.conform.operations import performances
+from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.checker import performances
+from hammer2_oracle.conform.operation.generation import every_case
+from hammer2_oracle.conform.operation.hypotheses import right_for
+from hammer2_oracle.conform.port.messages import OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import Trace

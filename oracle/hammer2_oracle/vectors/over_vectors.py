@@ -13,11 +13,11 @@ import click
 import msgspec
 
 from hammer2_cluster.core.program import from_here, pasted
-from hammer2_oracle.conform.examination import Examination, Failed, GivenUp, Skipped
-from hammer2_oracle.conform.implementation import ProtocolError
 from hammer2_oracle.conform.judging import CaseResult, asserts
-from hammer2_oracle.conform.messages import Answer
-from hammer2_oracle.conform.operations import in_json, judge_performance, performances
+from hammer2_oracle.conform.operation.checker import in_json, judge_performance, performances
+from hammer2_oracle.conform.port.examination import Examination, Failed, GivenUp, Skipped
+from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations.kind import decode

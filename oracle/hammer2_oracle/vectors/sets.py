@@ -12,9 +12,9 @@ import msgspec
 from msgspec import UNSET, structs
 
 from hammer2_cluster.decision.resolve import resolve
-from hammer2_oracle.conform import campaigns
-from hammer2_oracle.conform.operation_questions import every_case
-from hammer2_oracle.conform.operations import performances
+from hammer2_oracle.conform.operation.checker import performances
+from hammer2_oracle.conform.operation.generation import every_case
+from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.decision.record import Vector, vector
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import decode

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from functools import cache, partial
 
-from hammer2_oracle.conform.operation_questions import every_case
+from hammer2_oracle.conform.operation.generation import every_case
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_oracle.vectors.strength import MutationScore, TimeLimitExceeded, score

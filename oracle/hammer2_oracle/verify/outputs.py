@@ -6,7 +6,7 @@ from io import BytesIO
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
-from hammer2_oracle.conform.junit import printable
+from hammer2_oracle.conform.output.junit import printable
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.verify import results, summary
 from hammer2_oracle.verify.runner import Run

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from hammer2_oracle.conform.implementation import Implementation
+from hammer2_oracle.conform.port.implementation import Implementation
 from tests.support.waiting import wait_until
 
 SHORT_TIMEOUT_SECONDS = 10

@@ -23,17 +23,19 @@ from msgspec import structs
 from hammer2_cluster.core.program import program
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
-from hammer2_oracle.conform import campaigns, examination, searching
-from hammer2_oracle.conform.examination import Examination, Failed
-from hammer2_oracle.conform.implementation import Implementation, ProtocolError
+from hammer2_oracle.conform import searching
 from hammer2_oracle.conform.judging import CaseResult, Judgement, Tally, inferred, judge
-from hammer2_oracle.conform.messages import Answer, Question, answer, question
-from hammer2_oracle.conform.operation_questions import fault_free_cases
-from hammer2_oracle.conform.operations import OperationJudgement
-from hammer2_oracle.conform.random_questions import run_call_sequence, search
-from hammer2_oracle.conform.report import AnyJudgement
+from hammer2_oracle.conform.operation.checker import OperationJudgement
+from hammer2_oracle.conform.operation.generation import fault_free_cases
+from hammer2_oracle.conform.output.report import AnyJudgement
+from hammer2_oracle.conform.port import examination
+from hammer2_oracle.conform.port.examination import Examination, Failed
+from hammer2_oracle.conform.port.implementation import Implementation, ProtocolError
+from hammer2_oracle.conform.port.messages import Answer, Question, answer, question
+from hammer2_oracle.conform.resolve import campaigns
+from hammer2_oracle.conform.resolve.random_cases import run_call_sequence, search
+from hammer2_oracle.conform.resolve.shrinking import smallest
 from hammer2_oracle.conform.run import Plan, run_conformance
-from hammer2_oracle.conform.shrinking import smallest
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations, semantics
 from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 
 from hammer2_cluster.core.program import quoted
 from hammer2_oracle.cli import main
-from hammer2_oracle.conform.divergence import read
+from hammer2_oracle.conform.output.divergence import read
 from tests.support.paths import PORTS
 from tests.support.waiting import wait_until
 

@@ -13,11 +13,12 @@ import pytest
 
 import hammer2_cluster.decision.resolve
 from hammer2_oracle.commands.harness import DIRECTORY, FILES
-from hammer2_oracle.conform import campaigns, examination
+from hammer2_oracle.conform.cluster.generation import smoke
 from hammer2_oracle.conform.judging import CaseResult
-from hammer2_oracle.conform.report import Report
+from hammer2_oracle.conform.output.report import Report
+from hammer2_oracle.conform.port import examination
+from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.run import Plan, run_conformance
-from hammer2_oracle.conform.scenario_questions import smoke
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_spec.decision.configuration import Configuration

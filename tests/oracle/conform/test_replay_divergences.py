@@ -15,7 +15,7 @@ from hypothesis import given
 
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
-from hammer2_oracle.conform.divergence import ENDING, Divergence, file_name
+from hammer2_oracle.conform.output.divergence import ENDING, Divergence, file_name
 from hammer2_oracle.decision.rules import broken, rules
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.testing import configurations

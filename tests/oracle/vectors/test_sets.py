@@ -20,8 +20,8 @@ from click.testing import CliRunner, Result
 from hammer2_cluster.decision.registry import DECISIONS
 from hammer2_cluster.decision.resolve import resolve
 from hammer2_oracle.cli import main
-from hammer2_oracle.conform import campaigns
-from hammer2_oracle.conform.operation_questions import every_case
+from hammer2_oracle.conform.operation.generation import every_case
+from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.decision.record import Vector, vector
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.operations.results import CONTRACT

@@ -3,8 +3,8 @@
 ``any_number_of_slots`` proves votes_for, quorum, choose and resolve against a quantified ``specification``. It applies
 the induction ``rule`` to the lifted loop bodies, with checked ``invariants``.
 
-``same_specification`` ties the quantified specification to hammer2_spec.decision.resolve: the latter satisfies it for 0 to
-MAXCLUSTER slots, and it allows only one result for any number of slots.
+``same_specification`` ties the quantified specification to hammer2_spec.decision.resolve: the latter satisfies it
+for 0 to MAXCLUSTER slots, and it allows only one result for any number of slots.
 """
 
 from collections.abc import Iterator

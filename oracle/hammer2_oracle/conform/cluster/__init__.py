@@ -1,0 +1,1 @@
+"""Test a whole cluster, with sequential scenarios and concurrent clients."""

@@ -1,0 +1,1 @@
+"""Test a port of the cluster operations, one operation at a time."""

@@ -1,0 +1,48 @@
+"""A test case for one operation: its initial state, expected calls and expected result."""
+
+from collections.abc import Sequence
+from typing import Any, Final, NamedTuple
+
+from hammer2_oracle.conform.port.messages import Done, GivenWorld, OperationQuestion
+from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.recorded import RecordedWorld
+
+OK: Final = "ok"
+
+
+class OperationCase(NamedTuple):
+    """An operation in a given state, with its expected calls and result."""
+
+    question: OperationQuestion
+    calls: Sequence[records.AnyCall]
+    """The expected calls with their effects."""
+    expected: Done
+
+    @property
+    def asserts(self) -> bool:
+        """Whether the original asserts or faults here."""
+        return self.expected.outcome != OK
+
+
+def world_of(given: GivenWorld) -> RecordedWorld:
+    """Build the objects of an initial state."""
+    world = RecordedWorld(records.World(given.pmps, given.inodes, given.chains, []))
+    world.become(records.State(clusters=given.clusters))
+    world.next_cluster = given.next_cluster
+    return world
+
+
+NOTHING: Final[dict[type[records.AnyCall], dict[str, Any]]] = {
+    records.ChainLookup: {"ret": None},
+    records.ChainNext: {"ret": None},
+    records.ChainCreate: {"ret": 5},
+    records.InodeCreate: {"ip": None, "error": 5, "cluster": None},
+    records.Uuidgen: {"byte": 0},
+}
+"""The replies to unexpected calls that need a return value."""
+MOST_LOST: Final = 100
+"""The number of calls that are still answered after the first unexpected one."""
+
+
+# Released name.
+Performance = OperationCase

@@ -1,0 +1,211 @@
+"""Test one operation, answering its chain-layer calls over the pipe."""
+
+import math
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any, Final, NamedTuple, TypeAlias
+
+import msgspec
+from msgspec import UNSET, structs
+
+from hammer2_oracle.conform.judging import CaseResult
+from hammer2_oracle.conform.operation.case import (
+    MOST_LOST,
+    NOTHING,
+    OK,  # noqa: F401 - released under this name
+    OperationCase,
+    world_of,  # noqa: F401 - released under this name
+)
+from hammer2_oracle.conform.operation.hypotheses import like, normalized_reply
+from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
+from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, OperationQuestion
+from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.recorded import Diverged
+from hammer2_oracle.operations.replay import compare_result, compare_state
+
+OperationReply: TypeAlias = Done | Skipped | Failed | ProtocolError | Diverged
+
+
+class OperationJudgement(NamedTuple):
+    """An operation's test case and its result."""
+
+    performance: OperationCase
+    reply: OperationReply
+    standing: CaseResult
+    field: str = ""
+    """The first field that differs."""
+    expected: Any = None
+    got: Any = None
+    like: tuple[str, ...] | None = None
+    """The known semantics that would give this reply. None if it agrees or did not finish."""
+
+    @property
+    def size(self) -> tuple[object, ...]:
+        """A constant that sorts operations after decisions, in the order in which they ran."""
+        return (math.inf,)
+
+    @property
+    def kind(self) -> tuple[object, ...]:
+        """The failure class: the operation and the field without its indices, or the protocol error."""
+        where = re.sub(r"\[\d+\]", "", self.field)
+        return self.performance.question.op, self.standing, where, getattr(self.reply, "kind", None)
+
+
+def performances(trace: records.Trace) -> Iterator[OperationCase]:
+    """Yield each operation of a trace as a test case with its own initial state."""
+    world = trace.world
+    pmps, inodes, chains = [*world.pmps], [*world.inodes], [*world.chains]
+    clusters, following = dict(enumerate(world.clusters)), len(world.clusters)
+    for step in trace.steps:
+        op = str(type(step).__struct_config__.tag)
+        if op != "env" and step.outcome != "uaf":
+            given = GivenWorld([*pmps], [*inodes], [*chains], dict(clusters), following)
+            args = {name: msgspec.to_builtins(value) for name, value in structs.asdict(step.args).items()}
+            result = getattr(step, "result", UNSET)
+            expected = Done(step.outcome, UNSET if result is UNSET else msgspec.to_builtins(result), step.state)
+            yield OperationCase(OperationQuestion(op, args, given), step.calls, expected)
+        for n, change in sorted((step.state.chains or {}).items()):
+            fields = {name: value for name, value in structs.asdict(change).items() if value is not UNSET}
+            if n == len(chains):
+                chains.append(records.ChainRecord(**fields))
+            else:
+                chains[n] = structs.replace(chains[n], **fields)
+        for n, flags in (step.state.inodes or {}).items():
+            inodes[n] = structs.replace(inodes[n], flags=flags)
+        clusters |= step.state.clusters or {}
+        for n in step.state.freed or ():
+            clusters.pop(n, None)
+        following += sum(_allocates(call) for call in step.calls)
+        for change in getattr(step.args, "pmp", None) or () if op == "env" else ():
+            pmps[change.pmp] = records.PfsRecord(change.types, change.nmasters)
+
+
+def _allocates(call: records.AnyCall) -> bool:
+    """Return whether a call allocates a cluster number."""
+    return isinstance(call, records.Kmalloc) or (isinstance(call, records.InodeCreate) and call.fx.cluster is not None)
+
+
+def call_of(question: OperationQuestion) -> str:
+    """Format an operation with its arguments."""
+    return f"{question.op}({', '.join(f'{name} {in_json(value)}' for name, value in question.args.items())})"
+
+
+def in_json(value: object) -> str:
+    """Format a wire value."""
+    return "nothing" if value is None else msgspec.json.encode(value).decode()
+
+
+SAID: Final = {said: call for call, said in ASKED.items()}
+
+
+class Below:
+    """A chain layer that expects a given sequence of calls.
+
+    After the first unexpected call, lookups find nothing and calls have no effect, so that the operation can finish.
+    """
+
+    def __init__(self, calls: Sequence[records.AnyCall]) -> None:
+        self.calls, self.answered, self._lost = calls, 0, 0
+        self.said: Final[list[AskedCall]] = []
+        """The calls received."""
+        self.diverged: Diverged | None = None
+        """The first unexpected call."""
+
+    def __call__(self, said: AskedCall) -> dict[str, Any]:
+        """Return a call's effects. Raise Diverged after too many unexpected calls."""
+        self.said.append(said)
+        if self.diverged is None:
+            try:
+                return self._answer(said)
+            except Diverged as at:
+                self.diverged = at
+        self._lost += 1
+        if self._lost > MOST_LOST:
+            raise self.diverged
+        return NOTHING.get(SAID[type(said)], {})
+
+    def _answer(self, said: AskedCall) -> dict[str, Any]:
+        at = self.answered
+        if at >= len(self.calls):
+            raise Diverged(f"calls[{at}]", None, msgspec.to_builtins(said))
+        right = self.calls[at]
+        if type(said) is not ASKED[type(right)]:
+            raise Diverged(f"calls[{at}]", wire_format(right), msgspec.to_builtins(said))
+        for name in said.__struct_fields__:
+            expected, got = getattr(right, name), getattr(said, name)
+            if expected != got:
+                raise Diverged(f"calls[{at}].{name}", _plain(expected), _plain(got))
+        self.answered += 1
+        fx = getattr(right, "fx", UNSET)
+        return {} if fx is UNSET else msgspec.to_builtins(fx)
+
+    def finish(self) -> None:
+        """Raise Diverged if an expected call is missing."""
+        if self.answered < len(self.calls):
+            raise Diverged(f"calls[{self.answered}]", wire_format(self.calls[self.answered]), None)
+
+
+def wire_format(call: records.AnyCall) -> dict[str, Any]:
+    """Convert a call to wire format, without its effects."""
+    said: dict[str, Any] = msgspec.to_builtins(call)
+    said.pop("fx", None)
+    return said
+
+
+def judge_performance(performance: OperationCase, examination: Examination) -> OperationJudgement:
+    """Run an operation and check it. Raise GivenUp."""
+    below = Below(performance.calls)
+    return judged(performance, examination.perform(performance.question, below), below)
+
+
+def judged(performance: OperationCase, reply: OperationReply, below: Below) -> OperationJudgement:
+    """Check an operation's reply and the calls that ``below`` received."""
+    said = reply
+    reply = below.diverged or reply  # an unexpected call takes precedence
+    if isinstance(reply, Skipped):
+        return OperationJudgement(performance, reply, CaseResult.SKIPPED)
+    if isinstance(reply, Done):
+        try:
+            _compare(performance, reply, below)
+        except Diverged as at:
+            reply = at
+        else:
+            return OperationJudgement(performance, reply, CaseResult.AGREES)
+    if performance.asserts:
+        return OperationJudgement(performance, reply, CaseResult.UNDEFINED)
+    if isinstance(reply, Diverged):
+        matching = _matching_semantics(performance, said, below)
+        return OperationJudgement(
+            performance, reply, CaseResult.DIFFERS, reply.field, reply.expected, reply.got, matching
+        )
+    return OperationJudgement(
+        performance, reply, CaseResult.FAILED if isinstance(reply, Failed) else CaseResult.MISBEHAVED
+    )
+
+
+def _matching_semantics(performance: OperationCase, said: OperationReply, below: Below) -> tuple[str, ...] | None:
+    return like(performance, normalized_reply(below.said, said)) if isinstance(said, Done) else None
+
+
+def _compare(performance: OperationCase, done: Done, below: Below) -> None:
+    expected = performance.expected
+    if done.outcome != expected.outcome:
+        raise Diverged("outcome", expected.outcome, done.outcome)
+    below.finish()
+    try:
+        compare_result(done.result, expected.result)
+        compare_state(done.state, expected.state)
+    except Diverged as at:
+        raise Diverged(at.field, _plain(at.expected), _plain(at.got)) from None
+
+
+def _plain(value: object) -> Any:  # noqa: ANN401 - any JSON
+    return None if value is UNSET else msgspec.to_builtins(value)
+
+
+Performance = OperationCase  # released under this name
+
+
+# Released name.
+spoken = wire_format

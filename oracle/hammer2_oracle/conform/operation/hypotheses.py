@@ -1,0 +1,143 @@
+"""Predict the calls and the result of an operation under a given set of repairs."""
+
+from typing import Any, Final, NamedTuple, Self
+
+import msgspec
+from msgspec import UNSET, structs
+
+from hammer2_oracle.conform.operation.case import MOST_LOST, NOTHING, OperationCase, world_of
+from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done
+from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.recorded import Diverged, Recorded, RecordedWorld
+from hammer2_oracle.operations.replay import Replay
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
+
+SWITCHES: Final = frozenset(Semantics._fields)
+
+
+class Transcript(NamedTuple):
+    """The calls and the result of one operation."""
+
+    calls: list[AskedCall]
+    done: Done | None
+    """None if the operation did not finish."""
+
+
+def normalized_reply(calls: list[AskedCall], done: Done) -> Transcript:
+    """Normalize a reply: omit empty fields and sort the freed clusters."""
+    parts = {name: getattr(done.state, name) or UNSET for name in done.state.__struct_fields__}
+    parts["freed"] = sorted(done.state.freed or ()) or UNSET
+    return Transcript(calls, Done(done.outcome, done.result, records.State(**parts)))
+
+
+def likeness(one: Transcript, other: Transcript) -> float:
+    """Return the share of calls that match before the first difference. 1 means identical."""
+    if one == other:
+        return 1.0
+    longer = max(len(one.calls), len(other.calls))
+    same = 0
+    for mine, theirs in zip(one.calls, other.calls, strict=False):
+        if mine != theirs:
+            break
+        same += 1
+    return same / (longer + 1)
+
+
+class Watched(Semantics):
+    """Semantics that record which repairs were consulted."""
+
+    read: set[str]
+
+    def __new__(cls, *switches: bool) -> Self:
+        """Create semantics with these repairs."""
+        watched = super().__new__(cls, *switches)
+        watched.read = set()
+        return watched
+
+    def __getattribute__(self, name: str) -> Any:  # noqa: ANN401 - any attribute
+        """Return an attribute, recording it if it is a repair."""
+        if name in SWITCHES:
+            self.read.add(name)
+        return super().__getattribute__(name)
+
+    def __eq__(self, other: object) -> bool:
+        """Compare by identity, which disables the contracts that apply to one semantics only."""
+        return self is other
+
+    def __ne__(self, other: object) -> bool:
+        """Compare by identity, overriding the tuple's method."""
+        return self is not other
+
+    __hash__ = Semantics.__hash__
+
+
+class Listening(Recorded):
+    """A chain layer that answers like ``Below`` and records the calls."""
+
+    def __init__(self, world: RecordedWorld) -> None:
+        super().__init__(world)
+        self.said: Final[list[AskedCall]] = []
+        self.answered: Final[list[records.AnyCall]] = []
+        """The same calls with their effects."""
+        self._lost = 0
+
+    def _next(self, call: Any) -> Any:  # noqa: ANN401 - any call
+        fields = structs.asdict(call)
+        fields.pop("fx", None)
+        self.said.append(ASKED[type(call)](**fields))
+        call = self._with_effects(call)
+        self.answered.append(call)
+        return call
+
+    def _with_effects(self, call: Any) -> Any:  # noqa: ANN401 - any call
+        if not self._lost:
+            try:
+                return super()._next(call)
+            except Diverged:
+                pass
+        self._lost += 1
+        if self._lost > MOST_LOST:
+            raise Diverged("calls", None, None)
+        if (nothing := NOTHING.get(type(call))) is not None:
+            call.fx = msgspec.convert(nothing, type(call.fx))
+        return call
+
+
+def predicted_reply(semantics: Semantics, performance: OperationCase) -> Transcript:
+    """Predict a port's reply to a test case under some repairs."""
+    layer, done = _performed(semantics, performance)
+    return Transcript(layer.said, done)
+
+
+def like(performance: OperationCase, said: Transcript) -> tuple[str, ...]:
+    """Return the known semantics that would give this reply."""
+    known = {"the original": SEED, "the repaired operations": REPAIRED}
+    return tuple(name for name, semantics in known.items() if predicted_reply(semantics, performance) == said)
+
+
+def right_for(semantics: Semantics, performance: OperationCase) -> OperationCase | None:
+    """Return the test case with the expectations of other repairs, or None if the operation does not finish."""
+    layer, done = _performed(semantics, performance)
+    return None if done is None else OperationCase(performance.question, layer.answered, done)
+
+
+def _performed(semantics: Semantics, performance: OperationCase) -> tuple[Listening, Done | None]:
+    if not isinstance(semantics, Watched):
+        semantics = Watched(*semantics)  # these replies may violate contracts, which a port does not have
+    question = performance.question
+    world = world_of(question.world)
+    layer = Listening(world)
+    replay = Replay(world, semantics, layer)
+    args = msgspec.convert(question.args, records.STEPS[question.op].__annotations__["args"])
+    try:
+        outcome, result = replay.perform(question.op, args, performance.calls)
+    except Diverged:
+        return layer, None
+    written = UNSET if result is UNSET else msgspec.to_builtins(result)
+    return layer, Done(outcome, written, replay.changes())
+
+
+# Released names.
+said_by = predicted_reply
+as_said = normalized_reply
+Said = Transcript

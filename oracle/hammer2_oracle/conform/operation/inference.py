@@ -1,0 +1,230 @@
+"""Infer a port's repairs from the way it performs operations."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import cache
+from typing import Final, NamedTuple
+
+from hammer2_oracle.conform.operation.case import OK, OperationCase
+from hammer2_oracle.conform.operation.checker import Below, OperationJudgement, OperationReply, judged, performances
+from hammer2_oracle.conform.operation.generation import fault_free_cases
+from hammer2_oracle.conform.operation.hypotheses import (
+    Transcript,
+    Watched,
+    likeness,
+    normalized_reply,
+    predicted_reply,
+    right_for,
+)
+from hammer2_oracle.conform.port.examination import Examination
+from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.port.messages import AskedCall, Done, GivenWorld, OperationQuestion
+from hammer2_oracle.conform.resolve import campaigns
+from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.counterexamples import STORED
+from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.recorded import Diverged
+from hammer2_spec.decision.configuration import FOREIGN, Configuration
+from hammer2_spec.semantics import BASES, REPAIRED, SEED, Semantics
+from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, ClusterFlag, Resolve
+
+PROGRAMS: Final = 400
+"""The number of programs to search for operations that the repairs change."""
+ALIKE: Final = 8
+"""The maximum number of such cases for each operation."""
+
+
+class Observation(NamedTuple):
+    """A test case and the port's reply."""
+
+    performance: OperationCase
+    said: Transcript
+
+
+class Inferred(NamedTuple):
+    """The result of an inference."""
+
+    semantics: Semantics
+    unexplained: int
+    """The number of answers that the semantics does not explain."""
+    untold: tuple[str, ...]
+    """Repairs that affect no answer. They keep their claimed value."""
+
+
+@cache
+def questions() -> tuple[OperationCase, ...]:
+    """Return the cases that distinguish repairs: stored counterexamples, decisions and fault-free runs."""
+    return tuple(_questions())
+
+
+def _questions() -> Iterator[OperationCase]:
+    for line in STORED.read_bytes().splitlines():
+        yield from performances(decode(line))
+    for configuration in campaigns.smoke():
+        yield decision(configuration)
+        unlocked = configuration._replace(prior=None, flags=configuration.flags & ~ClusterFlag.LOCKED)
+        yield decision(unlocked, "lock", how=Resolve.ALWAYS)
+    for semantics in (SEED, REPAIRED):
+        asked = Counter[str]()
+        for performance in fault_free_cases(semantics, PROGRAMS):
+            op = performance.question.op
+            if asked[op] < ALIKE and predicted_reply(SEED, performance) != predicted_reply(REPAIRED, performance):
+                asked[op] += 1
+                yield performance
+
+
+def decision(configuration: Configuration, op: str = "resolve", **args: int) -> OperationCase:
+    """Build the case that applies resolve, or another operation that resolves, to a configuration."""
+    slots, pfs_nmasters, prior, flags = configuration
+    pmp = None if pfs_nmasters is None else 0
+    types = [slot.type if slot.present else 0 for slot in slots] + [0] * (MAXCLUSTER - len(slots))
+    present = [i for i, slot in enumerate(slots) if slot.present]
+    chains = [_chain(slots[i].tid, slots[i].error, pmp) for i in present]
+    numbers = [present.index(i) if i in present else None for i in range(MAXCLUSTER)]
+    if prior == FOREIGN:
+        focus: int | None = len(chains)
+        chains.append(_chain(0, 0, pmp))
+    else:
+        focus = None if prior is None else numbers[prior]
+    k = records.ClusterRecord(pmp, 1, flags, len(slots), focus, 0, 0, numbers, [0] * MAXCLUSTER)
+    pmps = [] if pfs_nmasters is None else [records.PfsRecord(types, pfs_nmasters)]
+    world = GivenWorld(pmps, [records.InodeRecord(False, 0)] * 3, chains, {0: k}, 1)
+    return OperationCase(OperationQuestion(op, {"cluster": 0, **args}, world), [], Done("ok"))
+
+
+def _chain(tid: int, error: int, pmp: int | None) -> records.ChainRecord:
+    """Build the chain of an inode."""
+    return records.ChainRecord(BrefType.INODE, 0, 0, 0, 0, 0, 0, tid, 0, 0, 1024, 0, error, None, 0, pmp, 1, 1, None)
+
+
+class Inquiry:
+    """Runs the distinguishing cases, infers the repairs, and checks the replies against them.
+
+    ``known`` names the repairs whose claimed value is already confirmed.
+    """
+
+    def __init__(self, claimed: Semantics, known: Sequence[str]) -> None:
+        self.claimed, self.known = claimed, known
+        self._replies = list[tuple[OperationCase, list[AskedCall], OperationReply]]()
+
+    def ask(self, examination: Examination) -> None:
+        """Run all cases. Once the port exits on an assertion, leave out other asserting cases. Raise GivenUp."""
+        avoid_assertions = False
+        for performance in questions():
+            done = predicted_reply(self.claimed, performance).done
+            ends_badly = done is None or done.outcome != OK
+            if not (avoid_assertions and ends_badly):
+                below = Below(performance.calls)
+                reply = examination.perform(performance.question, below)
+                avoid_assertions |= ends_badly and isinstance(reply, ProtocolError)
+                self._replies.append((performance, below.said, reply))
+
+    def infer(self) -> Inferred:
+        """Infer the repairs from the replies so far."""
+        return infer([Observation(it, said) for it, said in self._observations()], self.claimed, self.known)
+
+    def _observations(self) -> Iterator[tuple[OperationCase, Transcript]]:
+        for performance, calls, reply in self._replies:
+            if isinstance(reply, Done):
+                yield performance, normalized_reply(calls, reply)
+
+    def judged(self, semantics: Semantics) -> Iterator[OperationJudgement]:
+        """Yield the result of each case under the given semantics."""
+        for performance, calls, reply in self._replies:
+            right = right_for(semantics, performance)
+            if right is not None:
+                yield judged(right, reply, _replay_calls(right.calls, calls))
+
+
+def _replay_calls(right: Sequence[records.AnyCall], calls: Sequence[AskedCall]) -> Below:
+    """Feed the port's recorded calls to a chain layer that expects ``right``."""
+    below = Below(right)
+    for call in calls:
+        with suppress(Diverged):
+            below(call)
+    return below
+
+
+class Look(NamedTuple):
+    """The fit of one semantics to one reply."""
+
+    likeness: float
+    read: frozenset[str]
+    """The repairs that the operation consulted."""
+
+
+class Fit(NamedTuple):
+    """The fit of one semantics to all replies."""
+
+    semantics: Semantics
+    looks: list[Look]
+
+    @property
+    def score(self) -> float:
+        """The total similarity."""
+        return sum(look.likeness for look in self.looks)
+
+
+class _Scorer:
+    """Compares semantics with the replies, caching on the repairs that each operation consults."""
+
+    def __init__(self, heard: Sequence[Observation]) -> None:
+        self._observations = heard
+        self._known: list[list[tuple[Semantics, Look]]] = [[] for _ in heard]
+
+    def look(self, semantics: Semantics, n: int) -> Look:
+        """Return the fit to the n-th reply."""
+        for before, look in self._known[n]:
+            if all(getattr(before, name) == getattr(semantics, name) for name in look.read):
+                return look
+        watched, heard = Watched(*semantics), self._observations[n]
+        look = Look(likeness(predicted_reply(watched, heard.performance), heard.said), frozenset(watched.read))
+        self._known[n].append((semantics, look))
+        return look
+
+
+def infer(heard: Sequence[Observation], claimed: Semantics, known: Sequence[str] = ()) -> Inferred:
+    """Return the semantics that best explains the replies, preferring the claimed repairs in a tie.
+
+    ``known`` names the repairs whose claimed value is already confirmed.
+    """
+    switches = [name for name in Semantics._fields if name not in known]
+    scorer = _Scorer(heard)
+    fixed = {name: getattr(claimed, name) for name in known}
+    best = None
+    for start in (claimed, *(base._replace(**fixed) for base in BASES.values())):
+        fit = _hill_climb(Fit(start, [scorer.look(start, n) for n in range(len(heard))]), scorer, switches)
+        best = fit if best is None or fit.score > best.score else best
+        if best.score == len(heard):
+            break
+    assert best is not None  # noqa: S101 - there is always a start
+    untold = []
+    for name in switches:
+        other = _toggled(best, name, scorer)
+        if other.score == best.score:
+            untold.append(name)
+            best = other if getattr(best.semantics, name) != getattr(claimed, name) else best
+    return Inferred(best.semantics, sum(look.likeness < 1 for look in best.looks), tuple(untold))
+
+
+def _hill_climb(fit: Fit, scorer: _Scorer, switches: Sequence[str]) -> Fit:
+    """Toggle repairs greedily until the score stops improving."""
+    while fit.score < len(fit.looks):
+        before = fit.score
+        for name in switches:
+            other = _toggled(fit, name, scorer)
+            fit = other if other.score > fit.score else fit
+        if fit.score == before:
+            break
+    return fit
+
+
+def _toggled(fit: Fit, name: str, scorer: _Scorer) -> Fit:
+    """Return the fit with one repair toggled."""
+    other = fit.semantics._replace(**{name: not getattr(fit.semantics, name)})
+    return Fit(other, [scorer.look(other, n) if name in look.read else look for n, look in enumerate(fit.looks)])
+
+
+# Released name.
+Heard = Observation

@@ -1,0 +1,168 @@
+"""Saved divergences: one failing test case in each file, for ``replay``."""
+
+import hashlib
+import json
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Annotated, Any, Final, Literal, TypeAlias
+
+import msgspec
+from msgspec import Meta
+
+from hammer2_oracle.conform.port.messages import (
+    Answer,
+    Done,
+    Introduction,
+    Message,
+    OperationQuestion,
+    Question,
+    ScenarioQuestion,
+    Step,
+    StepResult,
+)
+from hammer2_oracle.operations.record import AnyCall
+from hammer2_oracle.records.framing import json_texts
+from hammer2_oracle.records.reading import Lines, Unreadable
+from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.vote.records import CheckInput, CollectInput
+from hammer2_proofs.vote.evaluation import PROPERTIES, Case, decision_of
+from hammer2_spec.semantics import Semantics, parse
+from hammer2_spec.vote import repairs
+
+ENDING: Final = ".divergence.json"
+
+
+class Kept(Message, tag_field="part", kw_only=True):
+    """The fields that all divergences have."""
+
+    standing: Literal["differs", "failed", "misbehaved"]
+    detail: Annotated[str | None, Meta(description="the error, if there was no answer")]
+    stable: Annotated[
+        bool | None,
+        Meta(description="the failure recurred when repeated alone; null: not repeated"),
+    ]
+    more: Annotated[int, Meta(ge=0, description="the number of other failures in the same class")] = 0
+    semantics: Annotated[str, Meta(description="the expected semantics, as for --semantics")]
+    implementation: Annotated[list[str], Meta(min_length=1, description="the command that starts it")]
+    introduction: Annotated[Introduction, Meta(description="its handshake")]
+    reproduce: Annotated[str, Meta(description="the command line that found it")]
+
+    def __post_init__(self) -> None:
+        """Validate the semantics. Raise ValueError."""
+        parse(self.semantics)
+
+    @property
+    def judged_by(self) -> Semantics:
+        """The semantics that the implementation was compared with."""
+        return parse(self.semantics)
+
+
+class Divergence(Kept, tag="resolve", kw_only=True):
+    """A failing call of resolve."""
+
+    question: Question
+    expected: Answer
+    got: Annotated[Answer | None, Meta(description="null: there was no answer; see detail")]
+    fields: Annotated[list[str], Meta(description="which fields differ: outcome, focus, error, flags")]
+    like: Annotated[list[str], Meta(description="the known semantics that give this answer")]
+    rules: Annotated[list[str], Meta(description="the reasons for the expected answer, and the violated properties")]
+
+
+class OperationDivergence(Kept, tag="operations", kw_only=True):
+    """A failing operation."""
+
+    question: OperationQuestion
+    calls: Annotated[list[AnyCall], Meta(description="the expected calls with their effects")]
+    expected: Done
+    field: Annotated[str, Meta(description="the first difference: a call, the outcome, the result, the state")]
+    right: Annotated[Any, Meta(description="the expected value; null: absent")]
+    got: Annotated[Any, Meta(description="the actual value; null: absent")]
+    like: Annotated[list[str], Meta(description="the known semantics that give this answer")] = msgspec.field(
+        default_factory=list
+    )
+    rules: Annotated[list[str], Meta(description="the original's claims about the operation")] = msgspec.field(
+        default_factory=list
+    )
+
+
+class ScenarioProgram(Message):
+    """An initial cluster and the steps to apply to it."""
+
+    scenario: ScenarioQuestion
+    steps: list[Step]
+
+    def __post_init__(self) -> None:
+        """Validate the node numbers. Raise ValueError."""
+        if any(getattr(step, "node", 0) >= len(self.scenario.nodes) for step in self.steps):
+            raise ValueError("Expected steps about nodes that are in `scenario`")
+
+
+class ScenarioDivergence(Kept, tag="scenarios", kw_only=True):
+    """A failing scenario."""
+
+    question: ScenarioProgram
+    came: Annotated[list[StepResult], Meta(description="the results of the steps up to the failure")]
+    expected: Annotated[str | None, Meta(description="the expected result of the last step")]
+    got: Annotated[str | None, Meta(description="null: there was no answer; see detail")]
+    rules: Annotated[list[str], Meta(description="the violated rule, then related ones")]
+    strict: Annotated[bool, Meta(description="it was found with --profile strict")] = True
+    window: Annotated[float, Meta(ge=0, le=1e6, description="the recovery window in seconds")] = 0.0
+
+
+class VoteDivergence(Kept, tag="vote", kw_only=True):
+    """A call of check or a run of collect that a port gets wrong."""
+
+    question: Annotated[dict[str, Any], Meta(description="a CheckInput or CollectInput of the protocol")]
+    expected: list[dict[str, Any]]
+    got: list[dict[str, Any]] | None
+    violates: Annotated[str | None, Meta(description="the violated property; null: compared with the reference")]
+    only_here: Annotated[bool, Meta(description="upstream has the property on this input")]
+    one_node: bool
+
+    def __post_init__(self) -> None:
+        """Validate the semantics, the question and the property. Raise ValueError."""
+        repairs.parse(self.semantics)
+        if self.violates not in (None, *PROPERTIES[decision_of(self.case())]):
+            raise ValueError("Expected the name of a property in `violates`")
+
+    def case(self) -> Case:
+        """Decode the question."""
+        if "ev" in self.question:
+            return msgspec.convert(self.question, CollectInput).case()
+        return msgspec.convert(self.question, CheckInput).case()
+
+
+AnyDivergence: TypeAlias = Divergence | OperationDivergence | ScenarioDivergence
+Stored: TypeAlias = AnyDivergence | VoteDivergence
+
+
+def file_name(divergence: Stored) -> str:
+    """Return a name that depends only on the test case, so that a directory holds each case once."""
+    about = msgspec.json.encode([divergence.semantics, divergence.question])
+    part = divergence.__struct_config__.tag
+    return f"{part}-{hashlib.sha256(about).hexdigest()[:12]}{ENDING}"
+
+
+def save(divergences: Sequence[Stored], directory: Path) -> list[Path]:
+    """Write each divergence atomically, and return the paths. Raise OSError."""
+    if divergences:
+        directory.mkdir(parents=True, exist_ok=True)
+    paths = [directory / file_name(it) for it in divergences]
+    for path, it in zip(paths, divergences, strict=True):
+        # Unlike msgspec, json round-trips command arguments that are not UTF-8.
+        write_whole(path, json.dumps(msgspec.to_builtins(it), indent=1).encode() + b"\n")
+    return paths
+
+
+def read(place: Path) -> Iterator[tuple[Path, Stored]]:
+    """Read a file, or a directory's divergences in name order. Raise Unreadable or OSError."""
+    paths = sorted(place.glob(f"*{ENDING}")) if place.is_dir() else [place]
+    if not paths:
+        raise Unreadable(str(place), None, None, f"contains no divergences: expected files named *{ENDING}")
+    for path in paths:
+        try:
+            with Lines(str(path)) as lines:
+                for _, text in json_texts(lines):
+                    yield path, msgspec.convert(json.loads(text), Stored, str_keys=True)
+        except (msgspec.DecodeError, ValueError, RecursionError) as error:
+            raise Unreadable(str(path), None, None, f"is not a divergence:  {error}") from None

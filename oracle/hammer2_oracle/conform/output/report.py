@@ -1,0 +1,307 @@
+"""The results of a conformance test, as text and as JSON."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import zip_longest
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+import msgspec
+
+from hammer2_cluster.core.program import from_here, pasted
+from hammer2_oracle.conform.cluster.report import FAILED, ClusterReport
+from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
+from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, drawn_scenario
+from hammer2_oracle.conform.judging import NOBODY, CaseResult, Judgement, Tally, described
+from hammer2_oracle.conform.operation.case import world_of
+from hammer2_oracle.conform.operation.checker import OperationJudgement, call_of, in_json, wire_format
+from hammer2_oracle.conform.operation.rules import rules
+from hammer2_oracle.conform.output.divergence import (
+    AnyDivergence,
+    Divergence,
+    OperationDivergence,
+    ScenarioDivergence,
+    ScenarioProgram,
+)
+from hammer2_oracle.conform.port.examination import Failed
+from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.port.messages import Answer, Introduction, StepResult, answer, question
+from hammer2_oracle.decision.explanation import explain
+from hammer2_oracle.decision.kind import in_words
+from hammer2_oracle.decision.record import focus_read
+from hammer2_oracle.operations.picture import draw as draw_world
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.words import counted
+from hammer2_spec.decision.notation import arguments, draw, format_flags, format_nmasters
+from hammer2_spec.semantics import Semantics, describe
+
+AnyJudgement: TypeAlias = Judgement | OperationJudgement | ScenarioJudgement
+CAMPAIGN_TITLES: Final = {
+    "introduction": "handshake",
+    "numbers at their edges": "boundary values",
+    "members of like worth": "ties between members",
+    "random lives": "random call sequences",
+    "that tell repairs apart": "that distinguish repairs",
+    "on good days": "without faults",
+    "random days": "runs with random faults",
+    "scenarios that tell": "scripted scenarios",
+    "random ones": "random",
+    "told to stop": "shutdown",
+}
+"""Replacements that turn the names of campaigns, which are released JSON keys, into titles."""
+
+
+@dataclass
+class Report:
+    """The results of a conformance test."""
+
+    introduction: Introduction
+    semantics: Semantics
+    """The semantics that the implementation is compared with."""
+    unexplained: int | None = None
+    """The number of answers that the inferred semantics does not explain, or None without inference."""
+    tally: Tally[AnyJudgement] = field(default_factory=Tally)
+    stable: list[AnyJudgement] = field(default_factory=list)
+    """Failures that recurred when repeated."""
+    unstable: list[AnyJudgement] = field(default_factory=list)
+    """Failures whose result changed when repeated."""
+    stopped: str = ""
+    """Why the test is incomplete."""
+    untold: tuple[str, ...] = ()
+    """Repairs that could not be inferred from any operation."""
+    cluster: ClusterReport | None = None
+    """The verdicts on a whole cluster, if the implementation runs one."""
+
+    @property
+    def guarantees(self) -> Guarantees:
+        """The guarantees by which scenarios are checked."""
+        return self.cluster.guarantees if self.cluster else STRICT
+
+    @property
+    def status(self) -> Status:
+        """The exit status."""
+        if self.tally.bad or FAILED in self.verdicts.values():
+            return Status.DIFFER
+        return Status.UNDECIDED if self.stopped or not self.tally.counts[CaseResult.AGREES] else Status.AGREE
+
+    @property
+    def matches(self) -> bool | None:
+        """Whether the inferred semantics explains all answers, including later ones. None without inference."""
+        if self.unexplained is None:
+            return None
+        compared = (counts for name, counts in self.tally.campaigns.items() if not name.startswith("scenarios"))
+        return not self.unexplained and not any(counts[CaseResult.DIFFERS] for counts in compared)
+
+    @property
+    def described(self) -> str:
+        """The name of the semantics."""
+        return (describe if "operations" in self.introduction.parts else described)(self.semantics)
+
+    @property
+    def summary(self) -> str:
+        """The one-line summary."""
+        counts = self.tally.counts
+        parts = [in_counts(counts)] if counts else []
+        if self.tally.not_asked:
+            parts.append(f"{self.tally.not_asked:,} not run, because the original asserts on them")
+        others = any(name.startswith(("operations", "scenarios")) for name in self.tally.campaigns)
+        noun = "test case" if others else "decision"
+        cases = f"{counted(counts.total(), noun)}: {', '.join(parts) or 'nothing was run'}"
+        if self.cluster is None:
+            return cases
+        verdicts = ", ".join(f"{name} {verdict}" for name, verdict in self.verdicts.items())
+        return f"{cases}; {verdicts}" if self.cluster.scenarios else verdicts
+
+    sentence = summary  # released name
+
+    @property
+    def verdicts(self) -> dict[str, str]:
+        """The verdicts on the safety and the availability of a cluster."""
+        errors = self.tally.counts[CaseResult.MISBEHAVED] + self.tally.counts[CaseResult.FAILED]
+        return self.cluster.verdicts(complete=not (self.stopped or errors)) if self.cluster else {}
+
+
+def campaign_title(name: str) -> str:
+    """Return the title of a campaign."""
+    for key, title in CAMPAIGN_TITLES.items():
+        name = name.replace(key, title)
+    return name
+
+
+def in_counts(counts: Counter[CaseResult]) -> str:
+    """Format the count of each result."""
+    return ", ".join(f"{counts[standing]:,} {standing.value}" for standing in CaseResult if counts[standing])
+
+
+def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
+    """Yield the text report without its summary. ``kept`` has the files of the divergences."""
+    who = report.introduction
+    yield f"{who.name} {who.version} ({who.language}), which claims to be {who.semantics}"
+    if report.matches:
+        yield f"its answers match {report.described}"
+    elif report.matches is not None:
+        yield f"it matches none of the known semantics; the closest is {report.described}"
+    if report.untold:
+        yield f"not observable, so assumed as claimed: {', '.join(report.untold)}"
+    if {"resolve", "operations"} & {*who.parts}:
+        yield f"compared with {report.described}"
+    for judgement, path in zip_longest(report.tally.first, kept):
+        yield ""
+        yield from drawn(judgement, report.semantics)
+        if path:
+            yield f"    $ {pasted('replay', from_here(str(path)))}"
+        if more := report.tally.more_like(judgement):
+            yield f"    and {more:,} more like it"
+        if judgement in report.unstable:
+            yield "the result changed when the case was repeated"
+    if report.tally.first:
+        yield ""
+    for source, count in report.tally.like.most_common():
+        known = source if source != NOBODY else "neither the original nor the repaired code"
+        yield f"{count:,} of the differing answers match {known}"
+    for reason, count in report.tally.reasons.most_common():
+        yield f"{count:,} skipped: {reason}"
+    if report.cluster:
+        yield from report.cluster.lines()
+    if report.stopped:
+        yield f"stopped: {report.stopped}"
+
+
+def drawn(judgement: AnyJudgement, semantics: Semantics) -> Iterator[str]:
+    """Yield the lines that describe a failure."""
+    if isinstance(judgement, OperationJudgement):
+        return _drawn_operation(judgement)
+    if isinstance(judgement, ScenarioJudgement):
+        return drawn_scenario(judgement)
+    return _drawn_decision(judgement, semantics)
+
+
+def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
+    """Yield the initial state, the expected calls and the first difference."""
+    performance, reply, standing = judgement[:3]
+    question = performance.question
+    detail = {ProtocolError: f": {reply}", Failed: f": {getattr(reply, 'reason', '')}"}.get(type(reply), "")
+    yield f"{call_of(question)}: {standing.value}{detail}"
+    yield from (f"    {line}" for line in draw_world(world_of(question.world).clusters.values()))
+    for n, call in enumerate(performance.calls):
+        wrong = judgement.field.startswith(f"calls[{n}]")
+        yield f"    {'>' if wrong else ' '} calls[{n}]: {in_json(wire_format(call))}"
+    if judgement.field:
+        yield f"    {judgement.field}: expected {in_json(judgement.expected)}, got {in_json(judgement.got)}"
+        if judgement.like:
+            yield f"    this matches {' and '.join(judgement.like)}"
+        yield from (f"    claim: {rule}" for rule in rules(question.op))
+
+
+def _drawn_decision(judgement: Judgement, semantics: Semantics) -> Iterator[str]:
+    """Yield the slots, the differing fields and the rules that apply."""
+    configuration, expected, reply, standing = judgement
+    marks: dict[str, int | None] = {"focus before": configuration.prior, "expected focus": expected.focus}
+    if isinstance(reply, Answer):
+        marks["got focus"] = focus_read(reply.F)
+        yield "resolve differs from the reference"
+    else:
+        yield f"{standing.value}: {reply if isinstance(reply, ProtocolError) else reply.reason}"
+    yield from (f"    {line}" for line in draw(configuration.slots, marks))
+    yield f"    {format_nmasters(configuration.pfs_nmasters)}, flags before {format_flags(configuration.flags)}"
+    for name, right, got in judgement.fields:
+        yield f"    {name}: expected {_shown(name, right)}, got {_shown(name, got)}"
+    if judgement.like:
+        yield f"    this matches {' and '.join(judgement.like)}"
+    yield from (f"    {line}" for line in judgement.rules(semantics))
+    parts = explain(configuration, semantics).parts
+    for i, part in enumerate(parts):
+        if configuration.slots[i].present:
+            yield f"    slot {i} {'counts' if part.counted else 'is left out'}: {part.why}"
+    yield f"    $ {pasted('resolve', '--semantics', described(semantics), *arguments(configuration))}"
+
+
+def _shown(name: str, value: object) -> str:
+    return in_words(name, value) if isinstance(value, int | str | None) else str(value)
+
+
+def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str, Any]:
+    """Return the object that ``--json`` prints."""
+    counts = report.tally.counts
+    return {
+        "command": "conform",
+        "implementation": [*command],
+        "introduction": msgspec.to_builtins(report.introduction),
+        "semantics": report.described,
+        "inferred": report.unexplained is not None,
+        "unexplained": report.unexplained,
+        "matches": report.matches,
+        "untold": [*report.untold],
+        "status": report.status,
+        "decisions": counts.total(),
+        **{standing.name.lower(): counts[standing] for standing in CaseResult},
+        "campaigns": {
+            name: {standing.name.lower(): count for standing, count in came.items()}
+            for name, came in report.tally.campaigns.items()
+        },
+        "not_asked": report.tally.not_asked,
+        "skipped_because": dict(report.tally.reasons),
+        "like": dict(report.tally.like),
+        "stopped": report.stopped or None,
+        "cluster": report.verdicts | report.cluster.as_json() if report.cluster else None,
+        "divergences": msgspec.to_builtins(records(report, command, reproduce)),
+        "reproduce": reproduce,
+    }
+
+
+def record(judgement: AnyJudgement, report: Report, command: Sequence[str], reproduce: str) -> AnyDivergence:
+    """Convert a failure to a divergence record."""
+    reply = judgement.reply
+    common: dict[str, Any] = {
+        "standing": judgement.standing.name.lower(),
+        "stable": judgement in report.stable if judgement in [*report.stable, *report.unstable] else None,
+        "semantics": report.described,
+        "implementation": [*command],
+        "introduction": report.introduction,
+        "reproduce": reproduce,
+        "more": report.tally.more_like(judgement),
+        "detail": reply.reason
+        if isinstance(reply, Failed)
+        else str(reply)
+        if isinstance(reply, ProtocolError)
+        else None,
+    }
+    if isinstance(judgement, OperationJudgement):
+        return OperationDivergence(
+            question=judgement.performance.question,
+            calls=[*judgement.performance.calls],
+            expected=judgement.performance.expected,
+            field=judgement.field,
+            right=judgement.expected,
+            got=judgement.got,
+            like=[*(judgement.like or ())],
+            rules=rules(judgement.performance.question.op) if judgement.standing is CaseResult.DIFFERS else [],
+            **common,
+        )
+    if isinstance(judgement, ScenarioJudgement):
+        breach = judgement.breach
+        return ScenarioDivergence(
+            question=ScenarioProgram(judgement.program.scenario, [*judgement.asked.steps]),
+            came=[it for it in judgement.replies if isinstance(it, StepResult)],
+            expected=breach.expected if breach else None,
+            got=breach.got if breach else None,
+            rules=[*map(str, breach.rules)] if breach else [],
+            strict=report.guarantees.strict,
+            window=report.guarantees.window or 0.0,
+            **common,
+        )
+    return Divergence(
+        question=question(judgement.configuration),
+        expected=answer(judgement.expected),
+        got=reply if isinstance(reply, Answer) else None,
+        fields=[name for name, _, _ in judgement.fields],
+        like=[*judgement.like],
+        rules=[*judgement.rules(report.semantics)],
+        **common,
+    )
+
+
+def records(report: Report, command: Sequence[str], reproduce: str) -> list[AnyDivergence]:
+    """Return the record of the smallest failure in each class."""
+    return [record(it, report, command, reproduce) for it in report.tally.first]

@@ -1,0 +1,1 @@
+"""The connection to the implementation under test: its process and the messages."""

@@ -1,0 +1,1 @@
+"""Test cases for a port of ``hammer2_cluster_resolve``."""

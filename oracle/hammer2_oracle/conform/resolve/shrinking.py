@@ -1,0 +1,91 @@
+"""Shrink a failing call of resolve by testing smaller clusters on the implementation."""
+
+from collections.abc import Iterator
+from itertools import islice
+
+from hammer2_oracle.conform.judging import Judgement, asserts, judge
+from hammer2_oracle.conform.port.examination import BATCH, Examination
+from hammer2_oracle.conform.resolve.campaigns import size
+from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+
+
+def smallest(bad: Judgement, examination: Examination, semantics: Semantics) -> Judgement:
+    """Shrink a failure until removing a slot or lowering any one number changes its class. Raise GivenUp."""
+    best: Judgement | None = bad
+    while best is not None:
+        bad = best
+        simpler = (it for it in smaller(bad.configuration) if not asserts(it, semantics))
+        best = _first_with_same_failure(bad, simpler, examination, semantics)
+    return bad
+
+
+def _first_with_same_failure(
+    bad: Judgement, questions: Iterator[Configuration], examination: Examination, semantics: Semantics
+) -> Judgement | None:
+    while batch := list(islice(questions, BATCH)):
+        for configuration, reply in zip(batch, examination.ask(batch), strict=True):
+            judgement = judge(configuration, reply, semantics)
+            if judgement.kind == bad.kind:
+                return judgement
+    return None
+
+
+def smaller(configuration: Configuration) -> list[Configuration]:
+    """Return the clusters that are one step smaller, smallest first."""
+    steps = {
+        *_with_fewer_members(configuration),
+        *_with_simpler_context(configuration),
+        *_with_simpler_members(configuration),
+    }
+    return sorted((it for it in steps if size(it) < size(configuration)), key=size)
+
+
+def _with_fewer_members(configuration: Configuration) -> Iterator[Configuration]:
+    """Remove each slot, with and without decrementing ``pfs_nmasters``."""
+    slots, pfs_nmasters, prior, _ = configuration
+    for gone in range(len(slots)):
+        focus = prior if prior is None or prior < gone else FOREIGN if prior == gone else prior - 1
+        without = configuration._replace(slots=(*slots[:gone], *slots[gone + 1 :]), prior=focus)
+        yield without
+        if pfs_nmasters:
+            yield without._replace(pfs_nmasters=pfs_nmasters - 1)
+
+
+def _with_simpler_context(configuration: Configuration) -> Iterator[Configuration]:
+    """Lower ``pfs_nmasters``, change the prior focus, or clear flags."""
+    slots, pfs_nmasters, _, flags = configuration
+    for fewer in range(MAXCLUSTER if pfs_nmasters is None else pfs_nmasters):
+        yield configuration._replace(pfs_nmasters=fewer)
+    for focus in (None, FOREIGN, *(i for i, slot in enumerate(slots) if slot.present)):
+        yield configuration._replace(prior=focus)
+    for left in _smaller_numbers(flags):
+        yield configuration._replace(flags=left)
+
+
+def _with_simpler_members(configuration: Configuration) -> Iterator[Configuration]:
+    """Simplify one member, or lower a tid in all members that share it."""
+    slots, _, prior, _ = configuration
+    for i, slot in enumerate(slots):
+        simpler = [slot._replace(type=int(kind)) for kind in PfsType if kind < slot.type]
+        simpler += [slot._replace(tid=tid) for tid in _smaller_numbers(slot.tid)]
+        simpler += [slot._replace(error=error) for error in _smaller_numbers(abs(slot.error))]
+        simpler += [ABSENT] if prior != i else []
+        for other in simpler if slot.present else ():
+            yield configuration._replace(slots=(*slots[:i], other, *slots[i + 1 :]))
+    for tid in {slot.tid for slot in slots}:
+        for lower in _smaller_numbers(tid):
+            yield configuration._replace(
+                slots=tuple(_with_tid(slot, lower) if slot.tid == tid else slot for slot in slots)
+            )
+
+
+def _with_tid(slot: Slot, tid: int) -> Slot:
+    return slot._replace(tid=tid) if slot.present else slot
+
+
+def _smaller_numbers(number: int) -> Iterator[int]:
+    """Yield 0, then the number minus each power of two, so that shrinking takes few steps."""
+    yield 0
+    yield from (number - 2**bit for bit in range(number.bit_length()))

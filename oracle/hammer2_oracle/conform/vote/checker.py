@@ -1,0 +1,157 @@
+"""Test a port of check or collect, by comparison with the reference or by the properties alone."""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import product
+from typing import Final, NamedTuple
+
+from hammer2_oracle.conform.port.examination import BATCH, Examination, Failed, Skipped
+from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
+from hammer2_oracle.vote.explanation import command_line, draw, draw_differences, statement
+from hammer2_oracle.vote.profile import Profile
+from hammer2_proofs.vote.evaluation import Answers, Case, assumed, related, violated, violated_by
+from hammer2_proofs.vote.shrinking import shrink
+from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
+
+HOLDS, AS_UPSTREAM, ONLY_HERE = VERDICTS = ("holds", "violated as upstream does", "violated only here")
+SHOWN: Final = 3
+"""The number of different counterexamples that a comparison reports."""
+
+
+class NoAnswer(Exception):
+    """The port crashed, timed out, broke the protocol or declined a case."""
+
+    def __init__(self, case: Case, reply: Skipped | Failed | ProtocolError) -> None:
+        super().__init__(str(reply) if isinstance(reply, ProtocolError) else reply.reason)
+        self.case, self.reply = case, reply
+
+
+class Counterexample(NamedTuple):
+    """A case that a port gets wrong."""
+
+    case: Case
+    title: str
+    lines: list[str]
+    got: Answers | None = None
+    violates: str | None = None
+    only_here: bool = False
+
+
+class Port:
+    """A running port. Its answers are cached, because shrinking and reordering repeat cases."""
+
+    def __init__(self, examination: Examination, profile: Profile) -> None:
+        self.examination, self.profile = examination, profile
+        self._answers: dict[Case, Answers] = {}
+
+    def fetch(self, cases: Sequence[Case]) -> None:
+        """Ask for many cases in batches. Raise NoAnswer."""
+        for start in range(0, len(cases), BATCH):
+            batch = cases[start : start + BATCH]
+            reply = self.examination.vote(batch)
+            if not isinstance(reply, list):
+                for case in batch if len(batch) > 1 else ():
+                    self.fetch([case])
+                raise NoAnswer(batch[-1], reply)
+            self._answers.update(zip(batch, reply, strict=True))
+
+    def ask(self, case: Case) -> Answers:
+        """Return the answers to one case. Raise NoAnswer."""
+        if case not in self._answers:
+            self.fetch([case])
+        return self._answers[case]
+
+    def fails(self, case: Case, name: str | None = None, only_here: bool = False) -> bool:
+        """Test whether the port violates the named property or, without a name, differs from the reference."""
+        if name is None:
+            return bool(self.profile.differences(case, self.ask(case)))
+        return name in violated_by(case, self.ask) and not (only_here and name in violated(case, UPSTREAM))
+
+    def crashes(self, case: Case) -> bool:
+        """Test whether a case ends the port's process."""
+        reply = self.examination.vote([case])
+        return isinstance(reply, ProtocolError) and reply.kind is ProtocolErrorKind.DIED
+
+    def smallest(self, case: Case, fails: Callable[[Case], bool]) -> Case:
+        """Shrink a case without leaving the profile, or the assumptions if it is within them."""
+        return shrink(case, lambda it: self.profile.admits(it) and assumed(it) >= assumed(case) and fails(it))
+
+    def counterexample(self, case: Case, name: str | None = None, only_here: bool = False) -> Counterexample:
+        """Describe a case for which ``fails`` is true."""
+        got = self.ask(case)
+        found = self.profile.differences(case, got)
+        title = f"violates {name}" if name else f"differs in {', '.join(it.field for it in found)}"
+        reason = [statement(case, name)] if name else draw_differences(found)
+        lines = [*draw(case, got, self.profile.repairs), *reason, f"$ {command_line(case, self.profile.repairs)}"]
+        return Counterexample(case, title, lines, got, name, only_here)
+
+    def unanswered(self, case: Case, error: NoAnswer) -> Counterexample:
+        """Describe a case that got no answer."""
+        return Counterexample(case, f"no answer: {error}", [f"$ {command_line(case, self.profile.repairs)}"])
+
+
+@dataclass
+class VoteReport:
+    """The results for one function of a port."""
+
+    decision: str
+    profile: Profile
+    cases: int = 0
+    differed: int = 0
+    matches: bool | None = None
+    """Whether the inferred repairs explain every answer; None without inference."""
+    properties: dict[str, str] = field(default_factory=dict)
+    counterexamples: list[Counterexample] = field(default_factory=list)
+    stopped: str = ""
+
+
+def _fetched(port: Port, cases: Sequence[Case], progress: Callable[[int], None], reorder: bool) -> Iterator[Case]:
+    for start in range(0, len(cases), BATCH):
+        batch = cases[start : start + BATCH]
+        port.fetch([other for case in batch for other in related(case)] if reorder else batch)
+        yield from batch
+        progress(len(batch))
+
+
+def infer(port: Port, cases: Sequence[Case]) -> Profile | None:
+    """Find repairs that explain every answer. Each wrong guess eliminates all sets that fail on the same case."""
+    port.fetch(cases)
+    subsets = map(Repairs._make, sorted(product((False, True), repeat=len(UPSTREAM)), key=sum))
+    candidates = [port.profile._replace(repairs=it) for it in (UPSTREAM, REPAIRED, *subsets)]
+    while candidates:
+        wrong = next((case for case in cases if candidates[0].differences(case, port.ask(case))), None)
+        if wrong is None:
+            return candidates[0]
+        candidates = [it for it in candidates if not it.differences(wrong, port.ask(wrong))]
+    return None
+
+
+def compare(port: Port, cases: Sequence[Case], report: VoteReport, progress: Callable[[int], None]) -> None:
+    """Count the cases that differ, and shrink the first for each leading field."""
+    first: dict[str, Case] = {}
+    for case in _fetched(port, cases, progress, reorder=False):
+        report.cases += 1
+        if found := port.profile.differences(case, port.ask(case)):
+            report.differed += 1
+            first.setdefault(found[0].field, case)
+    smallest = dict.fromkeys(port.smallest(case, port.fails) for case in first.values())
+    report.counterexamples += map(port.counterexample, list(smallest)[:SHOWN])
+
+
+def judge_properties(
+    port: Port, cases: Sequence[Case], report: VoteReport, progress: Callable[[int], None], allowed: dict[str, str]
+) -> None:
+    """Give each property a verdict, and shrink a counterexample for each that is worse than allowed."""
+    first: dict[tuple[str, str], Case] = {}
+    for case in _fetched(port, cases, progress, reorder=True):
+        report.cases += 1
+        if names := violated_by(case, port.ask):
+            upstream = violated(case, UPSTREAM)
+            for name in names:
+                first.setdefault((name, AS_UPSTREAM if name in upstream else ONLY_HERE), case)
+    for name in port.profile.properties(report.decision):
+        verdict = report.properties[name] = next((it for it in reversed(VERDICTS) if (name, it) in first), HOLDS)
+        if VERDICTS.index(verdict) > VERDICTS.index(allowed.get(name, HOLDS)):
+            case = port.smallest(first[name, verdict], partial(port.fails, name=name, only_here=verdict == ONLY_HERE))
+            report.counterexamples.append(port.counterexample(case, name, verdict == ONLY_HERE))

@@ -1,0 +1,430 @@
+"""Conformance of operations: a correct port passes, and a faulty one is reported at its first wrong call."""
+
+import json
+import subprocess
+import sys
+from contextlib import closing
+from functools import cache
+from pathlib import Path
+from random import Random
+
+import jsonschema
+import msgspec
+import pytest
+from hypothesis import settings
+
+from hammer2_cluster.decision.resolve import resolve
+from hammer2_cluster.operations import locking, modifying, topology
+from hammer2_oracle.conform.judging import NOBODY, CaseResult
+from hammer2_oracle.conform.operation.case import OperationCase, world_of
+from hammer2_oracle.conform.operation.checker import (
+    Below,
+    OperationJudgement,
+    judge_performance,
+    judged,
+    performances,
+    wire_format,
+)
+from hammer2_oracle.conform.operation.generation import (
+    LARGEST_ANSWER,
+    MOST_ANSWERS,
+    drawn_ahead,
+    every_case,
+    fault_free_cases,
+    of_case,
+)
+from hammer2_oracle.conform.operation.hypotheses import normalized_reply, predicted_reply
+from hammer2_oracle.conform.operation.inference import Observation, decision, infer, questions
+from hammer2_oracle.conform.operation.rules import rules
+from hammer2_oracle.conform.output import junit
+from hammer2_oracle.conform.output.divergence import AnyDivergence, OperationDivergence, read, save
+from hammer2_oracle.conform.output.page import page, picture
+from hammer2_oracle.conform.output.report import Report, drawn, lines, records
+from hammer2_oracle.conform.port import examination
+from hammer2_oracle.conform.port.examination import Examination
+from hammer2_oracle.conform.port.messages import (
+    ASKED,
+    Answered,
+    Done,
+    Effects,
+    RunOperation,
+)
+from hammer2_oracle.conform.replaying import ReplayOutcome, replay
+from hammer2_oracle.conform.resolve.campaigns import smoke
+from hammer2_oracle.conform.run import Plan, run_conformance
+from hammer2_oracle.operations.changes import cluster_record, look
+from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.record import STEPS, IoGetblk
+from hammer2_oracle.operations.recorded import RecordedWorld
+from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.operations.mutation import cases_for, coverage_of, run_mutant
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
+from tests.support.paths import PORTS, ROOT
+
+PORT = [sys.executable, str(PORTS / "operations_port.py")]
+MUTATED = Path(PORT[1]).with_name("mutated.py")
+PROGRAM = Path(sys.executable).with_name("hammer2-cluster")
+NIGHTLY = settings.default is not None and settings.default.max_examples > 1000
+QUICK = Plan(programs=28, lives=10, timeout=30)
+SCHEMA = json.loads((ROOT / "docs" / "reference" / "conform.schema.json").read_text())
+
+
+@cache
+def conformance_report(*words: str, plan: Plan = QUICK) -> Report:
+    return run_conformance([*PORT, *words], plan)
+
+
+def first_failure(report: Report) -> OperationJudgement:
+    judgement = report.tally.first[0]
+    assert isinstance(judgement, OperationJudgement)
+    return judgement
+
+
+@pytest.mark.parametrize("semantics", ["seed", "repaired"])
+def test_a_correct_port_passes(semantics: str) -> None:
+    report = conformance_report(semantics)
+    assert report.status == Status.AGREE, list(drawn(report.tally.first[0], report.semantics))
+    assert report.tally.counts[CaseResult.AGREES] == report.tally.counts.total() > 100
+    assert list(report.tally.campaigns) == [
+        "introduction", "operations on good days", "operations on 10 random days", "told to stop",
+    ]  # fmt: skip
+    assert all(report.tally.campaigns[name] for name in list(report.tally.campaigns)[1:3])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "field"),
+    [
+        ("wrong-argument", "calls[0].how"),
+        ("twice", "calls["),
+        ("forever", "calls["),
+        ("wrong-outcome", "outcome"),
+        ("wrong-result", "result"),
+        ("wrong-state", "state.clusters["),
+    ],
+)
+def test_the_first_differing_field_is_reported(monkeypatch: pytest.MonkeyPatch, fault: str, field: str) -> None:
+    monkeypatch.setattr(examination, "RESTARTS", 2)  # for the port that loops
+    report = conformance_report("repaired", "repaired", fault)
+    judgement = first_failure(report)
+    assert report.status == Status.DIFFER
+    assert judgement.standing is CaseResult.DIFFERS
+    assert judgement.field.startswith(field)
+    assert judgement.expected != judgement.got
+    assert judgement not in report.unstable
+
+
+RARE_MUTANT_CASES = {("move", "two masters"), ("edit", "two masters with embedded data")}
+"""Programs and worlds that cover the mutant families with few members."""
+
+
+class FaultFreeChecker:
+    """Kills the mutants that change the transcript of an operation in a fault-free run."""
+
+    name, semantics, straight = "fault-free runs", REPAIRED, True
+
+    def __init__(self) -> None:
+        rare = [it for it in every_case() if (it.program_name, it.world_name) in RARE_MUTANT_CASES]
+        asked = (performance for case in (*every_case()[:60], *rare) for performance in of_case(case, [], REPAIRED))
+        self.performances = [it for it in asked if not it.asserts]
+        self._expected = [predicted_reply(REPAIRED, it) for it in self.performances]
+
+    def parts(self) -> dict[str, int]:
+        return {"operations": self.count()}
+
+    def count(self) -> int:
+        return len(self.performances)
+
+    def wrong_in(self, case: int) -> str | None:
+        return None if predicted_reply(REPAIRED, self.performances[case]) == self._expected[case] else ""
+
+
+@pytest.mark.slow
+def test_one_mutant_of_every_family_is_found(tmp_path: Path) -> None:
+    judge = FaultFreeChecker()
+    coverage = coverage_of(judge)
+    families: dict[str, list[Mutant]] = {}
+    for mutant in (it for module in (locking, modifying, topology) for it in mutate(module).mutants):
+        families.setdefault(mutant.operator, []).append(mutant)
+    assert len(families) >= 19
+    found = {}
+    for family, members in families.items():
+        results = (run_mutant(judge, it, cases_for(it, coverage)) for it in members)
+        mutant, case = next((fate.mutant, fate.case) for fate in results if fate.case is not None)
+        file = tmp_path / f"{family}.py"
+        file.write_text(mutant.text)
+        port = [sys.executable, str(MUTATED), mutant.module, str(file), PORT[1], "repaired"]
+        with closing(Examination(port, 30)) as examination:
+            judgement = judge_performance(judge.performances[case], examination)
+        found[family] = judgement.standing
+    assert {*found.values()} == {CaseResult.DIFFERS, CaseResult.MISBEHAVED}  # some mutants crash the port
+    assert sum(it is CaseResult.DIFFERS for it in found.values()) > 0.5 * len(families)
+
+
+def test_a_wrong_call_does_not_require_a_restart() -> None:
+    report = conformance_report("repaired", "repaired", "wrong-argument")
+    assert list(report.tally.like) == [NOBODY]
+    assert any(
+        it.endswith("differing answers match neither the original nor the repaired code") for it in lines(report, [])
+    )
+    assert not report.stopped  # the port did not need a restart for each failure
+    assert report.tally.counts[CaseResult.DIFFERS] > 10
+
+
+def test_a_port_that_claims_missing_repairs_fails() -> None:
+    report = conformance_report("seed", "repaired")
+    assert report.status == Status.DIFFER
+    assert report.tally.counts[CaseResult.DIFFERS] > 0
+    assert dict(report.tally.like) == {"the original": report.tally.counts[CaseResult.DIFFERS]}
+    assert "    this matches the original" in list(drawn(first_failure(report), report.semantics))
+    [record, *_] = records(report, PORT, "conform ...")
+    assert isinstance(record, OperationDivergence)
+    assert record.like == ["the original"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "message"),
+    [
+        ("silent", "timed out: no line within 2 s"),
+        ("decisions", "sent an invalid reply: a list of decisions, expected the result of an operation"),
+        ("no-call", "sent an invalid reply: Invalid value 'chain_eat'"),
+    ],
+)
+def test_protocol_errors_are_distinguished_from_divergences(
+    monkeypatch: pytest.MonkeyPatch, fault: str, message: str
+) -> None:
+    monkeypatch.setattr(examination, "RESTARTS", 1)  # each timeout takes seconds
+    report = conformance_report(
+        "repaired", "repaired", fault, plan=QUICK._replace(programs=3, timeout=2 if fault == "silent" else 30)
+    )
+    assert report.status == Status.DIFFER
+    assert {it.standing for it in report.tally.first} == {CaseResult.MISBEHAVED}
+    assert str(first_failure(report).reply).startswith(message)
+
+
+def test_a_port_may_abort_where_the_original_asserts() -> None:
+    report = conformance_report("seed", "seed", "dies", plan=QUICK._replace(programs=150))
+    assert report.status == Status.AGREE
+    assert report.tally.counts[CaseResult.UNDEFINED] == 1
+    assert report.tally.not_asked > 0
+
+
+def test_skipped_operations_are_counted_with_their_reason() -> None:
+    report = conformance_report("repaired", "repaired", "skip")
+    assert report.status == Status.AGREE
+    assert dict(report.tally.reasons) == {"lookups are not ported yet": report.tally.counts[CaseResult.SKIPPED]}
+
+
+def test_a_failure_found_by_random_runs_is_shrunk() -> None:
+    plan = QUICK._replace(programs=1, lives=60, seed=1)
+    report = conformance_report("repaired", "repaired", "wrong-state", plan=plan)
+    assert report.tally.counts[CaseResult.DIFFERS] == 1
+    assert first_failure(report).performance.question.op == "ref"
+
+
+def test_each_operation_starts_from_the_state_before_its_step() -> None:
+    lines = (ROOT / "data" / "findings" / "operations.jsonl").read_bytes().splitlines()
+    for trace in map(decode, lines[:8]):
+        asked = iter(performances(trace))
+        world = RecordedWorld(trace.world)
+        for step in trace.steps:
+            if type(step).__struct_config__.tag != "env":
+                given = world_of(next(asked).question.world)
+                assert look(given.chains).records() == look(world.chains).records()
+                assert {n: cluster_record(it) for n, it in given.clusters.items()} == {
+                    n: cluster_record(it) for n, it in world.clusters.items()
+                }
+                assert [it.flags for it in given.inodes] == [it.flags for it in world.inodes]
+            world.become(step.state)
+            world.replace_pfss(step.args)
+        assert next(asked, None) is None
+
+
+def test_fault_free_cases_are_unique_and_cover_the_operations() -> None:
+    asked = list(fault_free_cases(REPAIRED, 60))
+    assert len({msgspec.json.encode([it.question, it.calls]) for it in asked}) == len(asked)
+    assert len({it.question.op for it in asked}) >= 28
+    assert any(it.asserts for it in fault_free_cases(SEED, 60))
+    assert list(drawn_ahead(REPAIRED, 60)) == asked
+
+
+def report_and_divergences(*words: str) -> tuple[Report, list[AnyDivergence]]:
+    report = conformance_report(*words)
+    return report, records(report, [*PORT, *words], "conform ...")
+
+
+@pytest.mark.slow
+def test_divergences_are_saved_drawn_and_replayed(tmp_path: Path) -> None:
+    report, divergences = report_and_divergences("repaired", "repaired", "wrong-argument")
+    schema = json.loads((ROOT / "docs" / "reference" / "divergence.schema.json").read_text())
+    paths = save(divergences[:2], tmp_path)
+    for path, again in read(tmp_path):
+        assert path in paths
+        jsonschema.validate(json.loads(path.read_text()), schema)
+        assert isinstance(again, OperationDivergence)
+        drawing = picture(again, str(path))
+        assert all(len(step.cells) == len(drawing.columns) for step in drawing.steps)
+        assert len(drawing.steps) == len(again.calls) + 1
+    results = [it.fate for it in replay(read(tmp_path), [], 30)]
+    assert results == [ReplayOutcome.FAILS] * len(paths)
+    assert [it.fate for it in replay(read(tmp_path), [*PORT, "repaired"], 30)] == [ReplayOutcome.FIXED] * len(paths)
+    junit.write(tmp_path / "junit.xml", report, divergences)
+    assert page(report, divergences, []).count("<section>") == len(divergences)
+
+
+@pytest.mark.slow
+def test_messages_match_the_published_schema() -> None:
+    performance: OperationCase = next(it for it in fault_free_cases(REPAIRED, 20) if it.calls)
+    run = RunOperation(1, performance.question)
+    effects = Effects(1, msgspec.to_builtins(getattr(performance.calls[0], "fx", {}) or {}))
+    for message in (run, effects, Answered(1, result=performance.expected), Answered(1, result=Done("fault"))):
+        jsonschema.validate(json.loads(msgspec.json.encode(message)), SCHEMA)
+    with pytest.raises(jsonschema.ValidationError):
+        jsonschema.validate({"run": 1, "call": {"f": "chain_eat", "chain": 1}}, SCHEMA)
+
+
+@pytest.mark.slow
+def test_repairs_are_inferred_from_operations() -> None:
+    plan = QUICK._replace(infer=True, programs=28, lives=5)
+    report = conformance_report("-moved_parent,-fresh_focus", "repaired", plan=plan)
+    assert (report.status, report.described, report.unexplained) == (Status.AGREE, "-fresh_focus,-moved_parent", 0)
+    assert report.untold == ()
+    assert list(report.tally.campaigns)[1:3] == ["operations that tell repairs apart", "operations on good days"]
+    assert "its answers match -fresh_focus,-moved_parent" in list(lines(report, []))
+
+
+@pytest.mark.slow
+def test_an_answer_that_no_repairs_explain_is_a_divergence() -> None:
+    report = conformance_report(
+        "repaired", "repaired", "wrong-outcome", plan=QUICK._replace(infer=True, programs=1, lives=0)
+    )
+    assert (report.status, report.described) == (Status.DIFFER, "repaired")
+    assert report.unexplained == report.tally.campaigns["operations that tell repairs apart"][CaseResult.DIFFERS] > 0
+    assert "it matches none of the known semantics; the closest is repaired" in "\n".join(lines(report, []))
+
+
+EVERY_FLIP = [(base, name) for base in (SEED, REPAIRED) for name in Semantics._fields]
+FLIPS = EVERY_FLIP if NIGHTLY else [(SEED, "believed_writes"), (REPAIRED, "abstaining_members")]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("base", "name"), FLIPS)
+def test_inference_detects_a_single_added_or_missing_repair(base: Semantics, name: str) -> None:
+    has = base._replace(**{name: not getattr(base, name)})
+    found = infer([Observation(it, predicted_reply(has, it)) for it in questions()], claimed=base)
+    assert found.unexplained == 0
+    assert found.semantics == has or (base == SEED and name in found.untold)
+    assert len(found.untold) <= (8 if base == SEED else 3)  # some repairs show only together with others
+
+
+PORT_WITHOUT_OPERATIONS = """
+import hammer2_conform as conform
+
+def perform(operation, below):
+    raise NotImplementedError("not ported")
+
+conform.serve("port", "1", "seed", lambda question: conform.Answer(None, 99, 0), perform=perform)
+"""
+
+
+def test_unexplained_decisions_are_reported_for_a_port_that_offers_operations(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv("PYTHONPATH", str(ROOT / "oracle" / "hammer2_oracle" / "harnesses"))
+    plan = Plan(slots=0, lives=0, programs=1, infer=True, timeout=30)
+    assert (run_conformance([sys.executable, "-c", PORT_WITHOUT_OPERATIONS], plan).unexplained or 0) > 0
+
+
+def test_an_unobservable_repair_is_taken_as_claimed_and_listed() -> None:
+    claimed = SEED._replace(emptied_slot=True, valid_data=True)
+    found = infer([Observation(it, predicted_reply(SEED, it)) for it in questions()], claimed)
+    assert found.semantics == SEED._replace(emptied_slot=True)
+    assert "emptied_slot" in found.untold
+
+
+PORTED_FIRST = (
+    "ref", "drop", "lock", "unlock", "resolve", "copy", "wait", "setflush", "need_resize",
+    "type", "modified", "isunlinked", "set_chainflags", "clr_chainflags", "modify",
+)  # fmt: skip
+
+
+@pytest.mark.slow
+def test_inference_for_a_partial_port_fits_the_ported_operations() -> None:
+    observations = [Observation(it, predicted_reply(SEED, it)) for it in questions() if it.question.op in PORTED_FIRST]
+    found = infer(observations, claimed=REPAIRED).semantics
+    assert not found.failed_lock  # this repair shows only when a member fails
+    asked = [it for it in fault_free_cases(found, 1_000) if it.question.op in PORTED_FIRST]
+    assert len(asked) > 1_000
+    assert all(predicted_reply(SEED, it).done == it.expected for it in asked if not it.asserts)
+
+
+def test_a_contract_violation_is_never_the_expected_outcome() -> None:
+    outcomes = {said.done.outcome for it in questions() if (said := predicted_reply(REPAIRED, it)).done}
+    assert "ok" in outcomes
+    assert not any("contract" in outcome for outcome in outcomes)
+
+
+def test_the_resolve_operation_agrees_with_the_resolve_function() -> None:
+    for configuration in smoke():
+        for semantics in (SEED, REPAIRED):
+            verdict, done = resolve(*configuration, semantics), predicted_reply(semantics, decision(configuration)).done
+            assert done is not None
+            assert done.outcome == verdict.outcome.text
+            after = (done.state.clusters or {}).get(0)
+            assert after is None or (after.error, after.flags) == (verdict.error, verdict.flags)
+
+
+def test_the_command_line_draws_the_call(tmp_path: Path) -> None:
+    words = ["conform", "--programs", "3", "--examples", "0", "--", *PORT, "repaired", "repaired", "wrong-argument"]
+    finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert finished.returncode == Status.DIFFER
+    assert '    > calls[0]: {"f":"chain_lock"' in finished.stdout
+    assert "    calls[0].how: expected 3, got 2" in finished.stdout
+    assert "    claim: C30: lock: references and locks the cluster" in finished.stdout
+
+
+@pytest.mark.parametrize(
+    ("op", "claims"),
+    [
+        ("type", ["C11"]),
+        ("modified", ["C11"]),
+        ("lock", ["C30", "C31", "C32", "C33"]),
+        ("lookup", ["C43", "C61", "C63"]),
+        ("load_async", ["C70", "C71", "C72"]),
+        ("wait", []),
+    ],
+)
+def test_the_rules_of_an_operation_are_the_claims_of_its_lines(op: str, claims: list[str]) -> None:
+    assert [rule.partition(":")[0] for rule in rules(op)] == claims
+
+
+def test_every_operation_but_the_plain_sleep_has_a_rule() -> None:
+    assert {op for op in STEPS if not rules(op)} == {"env", "wait"}
+
+
+@pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=["seed", "repaired"])
+def test_expected_transcripts_match_the_reference_under_random_faults(semantics: Semantics) -> None:
+    random, reads = Random(11), 0
+    loads = [case for case in every_case() if case.program_name == "load"]
+    for case in [*random.sample(every_case(), 60), *random.sample(loads, 30)]:
+        picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MOST_ANSWERS)]
+        for performance in of_case(case, picks, semantics):
+            calls = [msgspec.convert(wire_format(call), ASKED[type(call)]) for call in performance.calls]
+            assert predicted_reply(semantics, performance) == normalized_reply(calls, performance.expected)
+            reads += any(isinstance(call, IoGetblk) for call in performance.calls)
+    assert reads > 5
+
+
+def test_an_omitted_last_call_is_detected() -> None:
+    asked = [it for it in fault_free_cases(REPAIRED, 20) if it.calls]
+    for performance in asked:
+        below = Below(performance.calls)
+        for call in performance.calls[:-1]:
+            below(msgspec.convert(wire_format(call), ASKED[type(call)]))
+        judgement = judged(performance, performance.expected, below)
+        assert judgement.standing is CaseResult.DIFFERS
+        assert judgement.field == f"calls[{len(performance.calls) - 1}]"
+        assert (judgement.expected, judgement.got) == (wire_format(performance.calls[-1]), None)
+    assert len(asked) > 20
