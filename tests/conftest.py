@@ -19,7 +19,7 @@ from hypothesis import HealthCheck, core, settings
 from hypothesis.database import DirectoryBasedExampleDatabase, choices_to_bytes
 from hypothesis.internal import observability
 
-from hammer2_oracle.claims import evidence, ledger
+from hammer2_oracle.selfcheck.claims import evidence, ledger
 
 
 class Examples(DirectoryBasedExampleDatabase):

@@ -19,7 +19,7 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
             return
         included = build_data["force_include"]
         included[str(Path(self.root, "data"))] = "hammer2_proofs/data"
-        scan = runpy.run_path(f"{self.root}/oracle/hammer2_oracle/claims/marked_tests.py")["marked_tests"]
+        scan = runpy.run_path(f"{self.root}/oracle/hammer2_oracle/selfcheck/claims/marked_tests.py")["marked_tests"]
         index = Path(self._stubs.name, "marked_tests.json")
         index.write_text(json.dumps([*scan(Path(self.root))]), encoding="utf-8")
         included[str(index)] = f"hammer2_proofs/data/{index.name}"

@@ -10,9 +10,9 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.claims import evidence
-from hammer2_oracle.claims.evidence import Record
-from hammer2_oracle.claims.ledger import Check, Means, checks, findings_of, mutants
+from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.claims.evidence import Record
+from hammer2_oracle.selfcheck.claims.ledger import Check, Means, checks, findings_of, mutants
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.claims import CLAIMS, GAPS
 from hammer2_spec.findings import FINDINGS

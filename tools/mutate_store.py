@@ -210,7 +210,7 @@ def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
     for name in [name for name in sys.modules if name.startswith(OURS)]:
         del sys.modules[name]
     sys.meta_path.insert(0, Mutated(mutant))
-    vars(importlib.import_module("hammer2_oracle.claims.ledger"))["digest"] = (
+    vars(importlib.import_module("hammer2_oracle.selfcheck.claims.ledger"))["digest"] = (
         str  # a mutant's results are no evidence for claims
     )
     timeout = PART_TEST_SECONDS if part_of(mutant.module) else TEST_SECONDS

@@ -14,8 +14,8 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.verify.runner import run_steps
-from hammer2_oracle.verify.step import Step
+from hammer2_oracle.selfcheck.verify.runner import run_steps
+from hammer2_oracle.selfcheck.verify.step import Step
 from hammer2_proofs.explorer import calibration
 from hammer2_proofs.explorer.dask_workers import DaskWorkers
 from hammer2_proofs.explorer.search import search
@@ -95,7 +95,7 @@ def test_a_search_that_loses_a_worker_has_no_result(dask):
 
 
 def run_steps_that_kill_their_workers(cluster):
-    pytest.MonkeyPatch().setattr("hammer2_oracle.verify.runner._store", lambda *_, **__: None)
+    pytest.MonkeyPatch().setattr("hammer2_oracle.selfcheck.verify.runner._store", lambda *_, **__: None)
     for code, status in (("os.path.exists('once') or os.mkdir('once') or ", 0), ("", 3)):
         step = Step("kills", ("python", "-c", f"import os; {code}os.kill(os.getppid(), 9)"), 10)
         assert run_steps([step], cluster=cluster).status == status

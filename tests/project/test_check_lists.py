@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hammer2_oracle.verify.steps import DEEP_STEPS, NIGHTLY_STEPS, STEPS
+from hammer2_oracle.selfcheck.verify.steps import DEEP_STEPS, NIGHTLY_STEPS, STEPS
 from hammer2_proofs.decision import (
     completeness,
     counting,
@@ -62,7 +62,7 @@ COMMANDS = {
     "calibration": "python -m hammer2_proofs.protocol.verification calibration",
     "protocol": "python -m hammer2_proofs.protocol.verification protocol tree",
     "schedules": "python -m hammer2_proofs.schedules",
-    "findings": "python -m hammer2_oracle.verify.defects",
+    "findings": "python -m hammer2_oracle.selfcheck.verify.defects",
     "tested-claims": "python -m pytest -q -m claims and not hypothesis --ignore tests/cluster/test_service.py",
 }
 PROPERTY_NAMES = [

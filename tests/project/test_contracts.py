@@ -18,7 +18,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hammer2_cluster.operations import accessors, data, life_cycle, locking, lookups, modifying, snapshot, topology
-from hammer2_oracle.verify import steps as verify
+from hammer2_oracle.selfcheck.verify import steps as verify
 from hammer2_proofs.contracts import symbolic_clusters
 from tests.support.paths import ROOT
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import mutate_claims
-from hammer2_oracle.claims.ledger import checks
+from hammer2_oracle.selfcheck.claims.ledger import checks
 from hammer2_spec.claims import CLAIMS
 from mutate_claims import removals
 

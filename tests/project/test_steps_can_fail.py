@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
-from hammer2_oracle.verify.steps import STEPS
+from hammer2_oracle.selfcheck.verify.steps import STEPS
 from tests.support.paths import ROOT
 
 
@@ -125,7 +125,7 @@ BUGS = {
         "impl/hammer2_cluster/operations/locking.py",
         "if on.semantics.cleared_access:",
         "if False:",
-        narrowed("hammer2_oracle.verify.defects", "m.FINDINGS = {'F46': m.FINDINGS['F46']}"),
+        narrowed("hammer2_oracle.selfcheck.verify.defects", "m.FINDINGS = {'F46': m.FINDINGS['F46']}"),
         "still fails with the repair",
     ),
     "tested-claims": Bug(

@@ -7,7 +7,7 @@ import sys
 from importlib import import_module
 
 from hammer2_cluster.core.objects import Cluster
-from hammer2_oracle.claims.evidence import every_source
+from hammer2_oracle.selfcheck.claims.evidence import every_source
 from hammer2_proofs.support.paths import PACKAGES
 from hammer2_proofs.support.source_hash import syntax_of
 from hammer2_spec._compat import ALIASES

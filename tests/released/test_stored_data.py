@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.fuzz.pytest_rounds import relocated
-from hammer2_oracle.fuzz.record import failing_before, read_campaigns
+from hammer2_oracle.selfcheck.fuzz.pytest_rounds import relocated
+from hammer2_oracle.selfcheck.fuzz.record import failing_before, read_campaigns
 
 RELEASE = Path(__file__).with_name("07c0c7e")
 

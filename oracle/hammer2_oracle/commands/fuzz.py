@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from hammer2_oracle.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
 from hammer2_oracle.terminal.files import require_writable
 from hammer2_oracle.terminal.options import FiniteRange, json_option
 from hammer2_oracle.terminal.status import Status
@@ -63,7 +63,7 @@ def fuzz(
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with it ignored
     import msgspec
 
-    from hammer2_oracle.fuzz import campaign, machines, record
+    from hammer2_oracle.selfcheck.fuzz import campaign, machines, record
 
     if replay is not None:
         result, failure = machines.replay(names[0], replay)

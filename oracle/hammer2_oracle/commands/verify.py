@@ -6,11 +6,11 @@ from pathlib import Path
 
 import click
 
+from hammer2_oracle.selfcheck.verify.step import Step
+from hammer2_oracle.selfcheck.verify.steps import level, present_name, selected
 from hammer2_oracle.terminal.files import require_writable, write_whole
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
-from hammer2_oracle.verify.step import Step
-from hammer2_oracle.verify.steps import level, present_name, selected
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.dask_cluster import connected
 from hammer2_proofs.support.options import scheduler_option
@@ -69,7 +69,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
             click.echo(f"{step.name:26} {step.cpu_budget:>5} CPU-s  {step.obstacle or step.shown}")
         return Status.AGREE
 
-    from hammer2_oracle.verify import outputs, runner, summary
+    from hammer2_oracle.selfcheck.verify import outputs, runner, summary
 
     json_file = Path(report) if report and report != "-" else None
     wanted = (json_file, outputs.as_json), (junit, outputs.as_junit), (html, outputs.as_html)

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 import click
 
 from hammer2_cluster.core.program import pasted
-from hammer2_oracle.claims.ledger import Check, Evidence, Means, Outcome, checks, findings_of
+from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks, findings_of
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.terminal.words import counted

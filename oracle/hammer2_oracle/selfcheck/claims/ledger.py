@@ -17,9 +17,9 @@ from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 
 import hammer2_cluster
-from hammer2_oracle.claims import evidence
-from hammer2_oracle.claims.evidence import Record
-from hammer2_oracle.claims.marked_tests import (
+from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.claims.evidence import Record
+from hammer2_oracle.selfcheck.claims.marked_tests import (
     MARK,  # noqa: F401 - released here
     marked_tests,
 )

@@ -6,10 +6,10 @@ from itertools import zip_longest
 from textwrap import shorten, wrap
 from typing import Final
 
+from hammer2_oracle.selfcheck.verify.results import property_tables
+from hammer2_oracle.selfcheck.verify.runner import Run
+from hammer2_oracle.selfcheck.verify.step import WORDS, Kind, Result
 from hammer2_oracle.terminal.status import Status
-from hammer2_oracle.verify.results import property_tables
-from hammer2_oracle.verify.runner import Run
-from hammer2_oracle.verify.step import WORDS, Kind, Result
 
 WIDTH: Final = 120
 INDENT: Final = " " * 4

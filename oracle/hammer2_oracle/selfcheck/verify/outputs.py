@@ -7,10 +7,10 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from hammer2_oracle.conform.output.junit import printable
+from hammer2_oracle.selfcheck.verify import results, summary
+from hammer2_oracle.selfcheck.verify.runner import Run
+from hammer2_oracle.selfcheck.verify.step import WORDS, Kind, Step
 from hammer2_oracle.terminal.status import Status
-from hammer2_oracle.verify import results, summary
-from hammer2_oracle.verify.runner import Run
-from hammer2_oracle.verify.step import WORDS, Kind, Step
 
 
 def _skipped(run: Run) -> dict[Step, str]:
@@ -77,7 +77,7 @@ def as_junit(run: Run) -> bytes:
 def as_html(run: Run) -> bytes:
     """Return the page. It shows only the properties and counterexamples that this run confirmed."""
     templates = Environment(
-        loader=PackageLoader("hammer2_oracle", "verify"), autoescape=True, undefined=StrictUndefined
+        loader=PackageLoader("hammer2_oracle.selfcheck", "verify"), autoescape=True, undefined=StrictUndefined
     )
     page = templates.get_template("report.html").render(
         run=run,

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from hammer2_oracle.claims import evidence
+from hammer2_oracle.selfcheck.claims import evidence
 from tests.support.paths import ROOT
 
 SCHEDULES = ("python", "-m", "hammer2_proofs.schedules")

@@ -13,11 +13,11 @@ from click.testing import CliRunner, Result
 
 import claims
 from hammer2_cluster.core.program import pasted
-from hammer2_oracle.claims import evidence, ledger
-from hammer2_oracle.claims.evidence import Record
-from hammer2_oracle.claims.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.cli import main
 from hammer2_oracle.reports.claims import ClaimStatus, claim_statuses, status_of
+from hammer2_oracle.selfcheck.claims import evidence, ledger
+from hammer2_oracle.selfcheck.claims.evidence import Record
+from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.protocol import verification
 from hammer2_proofs.schedules.judge import Judge

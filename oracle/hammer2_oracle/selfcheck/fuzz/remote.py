@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 
 from hammer2_cluster.core.program import NAME, pasted
-from hammer2_oracle.fuzz.record import Campaign
-from hammer2_oracle.verify.process import Stopper
-from hammer2_oracle.verify.remote import run_on
-from hammer2_oracle.verify.step import Result, Step
+from hammer2_oracle.selfcheck.fuzz.record import Campaign
+from hammer2_oracle.selfcheck.verify.process import Stopper
+from hammer2_oracle.selfcheck.verify.remote import run_on
+from hammer2_oracle.selfcheck.verify.step import Result, Step
 from hammer2_proofs.support.dask_cluster import DaskCluster
 
 

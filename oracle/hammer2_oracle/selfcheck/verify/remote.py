@@ -4,9 +4,9 @@ import threading
 from collections.abc import Callable
 from functools import partial
 
+from hammer2_oracle.selfcheck.verify import process
+from hammer2_oracle.selfcheck.verify.step import Result, Step
 from hammer2_oracle.terminal.status import Status
-from hammer2_oracle.verify import process
-from hammer2_oracle.verify.step import Result, Step
 from hammer2_proofs.support.dask_cluster import POLL_SECONDS, DaskCluster, WorkerLost
 
 

@@ -5,7 +5,7 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.verify.step import Kind, Step
+from hammer2_oracle.selfcheck.verify.step import Kind, Step
 
 PYTEST: Final = ("python", "-m", "pytest", "-q")
 CHECK: Final = ("hammer2-cluster", "check", "--records")
@@ -67,7 +67,7 @@ STEPS: tuple[Step, ...] = (
     Step("protocol", _module("protocol.verification", "protocol", "tree"), 180, Kind.EXPLORED, needs=LLVM),
     Step("schedules", _module("schedules"), 220, Kind.EXPLORED, needs=LLVM),
     Step("state-machine", _module("stateful", "--bugs"), 60, Kind.EXPLORED),
-    Step("findings", ("python", "-m", "hammer2_oracle.verify.defects"), 50, Kind.DEFECTS, quick=True),
+    Step("findings", ("python", "-m", "hammer2_oracle.selfcheck.verify.defects"), 50, Kind.DEFECTS, quick=True),
 )
 
 VECTORS: Final = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength", "--least", "75")

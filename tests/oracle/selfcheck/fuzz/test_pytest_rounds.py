@@ -15,9 +15,9 @@ import msgspec
 import pytest
 from hypothesis import settings
 
-from hammer2_oracle.fuzz import campaign as campaigns
-from hammer2_oracle.fuzz import pytest_rounds as rounds
-from hammer2_oracle.fuzz import record as records
+from hammer2_oracle.selfcheck.fuzz import campaign as campaigns
+from hammer2_oracle.selfcheck.fuzz import pytest_rounds as rounds
+from hammer2_oracle.selfcheck.fuzz import record as records
 from tests.support.paths import ROOT, TESTS
 from tests.support.waiting import wait_until
 

@@ -7,9 +7,9 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.fuzz import machines, pytest_rounds, remote
-from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
-from hammer2_oracle.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz import machines, pytest_rounds, remote
+from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
 from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_proofs.support.dask_cluster import DaskCluster

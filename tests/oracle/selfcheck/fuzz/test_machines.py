@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, rule
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.fuzz import machines, record
-from hammer2_oracle.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz import machines, record
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
 
 KEPT = Path(".hypothesis/campaigns.jsonl")
 

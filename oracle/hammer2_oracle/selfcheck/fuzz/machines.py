@@ -19,8 +19,8 @@ from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform.searching import BACKEND
-from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED
-from hammer2_oracle.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 
 LEAST_RUNS: Final = 3

@@ -9,9 +9,9 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from hammer2_oracle.claims import evidence
+from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
 from hammer2_oracle.terminal.status import Status
-from hammer2_oracle.verify.step import WORDS, Result, Step
 
 LIMIT_FACTOR = 10
 """A process is stopped, undecided, after this many times the step's CPU budget."""

@@ -19,13 +19,13 @@ import pytest
 from click.testing import CliRunner
 from junitparser import JUnitXml
 
-from hammer2_oracle.claims import evidence
 from hammer2_oracle.cli import main
+from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.verify import outputs, process, runner, summary
+from hammer2_oracle.selfcheck.verify import steps as known
+from hammer2_oracle.selfcheck.verify.process import Stopper
+from hammer2_oracle.selfcheck.verify.step import Result, Step
 from hammer2_oracle.terminal.status import Status
-from hammer2_oracle.verify import outputs, process, runner, summary
-from hammer2_oracle.verify import steps as known
-from hammer2_oracle.verify.process import Stopper
-from hammer2_oracle.verify.step import Result, Step
 from hammer2_proofs.support import paths
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 import click
 from junitparser import JUnitXml
 
-from hammer2_oracle.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
+from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
 from hammer2_proofs.support import paths
 
 REPLAYED: Final = "An example that had failed was drawn again."

@@ -11,11 +11,11 @@ from functools import partial
 
 import click
 
-from hammer2_oracle.claims import evidence
+from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.verify import process
+from hammer2_oracle.selfcheck.verify.remote import run_on
+from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
 from hammer2_oracle.terminal.status import Status, worst
-from hammer2_oracle.verify import process
-from hammer2_oracle.verify.remote import run_on
-from hammer2_oracle.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 

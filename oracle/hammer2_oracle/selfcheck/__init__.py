@@ -1,0 +1,1 @@
+"""The checks of this project itself: the verification steps, the ledger of claims and fuzzing."""
