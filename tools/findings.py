@@ -18,11 +18,11 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.core.program import NAME, program
+from hammer2_oracle.cli.reports import findings as findings_report
+from hammer2_oracle.cli.reports import protocol as protocol_report
+from hammer2_oracle.cli.reports.findings import EFFORT, Shown, efforts
+from hammer2_oracle.cli.reports.protocol import Row
 from hammer2_oracle.operations.counterexamples import MOST_BAD
-from hammer2_oracle.reports import findings as findings_report
-from hammer2_oracle.reports import protocol as protocol_report
-from hammer2_oracle.reports.findings import EFFORT, Shown, efforts
-from hammer2_oracle.reports.protocol import Row
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.decision.examples import drawn
 from hammer2_proofs.protocol import findings as protocol_findings

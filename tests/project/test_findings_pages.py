@@ -7,10 +7,10 @@ from click.testing import CliRunner
 import needs
 from findings import PAGES, closes, findings_needed_by, pages, protocol_rows, titles
 from findings import needs as stored_needs
-from hammer2_oracle.reports import findings as findings_report
-from hammer2_oracle.reports import reproduce
-from hammer2_oracle.reports.findings import EFFORT, efforts
-from hammer2_oracle.reports.reproduce import find_again
+from hammer2_oracle.cli.reports import findings as findings_report
+from hammer2_oracle.cli.reports import reproduce
+from hammer2_oracle.cli.reports.findings import EFFORT, efforts
+from hammer2_oracle.cli.reports.reproduce import find_again
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.literal_findings import LITERAL_FINDINGS
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS

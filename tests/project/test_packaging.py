@@ -16,7 +16,7 @@ from packaging.requirements import Requirement
 from packaging.version import Version
 
 from hammer2_oracle.cli import COMMANDS
-from hammer2_oracle.commands.harness import FILES as HARNESSES
+from hammer2_oracle.cli.commands.harness import FILES as HARNESSES
 from tests.support.paths import ROOT
 
 PACKAGES = {

@@ -22,7 +22,7 @@ from hammer2_cluster.store import lookup
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.inode_data import InodeData
 from hammer2_cluster.store.volume_header import generations
-from hammer2_oracle.store.replace import put_new_image
+from hammer2_oracle.cli.store._released import put_new_image
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import Lookup
 from tests.support.cluster_kit import Cluster, equal_nodes, nothing

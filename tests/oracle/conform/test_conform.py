@@ -589,7 +589,7 @@ def test_every_part_uses_the_given_seed(monkeypatch: pytest.MonkeyPatch, port: l
 @pytest.mark.slow
 def test_random_cases_depend_only_on_the_seed() -> None:
     """Loaded modules and memory addresses have no effect."""
-    loaded = ((), ("hammer2_oracle.store.directory", "hammer2_spec.claims"))
+    loaded = ((), ("hammer2_oracle.cli.store.directory", "hammer2_spec.claims"))
     asked = [subprocess.check_output([sys.executable, "-c", PRINT_RANDOM_CASES, *modules]) for modules in loaded]
     assert asked[0].count(b"\n") >= 100
     assert asked[0] == asked[1]

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import hammer2_cluster.decision.resolve
-from hammer2_oracle.commands.harness import DIRECTORY, FILES
+from hammer2_oracle.cli.commands.harness import DIRECTORY, FILES
 from hammer2_oracle.conform.cluster.generation import smoke
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.output.report import Report

@@ -17,7 +17,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.commands.explore import explore
+from hammer2_oracle.cli.commands.explore import explore
 from hammer2_oracle.protocol import following, itf
 from hammer2_oracle.protocol.following import Rules, Stop, follow
 from hammer2_oracle.protocol.reasons import why

@@ -85,7 +85,7 @@ def test_a_looping_mutant_is_inconclusive(monkeypatch: pytest.MonkeyPatch) -> No
 def test_the_command_writes_the_score_beside_the_vectors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from click.testing import CliRunner
 
-    from hammer2_oracle.commands.vectors import vectors
+    from hammer2_oracle.cli.commands.vectors import vectors
 
     as_mutants(monkeypatch, EQUIVALENT)
     monkeypatch.setattr("hammer2_oracle.vectors.sets.operation_traces", lambda *_: [])

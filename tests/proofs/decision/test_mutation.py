@@ -10,7 +10,7 @@ import pytest
 
 from hammer2_cluster.core.program import program
 from hammer2_cluster.decision import resolve
-from hammer2_oracle.reports.mutation import run_mutation_testing, status_of
+from hammer2_oracle.cli.reports.mutation import run_mutation_testing, status_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import mutant_proof
 from hammer2_proofs.decision import mutation as mutation_module

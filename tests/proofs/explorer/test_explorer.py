@@ -15,7 +15,7 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.core.program import program
-from hammer2_oracle.commands.explore import explore
+from hammer2_oracle.cli.commands.explore import explore
 from hammer2_proofs.explorer import calibration, machine, progress, reference
 from hammer2_proofs.explorer.dialect.terms import NotInDialect
 from hammer2_proofs.explorer.generate import Kernels
@@ -569,7 +569,7 @@ def test_unallocatable_memory_limit_is_a_usage_error() -> None:
     program = """
 import resource
 resource.setrlimit(resource.RLIMIT_AS, (2**31, 2**31))
-from hammer2_oracle.commands.explore import explore
+from hammer2_oracle.cli.commands.explore import explore
 explore()
 """
     command = [sys.executable, "-c", program, "calibration", "--memory", "16384"]
@@ -580,7 +580,16 @@ explore()
 
 @pytest.mark.slow
 def test_ctrl_c_is_undecided_and_reports_partial_results() -> None:
-    command = [sys.executable, "-m", "hammer2_oracle.commands.explore", "protocol", "--clients", "2", "--writes", "3"]
+    command = [
+        sys.executable,
+        "-m",
+        "hammer2_oracle.cli.commands.explore",
+        "protocol",
+        "--clients",
+        "2",
+        "--writes",
+        "3",
+    ]
     ours, terminal = pty.openpty()
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=terminal, text=True)
     os.close(terminal)

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.commands.explore import explore
+from hammer2_oracle.cli.commands.explore import explore
 from hammer2_proofs.explorer.progress import check
 from hammer2_proofs.explorer.search import indices, search
 from hammer2_proofs.explorer.trace import Trace

@@ -3,7 +3,7 @@
 import pytest
 from hypothesis import given
 
-from hammer2_oracle.commands.resolve import read_configuration
+from hammer2_oracle.cli.commands.resolve import read_configuration
 from hammer2_oracle.testing import configurations
 from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.decision.notation import (

@@ -23,6 +23,8 @@ LAST: Final = paths.cache_home().absolute() / "evidence" if paths.INSTALLED else
 KEPT: Final = paths.DATA.relative_to(ROOT) / "evidence"
 DYNAMIC: Final = frozenset({"import_module", "walk_packages"})
 """Functions that load modules which no import statement names."""
+RESOLVED: Final = ("hammer2_spec._compat", "hammer2_oracle.cli")
+"""These load only aliases and the named command, which are both followed anyway."""
 FACADE, API = "hammer2_cluster", "hammer2_cluster.api."
 """The package loads its API on first use, so only modules that import names from the package depend on the API."""
 NOTICED: Final = re.compile(r" *(?:noticed|killed|detected) by ([^:]+): (.+)")
@@ -104,7 +106,7 @@ def files_of(command: Sequence[str]) -> list[Path]:
     every = every_source()
     match command:
         case ("hammer2-cluster", name, *_):
-            first = f"hammer2_oracle.commands.{name}"
+            first = f"hammer2_oracle.cli.commands.{name}"
         case ("python", "-m", name, *_):
             first = name
         case ("python", script, *_):
@@ -141,7 +143,7 @@ def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax
         if any(it == FACADE or (it.rpartition(".")[0] == FACADE and it not in modules) for it in imported):
             imported |= {it for it in modules if it.startswith(API)}
         waiting |= imported
-        if syntax.names & DYNAMIC and name != "hammer2_spec._compat":  # aliases are resolved above
+        if syntax.names & DYNAMIC and name not in RESOLVED:
             prefixes = tuple(text.partition(":")[0] for text in syntax.strings if text.startswith("hammer2_"))
             loadable = {it for it in modules if it.startswith(prefixes)}
             if not loadable:

@@ -3,9 +3,9 @@
 import sys
 from collections.abc import Iterator
 
+from hammer2_oracle.cli.reports import protocol as protocol_report
 from hammer2_oracle.operations.counterexamples import STORED, evidence
 from hammer2_oracle.operations.kind import decode
-from hammer2_oracle.reports import protocol as protocol_report
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Case

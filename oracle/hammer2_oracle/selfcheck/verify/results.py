@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from hammer2_oracle.reports import findings as findings_report
-from hammer2_oracle.reports import protocol as protocol_report
+from hammer2_oracle.cli.reports import findings as findings_report
+from hammer2_oracle.cli.reports import protocol as protocol_report
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.vote.explanation import drawn_findings
 from hammer2_proofs.decision import stored_matrix

@@ -71,7 +71,7 @@ STEPS: tuple[Step, ...] = (
 )
 
 VECTORS: Final = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength", "--least", "75")
-STORE_TESTS: Final = ("tests/cluster/filesystem", "tests/oracle/store/test_kills.py", "tests/stateful")
+STORE_TESTS: Final = ("tests/cluster/filesystem", "tests/oracle/cli/store/test_kills.py", "tests/stateful")
 DEEP_STEPS: tuple[Step, ...] = (
     Step(
         "tested-claims", (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"), 120

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.commands.harness import DIRECTORY
+from hammer2_oracle.cli.commands.harness import DIRECTORY
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 

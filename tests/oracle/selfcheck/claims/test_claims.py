@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 import claims
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.cli import main
-from hammer2_oracle.reports.claims import ClaimStatus, claim_statuses, status_of
+from hammer2_oracle.cli.reports.claims import ClaimStatus, claim_statuses, status_of
 from hammer2_oracle.selfcheck.claims import evidence, ledger
 from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks
@@ -161,7 +161,7 @@ def test_a_result_for_old_sources_is_reported_as_stale() -> None:
     ],
 )
 def test_step_inputs_include_every_loaded_module_but_not_all_sources(command: tuple[str, ...]) -> None:
-    module = command[2] if command[0] == "python" else f"hammer2_oracle.commands.{command[1]}"
+    module = command[2] if command[0] == "python" else f"hammer2_oracle.cli.commands.{command[1]}"
     program = f"import sys, {module}; print(*(getattr(it, '__file__', '') for it in sys.modules.values()), sep='\\n')"
     loaded = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True).stdout
     homes = tuple(str(ledger.ROOT / home) for home in evidence.HOMES)

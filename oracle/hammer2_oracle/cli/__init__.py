@@ -1,0 +1,150 @@
+"""The ``hammer2-cluster`` command line.
+
+Each command returns its exit status. Usage errors, I/O errors and Ctrl-C are reported here, in one line on stderr.
+"""
+
+import os
+import signal
+import sys
+import threading
+import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from importlib import import_module
+from typing import Final
+
+import click
+
+from hammer2_cluster.core.program import pasted
+from hammer2_oracle.terminal.ending import Ending
+from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support.optional import OPTIONAL
+
+COMMANDS: Final = {
+    "verify": "Run the proofs and model checkers.",
+    "fuzz": "Run the state machines with random steps.",
+    "resolve": "Explain one quorum decision.",
+    "check": "Check recorded calls, or a history for linearizability.",
+    "prove": "Run the SMT proofs.",
+    "claims": "Show the original's claims and their checks.",
+    "findings": "Show the defects found, and their repairs.",
+    "explore": "Visit every reachable state of a model.",
+    "conform": "Test a port or a cluster against the reference.",
+    "harness": "Write the C, Perl or Python harness for conform.",
+    "replay": "Rerun the failures that conform saved.",
+    "vectors": "Write test vectors and traces.",
+    "store": "Run a real cluster on file-backed nodes.",
+    "node": "Serve one node of a store over the network.",
+    "image": "Read, verify and compare real HAMMER2 images.",
+}
+"""Each command is the function of that name in ``hammer2_oracle.cli.commands.<name>``."""
+
+
+class CommandLine(click.Group):
+    """A group that imports a command's module only when the command is used."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        """List the commands in the order of the help text."""
+        del ctx
+        return list(COMMANDS)
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        """Import a command."""
+        del ctx
+        if cmd_name not in COMMANDS:
+            return None
+        command: click.Command = getattr(import_module(f"hammer2_oracle.cli.commands.{cmd_name}"), cmd_name)
+        return command
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the commands without importing them."""
+        del ctx
+        with formatter.section("Commands"):
+            formatter.write_dl(list(COMMANDS.items()))
+
+    def make_context(
+        self, info_name: str | None, args: list[str], parent: click.Context | None = None, **extra: object
+    ) -> click.Context:
+        """Parse the arguments, which also prints ``--help``."""
+        with _exceptions_as_exit_status():
+            return super().make_context(info_name, args, parent, **extra)
+
+    def invoke(self, ctx: click.Context) -> None:
+        """Run the command, flush its output and exit with its status."""
+        with _exceptions_as_exit_status(), _signals_as_interrupts():
+            ctx.exit(super().invoke(ctx) or Status.AGREE)
+
+
+@contextmanager
+def _signals_as_interrupts() -> Iterator[None]:
+    """Treat SIGTERM and SIGHUP like Ctrl-C, so that a cancelled CI job still reports and cleans up."""
+    parent = os.getpid()
+
+    def interrupt(number: int, _frame: object) -> None:
+        if os.getpid() != parent:  # a pool ends its forked workers with SIGTERM
+            os._exit(128 + number)
+        raise KeyboardInterrupt
+
+    numbers = (signal.SIGTERM, signal.SIGHUP) if threading.current_thread() is threading.main_thread() else ()
+    before = {it: signal.signal(it, interrupt) for it in numbers if signal.getsignal(it) is signal.SIG_DFL}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+@contextmanager
+def _exceptions_as_exit_status() -> Iterator[None]:
+    """Turn any exception into one line and an exit status."""
+    try:
+        try:
+            yield
+        finally:
+            _flush()
+    except click.exceptions.NoArgsIsHelpError:
+        raise
+    except click.UsageError as error:
+        command = error.ctx.command_path.split()[1:] if error.ctx else []
+        place = f" (see {pasted(*command, '--help')})" if error.ctx else ""
+        raise Ending(Status.BAD_INPUT, error.format_message() + place) from None
+    except (Ending, click.exceptions.Exit):
+        raise
+    except click.ClickException as error:
+        raise Ending(Status.BAD_INPUT, error.format_message()) from None
+    except OSError as error:
+        _discard_output()
+        if isinstance(error, BrokenPipeError) and error.filename is None:  # the reader, such as head, has exited
+            raise click.exceptions.Exit(Status.BAD_INPUT) from None
+        raise Ending(Status.BAD_INPUT, f"{error.filename or 'cannot write the output'}: {error.strerror}") from None
+    except (KeyboardInterrupt, click.Abort) as stop:
+        raise Ending(Status.UNDECIDED, ": ".join(["stopped", *map(str, stop.args)])) from None
+    except MemoryError:
+        raise Ending(Status.UNDECIDED, "out of memory") from None
+    except Exception as error:  # noqa: BLE001 - a defect must not end with the status that means "differ"
+        missing = (error.name or "").partition(".")[0] if isinstance(error, ImportError) else ""
+        if missing in OPTIONAL:
+            raise Ending(Status.BAD_INPUT, f"this command needs {missing}, which is not installed") from None
+        traceback.print_exc()
+        raise Ending(Status.INTERNAL_ERROR, f"internal error, please report it: {error!r}") from None
+
+
+def _flush() -> None:
+    if sys.stdout is None:
+        raise Ending(Status.BAD_INPUT, "cannot write the output: standard output is closed")
+    sys.stdout.flush()
+
+
+def _discard_output() -> None:
+    """Redirect stdout to the null device, so that Python does not retry the failed write at exit."""
+    with suppress(OSError, ValueError, AttributeError):
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+
+
+@click.group(cls=CommandLine, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120})
+@click.version_option(package_name="hammer2-cluster", message="%(prog)s %(version)s")
+def main() -> None:
+    """Verify the cluster layer of the HAMMER2 filesystem, and test ports against the verified reference.
+
+    Exit status: 0 passed, 1 failed or refuted, 2 bad usage or input, 3 undecided.
+    """

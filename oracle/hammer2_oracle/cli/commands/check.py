@@ -1,0 +1,106 @@
+"""``hammer2-cluster check``: check recorded calls, traces and concurrent histories."""
+
+from functools import partial
+from pathlib import Path
+
+import click
+
+from hammer2_cluster.decision.registry import Decision
+from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, semantics_option
+from hammer2_oracle.terminal.status import Status
+from hammer2_spec.semantics import Semantics
+
+
+@click.command("check")
+@click.argument("files", metavar="FILE...", nargs=-1)
+@semantics_option("seed")
+@decision_option
+@click.option(
+    "--max-divergences",
+    type=click.IntRange(min=0),
+    default=20,
+    show_default=True,
+    help="Number of differing fields to list and of histories to explain, 0 for all. All are counted.",
+)
+@click.option("--records", type=click.IntRange(min=1), help="Require exactly this many records, to detect truncation.")
+@click.option(
+    "--vectors",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Check the vector set in this directory against its manifest, instead of files.",
+)
+@click.option(
+    "--receipt",
+    type=click.Path(path_type=Path, dir_okay=False),
+    default="receipt.jsonl",
+    show_default=True,
+    help="With --vectors: the receipt to write.",
+)
+@click.option(
+    "--html", type=click.Path(path_type=Path, dir_okay=False), help="Draw the histories' timelines in this file."
+)
+@click.option(
+    "--time-limit", type=SECONDS, default=60, show_default=True, metavar="SECONDS", help="CPU time for each history."
+)
+@click.option(
+    "--memory-limit",
+    type=click.IntRange(1, 2**30),
+    default=2048,
+    show_default=True,
+    metavar="MB",
+    help="Memory for the search in each history.",
+)
+@click.option(
+    "--failed-cas",
+    type=click.Choice(["compared", "ignored"]),
+    help="Whether a failed cas implies that the value differed.  [default: compared in JSON, ignored in EDN]",
+)
+@json_option
+def check(  # noqa: PLR0913 - one for each option
+    files: tuple[str, ...],
+    semantics: Semantics,
+    decision: Decision,
+    max_divergences: int,
+    records: int | None,
+    vectors: Path | None,
+    receipt: Path,
+    as_json: bool,
+    html: Path | None = None,
+    time_limit: float = 60,
+    memory_limit: int = 2048,
+    failed_cas: str | None = None,
+) -> Status:
+    """Check the records in FILE... (JSON or JSON Lines, optionally compressed; - for standard input).
+
+    A recorded call must match the reference, and a protocol trace must be allowed by the specification. A concurrent
+    history (JSON, or Jepsen's EDN) must be linearizable.
+    """
+    if bool(files) == (vectors is not None):
+        raise click.UsageError("expected FILE... or --vectors DIR")
+    if html and html.exists() and any(Path(it).exists() and html.samefile(it) for it in files):
+        raise click.UsageError(f"--html would overwrite the input {html}; choose another name")
+    if html and vectors:
+        raise click.UsageError("--html draws histories: expected FILE... instead of --vectors")
+    if vectors is not None:
+        if as_json:
+            raise click.UsageError("--vectors writes its JSON to the receipt; leave out --json")
+        from hammer2_oracle.vectors.checking import run
+
+        return run(vectors, receipt, decision)
+    from hammer2_oracle.cli.reports.check import report
+    from hammer2_oracle.cli.reports.histories import Histories
+    from hammer2_oracle.records import check as judge
+    from hammer2_oracle.records.reading import Unreadable
+    from hammer2_oracle.terminal.progress import reading_progress
+
+    histories = Histories(time_limit, memory_limit, failed_cas, max_divergences, html)
+    with reading_progress(files) as watcher:
+        tally = judge.check(files, decision, semantics, max_divergences, watcher, partial(histories.take, watcher))
+    count = tally.records + len(histories.reports)
+    if records is not None and count != records:
+        tally.note(Unreadable(" ".join(files), None, None, f"{count:,} records, expected {records:,}"))
+    if histories.reports:
+        return histories.report(tally, files, decision, semantics, records, as_json)
+    report(tally, files, decision, semantics, max_divergences, records, as_json)
+    if html and not (tally.unreadable or tally.interrupted):
+        raise click.UsageError("--html draws histories, and no file holds one")
+    return tally.status

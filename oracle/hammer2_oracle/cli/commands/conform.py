@@ -1,0 +1,223 @@
+"""``hammer2-cluster conform``: test an implementation over JSON Lines on its stdin and stdout."""
+
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Final
+
+import click
+
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.decision.registry import SEED_DECISION, VOTES
+from hammer2_oracle.conform import DIRECTORY
+from hammer2_oracle.terminal.options import (
+    KNOWN,
+    SECONDS,
+    given_options,
+    json_option,
+    reject_options,
+    timeout_option,
+)
+from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.support.options import seed_option
+from hammer2_spec.semantics import parse
+
+FILE: Final = click.Path(path_type=Path, dir_okay=False)
+
+
+OF_CAMPAIGNS: Final = ("semantics", "slots", "lives", "programs", "seed", "directory", "junit", "html", "as_json")
+OF_VOTES: Final = ("properties_only", "baseline", "update_baseline")
+OF_CLUSTERS: Final = ("recovery_window", "clients", "fault_rounds", "concurrent_only")
+
+
+def _reject_options_with_vectors() -> None:
+    """Reject options that do not apply when vectors define the test cases."""
+    for option in given_options("decision", "profile", *OF_CAMPAIGNS, *OF_VOTES, *OF_CLUSTERS):
+        raise click.UsageError(f"{option.opts[0]} does not apply to --vectors; leave it out")
+
+
+@click.command("conform", context_settings={"ignore_unknown_options": True})
+@click.argument("command", metavar="-- COMMAND...", nargs=-1, required=True, type=click.UNPROCESSED)
+@click.option(
+    "--semantics",
+    metavar="claimed|auto|seed|repaired|repaired-2|+NAME,..|-NAME,..",
+    default="claimed",
+    show_default=True,
+    help="The expected repairs: those it claims, those inferred from its answers (auto), or the given set.",
+)
+@click.option(
+    "--slots",
+    type=click.IntRange(0, 4),
+    default=2,
+    show_default=True,
+    help="Test all clusters of up to this many members. Each further member takes 25 times as long.",
+)
+@click.option(
+    "--examples",
+    "--lives",
+    "lives",
+    type=click.IntRange(min=0),
+    default=200,
+    show_default=True,
+    help="Random examples for each part: call sequences, scenarios, or runs of operations with faults.",
+)
+@click.option(
+    "--programs",
+    type=click.IntRange(min=0),
+    default=1000,
+    show_default=True,
+    help="The maximum number of operation sequences to test. There are about 800.",
+)
+@seed_option(least=0)
+@timeout_option
+@click.option(
+    "--vectors",
+    type=click.Path(path_type=Path, file_okay=False, exists=True),
+    metavar="DIR",
+    help="Run the vector set in DIR instead, and write a receipt.",
+)
+@click.option(
+    "--receipt",
+    type=FILE,
+    metavar="FILE",
+    default="receipt.jsonl",
+    show_default=True,
+    help="With --vectors: the receipt to write.",
+)
+@click.option(
+    "--save",
+    "directory",
+    type=click.Path(path_type=Path, file_okay=False),
+    default=DIRECTORY,
+    show_default=True,
+    metavar="DIR",
+    help="Save failing cases here, for replay.",
+)
+@click.option("--junit", type=FILE, metavar="FILE", help="Also write JUnit XML.")
+@click.option("--html", type=FILE, metavar="FILE", help="Also write an HTML page that draws each failure.")
+@click.option("--decision", type=click.Choice(list(KNOWN)), help="The function to test.  [default: those it offers]")
+@click.option(
+    "--profile",
+    type=click.Choice(["cluster", "strict", "one-node"]),
+    default="cluster",
+    show_default=True,
+    help="strict: a cluster must give our protocol's guarantees, beyond linearizability. "
+    "one-node: check and collect with one master and no flags, as in FreeBSD, NetBSD and OpenBSD.",
+)
+@click.option(
+    "--recovery-window",
+    type=SECONDS,
+    default=10.0,
+    show_default=True,
+    metavar="SECONDS",
+    help="Time in which a majority of a cluster must serve again after a fault.",
+)
+@click.option(
+    "--clients", type=click.IntRange(1, 64), default=8, show_default=True, help="Clients in the concurrent test."
+)
+@click.option(
+    "--fault-rounds",
+    type=click.IntRange(min=0),
+    default=7,
+    show_default=True,
+    help="Faults in the concurrent test; 0 leaves the test out.",
+)
+@click.option("--concurrent-only", is_flag=True, help="Run only the concurrent test.")
+@click.option(
+    "--properties-only", is_flag=True, help="Test check and collect against the properties, not exact answers."
+)
+@click.option("--baseline", type=FILE, metavar="FILE", help="Test the properties; fail only on violations not in FILE.")
+@click.option("--update-baseline", is_flag=True, help="Write the violations found to the baseline.")
+@json_option
+def conform(  # noqa: PLR0913 - one for each option
+    command: tuple[str, ...],
+    semantics: str,
+    slots: int,
+    lives: int,
+    programs: int,
+    seed: int,
+    timeout: float,
+    vectors: Path | None,
+    receipt: Path,
+    directory: Path,
+    junit: Path | None,
+    html: Path | None,
+    as_json: bool,
+    decision: str | None = None,
+    profile: str = "cluster",
+    properties_only: bool = False,
+    baseline: Path | None = None,
+    update_baseline: bool = False,
+    recovery_window: float = 10.0,
+    clients: int = 8,
+    fault_rounds: int = 7,
+    concurrent_only: bool = False,
+) -> Status:
+    """Test the implementation that COMMAND starts, and shrink each failure.
+
+    COMMAND exchanges JSON Lines on stdin and stdout; `hammer2-cluster harness` writes that code for you. Its stderr
+    passes through. docs/reference/conform.md describes the protocol.
+    """
+    if vectors:
+        _reject_options_with_vectors()
+        from hammer2_oracle.vectors import over_vectors
+
+        return over_vectors.run(command, vectors, receipt, timeout)
+    if concurrent_only and not fault_rounds:
+        raise click.UsageError("--concurrent-only with --fault-rounds 0 tests nothing; leave out one of them")
+    if update_baseline and not baseline:
+        raise click.UsageError("--update-baseline needs --baseline FILE")
+    if baseline and not update_baseline and not baseline.exists():
+        raise click.UsageError(f"{baseline} does not exist; create it with --update-baseline")
+    from hammer2_oracle.cli.reports import conform as conform_run
+    from hammer2_oracle.cli.reports import conform_votes
+    from hammer2_oracle.conform.run import Plan
+
+    plan = Plan(
+        None,
+        semantics == "auto",
+        slots,
+        lives,
+        programs,
+        seed,
+        timeout,
+        profile == "strict",
+        recovery_window,
+        clients,
+        fault_rounds,
+        concurrent_only,
+    )
+    outputs = conform_run.Outputs(directory, junit, html)
+    with closing(conform_run.start(command, timeout)) as examination:
+        if votes := _selected_votes(decision, examination.introduction.parts):
+            reject_options(votes[0], "programs", "html", *OF_CLUSTERS, *["profile"] * plan.strict)
+            by_properties = properties_only or baseline is not None
+            options = conform_votes.VoteOptions(
+                votes, semantics, profile == "one-node", by_properties, baseline, update_baseline, _as_typed(command)
+            )
+            return conform_votes.run(examination, plan, options, outputs, as_json)
+        reject_options(SEED_DECISION, *OF_VOTES, *["profile"] * (profile == "one-node"))
+        try:
+            given = (
+                None if semantics in ("claimed", "auto") else parse("seed" if semantics == "upstream" else semantics)
+            )
+        except ValueError as error:
+            raise click.BadParameter(str(error), param_hint="--semantics") from None
+        return conform_run.run(command, plan._replace(semantics=given), outputs, as_json, examination)
+
+
+def _selected_votes(decision: str | None, parts: Sequence[str]) -> list[str]:
+    """List the functions of current HAMMER2 to test. An empty list selects the parts of 2015."""
+    offered = sorted({part if part in VOTES else SEED_DECISION for part in parts})
+    if (decision not in offered) if decision else (SEED_DECISION in offered and len(offered) > 1):
+        raise click.UsageError(f"the implementation offers {' and '.join(offered)}; select one with --decision")
+    return [name for name in offered if name in VOTES and decision in (None, name)]
+
+
+def _as_typed(command: Sequence[str]) -> str:
+    """Rebuild the command line from the options that affect the verdict."""
+    words = []
+    for option in given_options("decision", "semantics", "slots", "lives", "seed", "timeout", "profile", *OF_VOTES):
+        value = click.get_current_context().params[option.name]
+        words += [option.opts[0]] if value is True else [option.opts[0], str(value)]
+    return pasted("conform", *words, "--", *command)

@@ -1,0 +1,24 @@
+"""``hammer2-cluster replay``: rerun saved divergences."""
+
+from pathlib import Path
+
+import click
+
+from hammer2_oracle.terminal.options import json_option, timeout_option
+from hammer2_oracle.terminal.status import Status
+
+
+@click.command("replay", context_settings={"ignore_unknown_options": True})
+@click.argument("place", metavar="FILE|DIR", type=click.Path(path_type=Path, exists=True))
+@click.argument("command", metavar="[-- COMMAND...]", nargs=-1, type=click.UNPROCESSED)
+@timeout_option
+@json_option
+def replay(place: Path, command: tuple[str, ...], timeout: float, as_json: bool) -> Status:
+    """Rerun the divergences that `conform` saved in FILE or DIR, to test a fix.
+
+    COMMAND defaults to the implementation in which each divergence was found. For the history of a concurrent test,
+    this prints the commands that check it and rerun the test.
+    """
+    from hammer2_oracle.cli.reports.replay import run
+
+    return run(place, command, timeout, as_json)

@@ -1,0 +1,242 @@
+"""``hammer2-cluster store``: run a real cluster on image files or network nodes."""
+
+import json
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+
+import click
+
+from hammer2_oracle.cli.commands import store_failures
+from hammer2_oracle.cli.commands.node import keys_option
+from hammer2_oracle.cli.commands.store_options import Size, a_store_command, directory_argument, node_argument
+from hammer2_oracle.terminal.options import complain, json_option, semantics_option
+from hammer2_oracle.terminal.status import Status
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vocabulary import PfsType
+
+snapshot_option = click.option("--snapshot", "label", metavar="LABEL", help="Read from this snapshot.")
+
+
+@click.group
+@semantics_option("repaired-2")
+@click.pass_context
+def store(ctx: click.Context, semantics: Semantics) -> None:
+    """Run a real cluster. DIR holds an image for each node (0.img, 1.img, ...), or its address from 'attach'."""
+    ctx.obj = semantics
+
+
+@store.command
+@directory_argument
+@click.option("--masters", type=click.IntRange(1, 8), default=3, show_default=True, help="The number of masters.")
+@click.option("--slaves", type=click.IntRange(0, 7), default=0, show_default=True, help="The number of slaves.")
+@click.option("--size", type=Size(), default="64M", show_default=True, help="The size of each image: 512K to 8G.")
+@click.pass_obj
+@a_store_command
+def init(semantics: Semantics, directory: Path, masters: int, slaves: int, size: int) -> Status:
+    """Create a store."""
+    from hammer2_oracle.cli.store.directory import initialize
+
+    initialize(directory, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, size, semantics)
+    return Status.AGREE
+
+
+@store.command
+@directory_argument
+@node_argument
+@click.argument("address", metavar="HOST:PORT")
+@keys_option
+@a_store_command
+def attach(directory: Path, node: int, address: str, keys: Path | None) -> Status:
+    """Reach a node at an address, where 'node serve' is running, instead of through its image in DIR."""
+    import hammer2_cluster
+
+    hammer2_cluster.attach(directory, node, address, keys=keys)
+    return Status.AGREE
+
+
+@store.command
+@directory_argument
+@node_argument
+@a_store_command
+def detach(directory: Path, node: int) -> Status:
+    """Forget a node's address, and use its image in DIR again."""
+    import hammer2_cluster
+
+    hammer2_cluster.detach(directory, node)
+    return Status.AGREE
+
+
+@store.command
+@directory_argument
+@click.argument("file")
+@click.argument("name", required=False)
+@click.pass_obj
+@a_store_command
+def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> Status:
+    """Store a file (- for standard input), replacing any of that name. It is durable on a majority at the end."""
+    from hammer2_cluster.filesystem.file_data import WrongSizeError
+    from hammer2_oracle.cli.store.directory import StoreError, byte_progress, cluster_in, name_of, source
+
+    if name is None and file == "-":
+        raise click.UsageError("expected a NAME when reading standard input")
+    try:
+        with (
+            cluster_in(directory, semantics) as cluster,
+            source(file) as (content, size),
+            byte_progress("put", size) as counter,
+        ):
+            cluster.put(name_of(Path(file).name if name is None else name), content, progress=counter.advance)
+    except WrongSizeError:
+        raise StoreError(f"{file}: changed while it was read, nothing was stored") from None
+    except OSError as error:
+        raise StoreError(f"{file}: {error.strerror}") from None
+    return Status.AGREE
+
+
+def counted(pieces: Iterable[bytes], advance: Callable[[int], None]) -> Iterator[bytes]:
+    """Yield the pieces, and count their bytes."""
+    for piece in pieces:
+        yield piece
+        advance(len(piece))
+
+
+@store.command
+@directory_argument
+@click.argument("name")
+@click.argument("file", required=False, type=click.Path(path_type=Path))
+@snapshot_option
+@click.pass_obj
+@a_store_command
+def get(semantics: Semantics, directory: Path, name: str, file: Path | None, label: str | None) -> Status:
+    """Write a file of the store to FILE, or to standard output (also -). FILE appears when it is complete."""
+    from hammer2_oracle.cli.store.directory import cluster_in
+    from hammer2_oracle.cli.store.files import copy_out
+
+    with cluster_in(directory, semantics, read_only=True) as cluster:
+        copy_out(cluster, directory, name, file, label)
+    return Status.AGREE
+
+
+@store.command("ls")
+@directory_argument
+@snapshot_option
+@json_option
+@click.pass_obj
+@a_store_command
+def list_files(semantics: Semantics, directory: Path, label: str | None, as_json: bool) -> Status:
+    """List the files: size in bytes, and name. Status 1 if an entry is damaged."""
+    from hammer2_oracle.cli.store.directory import cluster_in
+    from hammer2_oracle.cli.store.files import show_listing
+
+    with cluster_in(directory, semantics, read_only=True) as cluster:
+        return show_listing(cluster, label, {"command": "store ls"} if as_json else None)
+
+
+@store.command
+@directory_argument
+@node_argument
+@click.argument("name", required=False)
+@click.argument("file", required=False, type=click.Path(path_type=Path))
+@snapshot_option
+@click.option("--old", is_flag=True, help="Read the image that an unfinished replace has kept.")
+@json_option
+@a_store_command
+def rescue(
+    directory: Path, node: int, name: str | None, file: Path | None, label: str | None, old: bool, as_json: bool
+) -> Status:
+    """List the files of one node, or copy NAME to FILE, without a quorum. Read-only; the data may be stale."""
+    from hammer2_cluster.api.reader import Rescue, encoded
+    from hammer2_cluster.store.images import OLD
+    from hammer2_oracle.cli.store.directory import name_in_json, named_errors
+    from hammer2_oracle.cli.store.files import copy_out, show_listing
+
+    path = directory / f"{node}.node"
+    if old or not path.exists():
+        path = directory / f"{node}.img{OLD if old else ''}"
+    with Rescue(path) as image, named_errors(directory):
+        complain(f"possibly stale: reading node {node} alone, at tid {image.tid}")
+        if name is not None:
+            copy_out(image, directory, name, file, label)
+            return Status.AGREE
+        snapshots = [name_in_json(encoded(it)) for it in image.snapshots()]
+        fields = {"command": "store rescue", "possibly_stale": True, "tid": image.tid, "snapshots": snapshots}
+        return show_listing(image, label, fields if as_json else None)
+
+
+@store.command("rm")
+@directory_argument
+@click.argument("name")
+@click.pass_obj
+@a_store_command
+def remove(semantics: Semantics, directory: Path, name: str) -> Status:
+    """Remove a file."""
+    from hammer2_oracle.cli.store.directory import cluster_in, name_of
+
+    with cluster_in(directory, semantics) as cluster:
+        cluster.remove(name_of(name))
+    return Status.AGREE
+
+
+@store.command
+@directory_argument
+@click.argument("label")
+@click.option("--delete", is_flag=True, help="Remove the snapshot instead.")
+@click.pass_obj
+@a_store_command
+def snapshot(semantics: Semantics, directory: Path, label: str, delete: bool) -> Status:
+    """Freeze the contents under a label; get and ls can read from it."""
+    from hammer2_oracle.cli.store.directory import cluster_in, name_of
+
+    with cluster_in(directory, semantics) as cluster:
+        (cluster.delete_snapshot if delete else cluster.snapshot)(name_of(label))
+    return Status.AGREE
+
+
+@store.command
+@directory_argument
+@json_option
+@click.option("--check", is_flag=True, help="Exit with status 1 unless the store is healthy.")
+@click.pass_obj
+@a_store_command
+def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) -> Status:
+    """Show the nodes, the quorum, the focus and the resync queue. Works beside another command."""
+    from hammer2_oracle.cli.store.directory import StoreError
+    from hammer2_oracle.cli.store.status import show
+
+    try:
+        is_healthy = show(directory, semantics, as_json)
+    except StoreError as error:
+        if not check:
+            raise
+        complain(str(error))
+        is_healthy = False
+    return Status.DIFFER if check and not is_healthy else Status.AGREE
+
+
+@store.command
+@directory_argument
+@json_option
+@a_store_command
+def fsck(directory: Path, as_json: bool) -> Status:
+    """Verify the check codes and reference counts of every node, and compare nodes at the same version.
+
+    Status 1 if there is a problem.
+    """
+    from hammer2_oracle.cli.store.fsck import check_nodes, in_json, show
+
+    nodes, differing = check_nodes(directory)
+    if as_json:
+        rows = [node._asdict() for node in nodes]
+        click.echo(json.dumps({"command": "store fsck", "nodes": rows, "differences": [*map(in_json, differing)]}))
+    else:
+        show(nodes, differing)
+    return Status.DIFFER if differing or any(node.problems for node in nodes) else Status.AGREE
+
+
+for command in (
+    store_failures.fail,
+    store_failures.reconnect,
+    store_failures.replace,
+    store_failures.resync,
+):
+    store.add_command(command)

@@ -1,0 +1,76 @@
+"""``hammer2-cluster store fail``, ``reconnect``, ``replace`` and ``resync``."""
+
+import json
+from pathlib import Path
+
+import click
+
+from hammer2_cluster.api.notes import How, change
+from hammer2_oracle.cli.commands.store_options import Size, a_store_command, directory_argument, node_argument
+from hammer2_oracle.terminal.options import json_option
+from hammer2_oracle.terminal.status import Status
+
+
+def _change(directory: Path, node: int, how: How | None) -> None:
+    from hammer2_oracle.cli.store.directory import StoreError, images
+
+    if node >= len(images(directory)):
+        raise StoreError(f"{directory}: there is no node {node}")
+    try:
+        change(directory, node, how)
+    except OSError as error:
+        raise StoreError(f"{directory}: {error.strerror}") from None
+    except ValueError as error:
+        raise StoreError(str(error)) from None
+
+
+@click.command
+@directory_argument
+@node_argument
+@click.option("--how", type=click.Choice([how.value for how in How]), required=True, help="The kind of failure.")
+@a_store_command
+def fail(directory: Path, node: int, how: str) -> Status:
+    """Inject a failure into a node for all later commands, until 'reconnect'."""
+    _change(directory, node, How(how))
+    return Status.AGREE
+
+
+@click.command
+@directory_argument
+@node_argument
+@a_store_command
+def reconnect(directory: Path, node: int) -> Status:
+    """End a node's injected failure. It lags until 'resync'."""
+    _change(directory, node, None)
+    return Status.AGREE
+
+
+@click.command
+@directory_argument
+@node_argument
+@click.option("--size", type=Size(), help="512K to 8G; by default that of another image.")
+@json_option
+@a_store_command
+def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Status:
+    """Give a node a new image and fill it. The old one stays as NODE.img.old until the new one is complete."""
+    return _resynchronized(directory, as_json, node, size)
+
+
+@click.command
+@directory_argument
+@json_option
+@a_store_command
+def resync(directory: Path, as_json: bool) -> Status:
+    """Copy what changed to every node, check every block, and repair damage. Status 1 if a node is left faulty."""
+    return _resynchronized(directory, as_json)
+
+
+def _resynchronized(directory: Path, as_json: bool, replaced: int | None = None, size: int | None = None) -> Status:
+    from hammer2_oracle.cli.store.resync import resynchronize, show
+
+    nodes = resynchronize(directory, replaced, size)
+    if as_json:
+        click.echo(json.dumps({"command": "store resync", "nodes": [node._asdict() for node in nodes]}))
+    else:
+        show(nodes)
+    return Status.AGREE if all(node.in_step for node in nodes) else Status.DIFFER

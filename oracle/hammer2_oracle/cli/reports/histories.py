@@ -1,0 +1,132 @@
+"""Check the histories among the files of ``hammer2-cluster check``, and print the results."""
+
+import json
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import click
+
+from hammer2_cluster.core.program import pasted
+from hammer2_cluster.decision.registry import Decision
+from hammer2_oracle.cli.reports.check import show, summary
+from hammer2_oracle.history import History, Verdict, check_history, read_history
+from hammer2_oracle.history.budget import DEFAULT_MEGABYTES, DEFAULT_SECONDS
+from hammer2_oracle.history.reading import is_history
+from hammer2_oracle.history.report import VERDICTS, Report
+from hammer2_oracle.records.check import Tally, Watcher
+from hammer2_oracle.records.reading import Lines
+from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.terminal.options import complain, reproduce
+from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.terminal.words import counted
+from hammer2_spec.semantics import Semantics
+
+
+@dataclass
+class Histories:
+    """The options for histories, and the reports so far."""
+
+    seconds: float
+    megabytes: int
+    failed_cas: str | None
+    explanations: int
+    """The number of violations to explain, or 0 for all."""
+    html: Path | None
+    reports: list[Report] = field(default_factory=list)
+    drawn: list[tuple[Report, History]] = field(default_factory=list)
+
+    def take(self, watcher: Watcher, lines: Lines) -> bool:
+        """Check a file if it is a history, and return whether it is. Ctrl-C keeps the verdict so far."""
+        if not is_history(lines):
+            return False
+        compared = None if self.failed_cas is None else self.failed_cas == "compared"
+        history, verdict = read_history(lines, compared=compared), Verdict(None)
+        shown = 0
+
+        def note(so_far: Verdict, share: float) -> None:
+            nonlocal verdict, shown
+            verdict = so_far._replace(limit="interrupted")
+            if (more := int(share * lines.bytes_read) - shown) > 0:
+                watcher.advance(more, 0)
+                shown += more
+
+        try:
+            verdict = self._check(history, note)
+        finally:
+            self.reports.append(Report.of(lines.file, history, verdict))
+            if self.html:
+                self.drawn.append((self.reports[-1], history))
+        watcher.advance(lines.bytes_read - shown, 1)
+        return True
+
+    def _check(self, history: History, note: Callable[[Verdict, float], None]) -> Verdict:
+        explain = not self.explanations or sum(bool(it.verdict.violation) for it in self.reports) < self.explanations
+        return check_history(history, seconds=self.seconds, megabytes=self.megabytes, explain=explain, progress=note)
+
+    def report(
+        self,
+        tally: Tally,
+        files: Sequence[str],
+        decision: Decision,
+        semantics: Semantics,
+        records: int | None,
+        as_json: bool,
+    ) -> Status:
+        """Print the results together with those of other records, write the page, and return the exit status."""
+        status = worst(tally.status, *(it.verdict.status for it in self.reports))
+        arguments = self._arguments(files, records)
+        again = reproduce("check", decision, semantics, arguments) if tally.records else pasted("check", *arguments)
+        command = again if status and "-" not in files else None
+        if as_json:
+            result = summary(tally, decision, semantics, self.explanations)
+            for it in self.reports:
+                result["records"] += 1
+                result[{True: "agreed", False: "diverged", None: "skipped"}[it.verdict.linearizable]] += 1
+            histories = [it.as_json() for it in self.reports]
+            click.echo(json.dumps(result | {"histories": histories, "status": int(status), "reproduce": command}))
+        else:
+            self._show()
+            if tally.records:
+                show(tally, command, again)
+            elif status:
+                Screen().line(f"Reproduce with: {command or f'... | {again}'}")
+        for file in tally.unreadable_places:
+            complain(str(next(it for it in tally.unreadable if it.file == file)))
+        if tally.interrupted:
+            complain("stopped before all records were checked")
+        self._draw()
+        return status
+
+    def _arguments(self, files: Sequence[str], records: int | None) -> list[str]:
+        options = {
+            "--time-limit": self.seconds != DEFAULT_SECONDS and self.seconds,
+            "--memory-limit": self.megabytes != DEFAULT_MEGABYTES and self.megabytes,
+            "--failed-cas": self.failed_cas,
+            "--records": records,
+        }
+        names = [f"./{it}" if it.startswith("-") and it != "-" else it for it in files]
+        return [*(f"{name}={value}" for name, value in options.items() if value), *names]
+
+    def _show(self) -> None:
+        """Print each verdict with its explanation, and the totals."""
+        screen = Screen()
+        for report in self.reports:
+            screen.line(report.headline(), "bold red" if report.verdict.status else "bold green")
+            for line in report.details():
+                screen.line(f"    {line}")
+        if any(it.verdict.limit not in {None, "interrupted"} for it in self.reports):
+            screen.line("To search further, raise --time-limit or --memory-limit.")
+        if len(self.reports) > 1:
+            totals = Counter(it.verdict.linearizable for it in self.reports)
+            parts = ", ".join(f"{totals[it]:,} {name}" for it, name in VERDICTS.items() if totals[it])
+            screen.line(f"{counted(len(self.reports), 'history')}: {parts}", "bold")
+
+    def _draw(self) -> None:
+        """Write the page, if one was requested."""
+        if self.html:
+            from hammer2_oracle.history.timeline import page
+
+            write_whole(self.html, page(self.drawn).encode())

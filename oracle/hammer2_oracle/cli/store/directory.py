@@ -1,0 +1,153 @@
+"""Open stores and local files for the ``store`` commands."""
+
+import os
+import shutil
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import IO
+
+from hammer2_cluster.api.addresses import NODE_FILE
+from hammer2_cluster.api.cluster import Cluster
+from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.content import has_size
+from hammer2_cluster.api.directory import IMAGE, UNFINISHED, Directory, images, in_words, members_in
+from hammer2_cluster.api.directory import initialize as make_store
+from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
+from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.device.device import DeviceError
+from hammer2_cluster.device.file import sync_directory
+from hammer2_cluster.filesystem.directory import FilesystemError
+from hammer2_cluster.store.images import OLD, unique_id
+from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_oracle.terminal.options import complain
+from hammer2_proofs.support.progress import progress_display
+from hammer2_spec._compat import forward_released_names
+from hammer2_spec.semantics import REPAIRED_2, Semantics
+
+__all__ = ["StoreError", "images", "members_in", "sync_directory", "unique_id"]  # released from here
+
+
+class _FileError(StoreError):
+    """A file outside the store cannot be used."""
+
+
+def initialize(directory: Path, types: Sequence[int], size: int, semantics: Semantics) -> None:
+    """Make a store with an image of ``size`` bytes for each type. Raises StoreError with nothing made."""
+    make_store(directory, types, size, semantics, complain)
+
+
+@contextmanager
+def named_errors(directory: Path) -> Iterator[None]:
+    """Turn the failures of a store into StoreErrors that name it. An unknown outcome is passed on."""
+    try:
+        yield
+    except (UnknownOutcomeError, _FileError):
+        raise
+    except (FilesystemError, BadVolumeError, DeviceError, Fatal) as error:
+        raise StoreError(f"{directory}: {in_words(error)}") from None
+
+
+@contextmanager
+def cluster_in(directory: Path, semantics: Semantics = REPAIRED_2, *, read_only: bool = False) -> Iterator[Cluster]:
+    """Open a store for one command, and name the nodes that it did without. Raises StoreError."""
+    connection = Connection(Directory(directory, must_write=not read_only), semantics, read_only=read_only)
+    with Cluster(connection, auto_resync=False) as cluster, named_errors(directory):
+        yield cluster
+        connection.settle()
+        connection.take_notes()
+        for node, warning in cluster.warnings.items():
+            complain(f"node {node} {warning}")
+
+
+def name_in_json(name: bytes) -> dict[str, str | None]:
+    """Return a name in hexadecimal, and as text if it is UTF-8."""
+    try:
+        text = name.decode()
+    except UnicodeDecodeError:
+        text = None
+    return {"name": text, "name_hex": name.hex()}
+
+
+@contextmanager
+def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
+    """Open a file that appears only when it is complete. A device or a pipe is written directly.
+
+    store: the directory whose images must not be overwritten. Raises StoreError.
+    """
+    file = file.resolve()
+    if _is_an_image(file, store):
+        raise _FileError(f"{file}: is an image of the store")
+    special = file.exists() and not file.is_file()
+    part = file if special else file.with_name(f".{os.getpid()}.part")
+    try:
+        try:
+            with part.open("wb" if special else "xb") as target:
+                yield target
+            if not special:
+                part.replace(file)
+        finally:
+            if not special:
+                part.unlink(missing_ok=True)
+    except OSError as error:
+        raise _FileError(f"{file}: {error.strerror}") from None
+
+
+def _is_an_image(file: Path, store: Path) -> bool:
+    """Return whether a file is one of the store's images, or has the name of one."""
+    name = file.name.removesuffix(UNFINISHED).removesuffix(OLD)
+    if file.parent == store.resolve() and (IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name)):
+        return True
+    return file.exists() and any(path is not None and path.samefile(file) for path in images(store))
+
+
+@contextmanager
+def source(file: str) -> Iterator[tuple[IO[bytes], int]]:
+    """Open a file, or - for standard input, and yield it with its size. A pipe is copied first. Raises StoreError."""
+    if file == "-" and sys.stdin is None:
+        raise _FileError("standard input: is closed")
+    with ExitStack() as stack:
+        try:
+            content: IO[bytes] = (
+                sys.stdin.buffer if file == "-" else stack.enter_context(open(file, "rb"))  # noqa: PTH123 - any bytes
+            )
+            if not has_size(content):
+                copy = stack.enter_context(tempfile.TemporaryFile())
+                shutil.copyfileobj(content, copy)
+                copy.seek(0)
+                content = copy
+            start = content.tell()
+            size = content.seek(0, os.SEEK_END) - start
+            content.seek(start)
+        except OSError as error:
+            raise _FileError(f"{file}: {error.strerror}") from None
+        yield content, size
+
+
+class Counter:
+    """A progress counter that shows nothing."""
+
+    def advance(self, count: int) -> None:
+        """Count more bytes."""
+
+
+@contextmanager
+def byte_progress(what: str, total: int | None) -> Iterator[Counter]:
+    """Show the bytes done, their rate and the remaining time, on a terminal only."""
+    with progress_display(what, total, in_bytes=True) as update:
+
+        class Shown(Counter):
+            def advance(self, count: int) -> None:
+                update(count)
+
+        yield Shown()
+
+
+def name_of(argument: str) -> bytes:
+    """Return the bytes of a command-line argument."""
+    return os.fsencode(argument)
+
+
+forward_released_names(__name__, "hammer2_oracle.cli.store._released")

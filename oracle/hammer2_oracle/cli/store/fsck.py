@@ -1,0 +1,82 @@
+"""``hammer2-cluster store fsck``: check each node, then compare the nodes."""
+
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hammer2_cluster.api import notes
+from hammer2_cluster.device.device import Device, ReadError
+from hammer2_cluster.filesystem.directory import shown
+from hammer2_cluster.filesystem.fsck import Kind, damaged_headers, fsck, used_bytes
+from hammer2_cluster.replication.comparison import Difference, differences, files_on
+from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_oracle.cli.store.directory import Counter, byte_progress, members_in, name_in_json
+from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.words import counted
+
+UNREADABLE_KINDS: Final = {Kind.UNREADABLE, Kind.CHECK, Kind.BAD_TABLE}
+
+
+class Checked(NamedTuple):
+    """The result for one node."""
+
+    node: int
+    blocks: int
+    problems: list[str]
+    damaged_headers: list[int]
+    """Invalid volume headers, while others are valid."""
+
+
+async def _check(node: int, device: Device, confirmed: int, counter: Counter) -> tuple[Checked, list[str]]:
+    """Return a node's problems, and those of them that another node's copy could repair."""
+    blocks = done = 0
+    problems: list[str] = []
+    unreadable: list[str] = []
+    async for progress in fsck(device, confirmed):
+        blocks = progress.blocks
+        problems += map(str, progress.problems)
+        unreadable += [str(problem) for problem in progress.problems if problem.kind in UNREADABLE_KINDS]
+        counter.advance(progress.bytes - done)
+        done = progress.bytes
+    return Checked(node, blocks, problems, await damaged_headers(device)), unreadable
+
+
+def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
+    """Check every node, and compare those at the same version. Unreadable blocks are noted. Raises StoreError."""
+    with members_in(directory, must_write=False) as members:
+        confirmed, nodes, files = members.confirmed_tid, [], {}
+        for node, (device, _, trouble) in enumerate(zip(*members, strict=True)):
+            if device is None or trouble:
+                nodes.append(Checked(node, 0, [trouble], []))
+                continue
+            with byte_progress(f"fsck of node {node}", at_once(used_bytes(device, confirmed))) as counter:
+                checked, unreadable = at_once(_check(node, device, confirmed, counter))
+            nodes.append(checked)
+            if unreadable and node not in notes.kept(directory):
+                notes.remember(directory, notes.UNREADABLE, {node: unreadable[0]})
+            with suppress(BadVolumeError, ReadError):  # reported above
+                files[node] = at_once(files_on(device, confirmed))
+        return nodes, list(differences(files))
+
+
+def in_json(found: Difference) -> dict[str, object]:
+    """Return a difference as a JSON object."""
+    return {"pfs": name_in_json(found.of.label), "tid": found.of.mirror_tid, "groups": found.groups} | name_in_json(
+        found.name
+    )
+
+
+def show(nodes: list[Checked], differing: list[Difference]) -> None:
+    """Print the results as text."""
+    screen = Screen()
+    for node, blocks, problems, damaged in nodes:
+        for problem in problems:
+            screen.line(f"node {node}: {problem}")
+        for slot in damaged:
+            screen.line(f"node {node}: volume header {slot} is not valid; others are, no harm is done")
+        screen.line(f"node {node}: {counted(blocks, 'block')}, {counted(len(problems), 'problem')}")
+    for found in differing:
+        where = "; ".join(f"node{'s' * (len(group) > 1)} {', '.join(map(str, group))}" for group in found.groups)
+        of = f"{shown(found.of.label)}, tid {found.of.mirror_tid}"
+        screen.line(f"{of}: {shown(found.name)} is not the same on {where}")

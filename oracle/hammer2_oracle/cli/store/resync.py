@@ -1,0 +1,46 @@
+"""``hammer2-cluster store resync`` and ``store replace``."""
+
+from pathlib import Path
+
+from hammer2_cluster.api.repair import NodeReport
+from hammer2_oracle.cli.store.directory import cluster_in
+from hammer2_oracle.terminal.screen import Screen
+from hammer2_proofs.support.progress import progress_display
+from hammer2_spec._compat import forward_released_names
+
+Node = NodeReport
+
+
+def resynchronize(directory: Path, replace: int | None = None, size: int | None = None) -> list[Node]:
+    """Resync a store, after giving node ``replace`` a new image of ``size`` bytes if asked. Raises StoreError."""
+    done: list[Node] = []
+    with cluster_in(directory) as cluster, progress_display("resync") as update:
+
+        def tell(nodes: list[Node]) -> None:
+            done[:] = nodes
+            update(text="; ".join(_in_words(node) for node in nodes if not node.in_step))
+
+        try:
+            return (
+                cluster.resync(progress=tell) if replace is None else cluster.replace(replace, size=size, progress=tell)
+            )
+        except KeyboardInterrupt:
+            copied = "; ".join(_in_words(node) for node in done if node.passes)
+            raise KeyboardInterrupt(f"{copied or 'nothing was copied'}; run resync to continue") from None
+
+
+def _in_words(node: Node) -> str:
+    state = "in sync" if node.in_step else f"not in sync: {node.why}"
+    room = f"; snapshots removed to make room: {', '.join(node.removed_snapshots)}" if node.removed_snapshots else ""
+    counts = f"{node.copied} blocks copied, {node.removed} removed, {node.skipped} skipped"
+    return f"node {node.node}: {state}, {counts}{room}"
+
+
+def show(nodes: list[Node]) -> None:
+    """Print a line for each node."""
+    screen = Screen()
+    for node in nodes:
+        screen.line(_in_words(node), "" if node.in_step else "bold")
+
+
+forward_released_names(__name__, "hammer2_oracle.cli.store._released")

@@ -1,0 +1,210 @@
+"""`hammer2-cluster findings` shows each finding with its counterexample, and warns of stale results."""
+
+import json
+import re
+import shlex
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import CliRunner, Result
+
+from hammer2_cluster.core.program import program, python
+from hammer2_oracle.cli import main
+from hammer2_oracle.cli.reports.findings import efforts
+from hammer2_oracle.terminal.status import Status
+from hammer2_proofs.decision import stored_matrix
+from hammer2_proofs.decision.examples import judge
+from hammer2_proofs.protocol import findings as protocol_findings
+from hammer2_spec.claims import CLAIMS
+from hammer2_spec.decision.properties import PROPERTIES
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
+from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
+from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED
+from hammer2_spec.transition_system import for_display
+
+DECISION_FINDINGS = [number for number, finding in FINDINGS.items() if finding.repair in RESOLVE_REPAIRS]
+
+
+def run(*arguments: str) -> Result:
+    return CliRunner().invoke(main, ["findings", *arguments])
+
+
+def printed(*arguments: str) -> str:
+    result = run(*arguments)
+    assert result.exit_code == Status.AGREE, result.output
+    return result.stdout
+
+
+PROTOCOL_NUMBERS = [*PROTOCOL_FINDINGS, *(f"V{number:02}" for number in range(1, 12))]
+
+
+def in_one_line(text: str) -> str:
+    return " ".join(text.split())
+
+
+def test_the_overview_names_every_finding_and_every_property() -> None:
+    text = printed()
+    for number, finding in FINDINGS.items():
+        assert f"{number}  {finding.title}" in text
+        assert f"fixed by {finding.repair}" in text
+    for prop in PROPERTIES:
+        assert f" {prop.name}: " in text
+
+
+@pytest.mark.parametrize("number", FINDINGS)
+def test_a_finding_shows_its_claims_lines_defect_and_repair(number: str) -> None:
+    finding = FINDINGS[number]
+    text = in_one_line(printed(number.lower()))
+    assert f"lines {finding.lines}; fixed by the repair {finding.repair}" in text
+    for name in finding.claims:
+        assert in_one_line(f"{name} ({CLAIMS[name].lines or 'derived'}): {CLAIMS[name].promise}") in text
+    assert in_one_line(finding.story) in text
+    assert in_one_line(finding.mended) in text
+
+
+@pytest.mark.parametrize("number", DECISION_FINDINGS)
+def test_the_printed_command_reproduces_the_example(number: str) -> None:
+    text = printed(number)
+    commands = [line.split("$ ")[1] for line in text.splitlines() if line.strip().startswith(f"$ {program()} ")]
+    results = [line for line in text.splitlines() if re.match(r" +(pfs_nmasters \d+|no PFS): ", line)]
+    assert commands
+    for command, line in zip(commands, results, strict=True):
+        again = json.loads(CliRunner().invoke(main, [*shlex.split(command)[1:], "--json"]).stdout)
+        assert f": {again['outcome']}, " in line
+        assert f"error {again['error']}, flags {again['flags']:#x}" in line
+
+
+@pytest.mark.parametrize("number", DECISION_FINDINGS)
+def test_the_original_violates_a_property_and_the_repair_alone_fixes_it(number: str) -> None:
+    finding = FINDINGS[number]
+    text = printed(number)
+    assert f"With all repairs but this one, semantics -{finding.repair}, resolve violates " in text
+    shown = json.loads(printed(number, "--json"))["finding"]["seed_example"]
+    if shown is None:
+        assert "No smallest counterexample of the original is fixed by this repair alone." in text
+        return
+    assert f"The original, semantics seed, violates {shown['property']}; the smallest example:" in text
+    prop = next(prop for prop in PROPERTIES if prop.name == shown["property"])
+    example = stored_matrix.example_from_json(shown["example"])
+    assert not judge(prop, example, SEED).holds
+    assert judge(prop, example, SEED._replace(**{finding.repair: True})).holds
+
+
+def test_most_findings_of_the_decision_have_an_example_of_the_original() -> None:
+    found = json.loads(printed("--json"))["findings"]
+    assert sum(found[number]["seed_example"] is not None for number in DECISION_FINDINGS) >= len(DECISION_FINDINGS) - 1
+
+
+OPERATION_FINDINGS = [number for number in FINDINGS if number not in DECISION_FINDINGS]
+
+
+@pytest.mark.parametrize("number", [OPERATION_FINDINGS[0], OPERATION_FINDINGS[-1]])
+def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(number: str) -> None:
+    (command,) = [line.strip()[2:] for line in printed(number).splitlines() if line.strip().startswith("$ ")]
+    without = command.partition("--semantics ")[2].split()[0]
+    assert without.endswith(f"-{FINDINGS[number].repair}")
+    for semantics, status in ((without, 0), ("repaired-2", 1)):
+        asked = command.replace(without, semantics)
+        finished = subprocess.run(["/bin/bash", "-c", asked], capture_output=True, text=True, check=False)
+        assert (finished.returncode, finished.stderr) == (status, ""), asked
+
+
+def test_json_output_contains_every_finding() -> None:
+    everything: dict[str, Any] = json.loads(printed("--json"))
+    assert set(everything["findings"]) == set(FINDINGS)
+    assert everything["matrix"] == stored_matrix.load()
+    for number in FINDINGS:
+        one = json.loads(printed(number, "--json"))["finding"]
+        assert one == everything["findings"][number]
+        assert one.get("broken") or one.get("run")
+
+
+@pytest.mark.parametrize("number", ["F00", "3", "resolve", "F\u0663"])
+def test_no_such_finding_is_bad_usage(number: str) -> None:
+    result = run(number)
+    assert result.exit_code == Status.BAD_INPUT
+    assert f"unknown finding '{number}', expected F01 to " in result.stderr
+    assert ", V01 to V" in result.stderr
+
+
+@pytest.mark.parametrize("number", ["F3", "f003", "p1"])
+def test_a_number_may_be_written_without_its_zero(number: str) -> None:
+    assert printed(number) == printed(f"{number[0].upper()}0{number[-1]}")
+
+
+def test_a_stale_matrix_prints_a_warning(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    other = tmp_path / "resolve.json"
+    other.write_text(json.dumps(stored_matrix.load() | {"sources": "0" * 64}))
+    monkeypatch.setattr(stored_matrix, "STORED", other)
+    result = run("F01")
+    assert result.exit_code == Status.AGREE
+    assert f"out of date. Regenerate it with: {python()} -m hammer2_proofs.decision.matrix --write" in result.stderr
+
+
+def test_a_missing_matrix_says_how_to_make_it(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(stored_matrix, "STORED", tmp_path / "absent.json")
+    result = run()
+    assert result.exit_code != Status.AGREE
+    assert f"is missing: {python()} -m hammer2_proofs.decision.matrix --write" in result.stderr
+
+
+def test_the_overview_names_every_finding_of_the_protocol_and_its_matrix() -> None:
+    text = printed()
+    for number, finding in PROTOCOL_FINDINGS.items():
+        assert f"{number}  {finding.title}" in text
+    assert "\nV01   4 steps  An acknowledged write is on no disk\n" in text
+    assert "disable_on_disconnect     one client                 holds" in text
+
+
+@pytest.mark.parametrize("number", PROTOCOL_NUMBERS)
+def test_a_finding_of_the_protocol_shows_its_shortest_counterexample(number: str) -> None:
+    text = printed(number)
+    row = json.loads(printed(number, "--json"))["finding"]["counterexample"]
+    assert f"{len(row['steps']):>2}. {row['steps'][-1][0]}" in text
+    assert f": {for_display(row['sentence'])}" in in_one_line(text)
+    command = text.splitlines()[-1].removeprefix("$ ")
+    assert shlex.split(command)[:3] == [program(), "explore", row["model"]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", ["F12", "P24", "V08"])
+def test_reproduce_finds_the_stored_counterexample(number: str) -> None:
+    found = json.loads(printed(number, "--again", "--json"))["again"]
+    assert found.pop("number") == number
+    assert found == {name: what for name, what in efforts()[number].items() if name != "cpu_seconds"}
+    assert printed(number, "--again").splitlines() == [
+        f"{number} is reproduced: {found['size']}, after searching {found['seen']}",
+        f"violated: {for_display(found['breaks'])}",
+    ]
+
+
+def test_reproduce_requires_a_finding_number() -> None:
+    result = run("--again")
+    assert result.exit_code == Status.BAD_INPUT
+    assert "--reproduce needs the number of a finding, such as F01" in result.stderr
+
+
+@pytest.mark.parametrize("finding", LITERAL_FINDINGS.values(), ids=lambda finding: finding.title)
+def test_a_defect_in_the_comments_is_shown_with_its_claims_and_lines(finding: LiteralFinding) -> None:
+    number = next(number for number in PROTOCOL_NUMBERS if printed(number).startswith(f"{number}  {finding.title}\n"))
+    text = in_one_line(printed(number))
+    assert f"lines {finding.lines} " in text
+    assert in_one_line(finding.story) in text
+    for name in finding.claims:
+        assert in_one_line(f"{name} ({CLAIMS[name].lines or 'derived'}): {CLAIMS[name].promise}") in text
+
+
+def test_json_output_contains_the_protocol_findings() -> None:
+    found = json.loads(printed("--json"))["protocol"]
+    assert list(found["findings"]) == PROTOCOL_NUMBERS
+    assert found["matrix"] == protocol_findings.load()
+
+
+def test_stale_protocol_counterexamples_print_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(protocol_findings, "digest", lambda: "another")
+    result = run("P01")
+    assert result.exit_code == Status.AGREE
+    assert f"out of date. Regenerate it with: {python()} -m hammer2_proofs.protocol.ablations" in result.stderr
