@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-import hunt_survivors
 import mutate_store
 from hammer2_cluster.replication import replacements
+from hammer2_proofs import hunt_survivors
 from hammer2_proofs.mutation.mutants import Mutant, mutate
 from hammer2_proofs.mutation.survivors import keep, kept, made_again, place_of
 from hammer2_proofs.schedules.scenarios import EVERY

@@ -5,7 +5,7 @@ from click.testing import CliRunner
 from hypothesis import Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-import hunt_survivors
+from hammer2_proofs import hunt_survivors
 from hammer2_proofs.stateful.__main__ import main
 from hammer2_proofs.stateful.injected_bugs import BUGS, injected
 from hammer2_proofs.stateful.machine import ClusterMachine

@@ -86,7 +86,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step("protocol-decisions", _module("protocol.decisions"), 300, Kind.EXPLORED, needs=LLVM),
     Step("protocol-proofs", (*PROVE, "protocol"), 150, Kind.PROVED),
     Step("protocol-deep", _module("protocol.verification", "--deep"), 900, Kind.EXPLORED, needs=LLVM),
-    Step("contracts-mutation", _tool("mutate_contracts", "--most", "12"), 240),
+    Step("contracts-mutation", _module("contracts.mutation", "--most", "12"), 240),
     Step(
         "protocol-mutation", _module("protocol.mutation", "protocol", "--sample", "120", "--seed", "1"), 300, needs=LLVM
     ),
@@ -104,7 +104,7 @@ NIGHTLY_STEPS: tuple[Step, ...] = (
     Step("schedules-complete", (*SCHEDULES, "--seconds", "3000", "--complete"), 3600, Kind.EXPLORED, needs=LLVM),
     Step("schedules-deep", (*SCHEDULES, "--deep"), 5700, Kind.EXPLORED, needs=LLVM),
     Step("schedules-mutation", _module("schedules.ablation"), 2400),
-    Step("survivors", _tool("hunt_survivors", "--seconds", "2", "--days", "50"), 3600),
+    Step("survivors", _module("hunt_survivors", "--seconds", "2", "--days", "50"), 3600),
     Step("operations-mutation", _tool("mutate_operations", "properties", "--sample", "300"), 1500),
     Step("replay-mutation", _tool("mutate_operations", "replay", "--sample", "300"), 1500),
     Step("stateful", (*NIGHTLY, "-n", "auto", "tests/proofs/stateful/test_random_runs.py"), 20000),

@@ -11,7 +11,7 @@ TOOLS = ROOT / "tools"
 BEGIN = """
 import itertools, signal
 from hammer2_proofs.contracts.check import Finding, Verdict
-from mutate_contracts import within
+from hammer2_proofs.contracts.mutation import within
 
 CONFIRMED = Finding(Verdict.CONFIRMED, "", 0.1)
 
