@@ -54,7 +54,7 @@ NEAREST = {
         "cluster/replication/test_sessions.py",
         "cluster/replication/test_retry.py",
         "cluster/replication/test_stragglers.py",
-        "oracle/store/test_failures.py",
+        "oracle/cli/store/test_failures.py",
         "cluster/replication/test_checkpoint.py",
     ),
     "front-end": (
@@ -71,9 +71,9 @@ NEAREST = {
         "cluster/store/test_members.py",
         "cluster/filesystem/test_fsck.py",
         "stateful/test_store_model.py",
-        "oracle/store/test_damaged_images.py",
+        "oracle/cli/store/test_damaged_images.py",
         "cluster/filesystem/test_damage.py",
-        "oracle/store/test_command.py",
+        "oracle/cli/store/test_command.py",
         "cluster/filesystem/test_crash.py",
     ),
 }

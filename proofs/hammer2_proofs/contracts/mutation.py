@@ -62,7 +62,7 @@ def judged(mutant: Mutant) -> Finding:
     found = vars(module)[owner] if owner else None
     function = vars(found)[method] if found else vars(module)[method]
     one = target(mutant.function, found, function)
-    assert one is not None, mutant.function
+    assert one is not None, mutant.function  # noqa: S101 - for the type checker
     return examine(one, SECONDS)
 
 

@@ -15,7 +15,7 @@ import pytest
 from hypothesis import settings
 from msgspec import structs
 
-from hammer2_oracle.conform.cluster import generation as scenario_questions
+from hammer2_oracle.conform.cluster import generation
 from hammer2_oracle.conform.cluster.generation import NEW_MEDIA, SMOKE, TWO_CLIENTS, search, smoke
 from hammer2_oracle.conform.cluster.rules import CURRENT, QUORUM
 from hammer2_oracle.conform.cluster.scenario_checker import ScenarioChecker, Violation
@@ -204,7 +204,7 @@ def test_scenarios_use_only_declared_capabilities(monkeypatch: pytest.MonkeyPatc
         asked.append(program)
         return ScenarioJudgement(program, (), StepResult("done"), CaseResult.AGREES)
 
-    monkeypatch.setattr(scenario_questions, "judge_program", judge)
+    monkeypatch.setattr(generation, "judge_program", judge)
     search(stub_port(*capabilities), 60, 1, lambda _: None)
     scripted = smoke(stub_port(*capabilities).introduction.capabilities)
     for programs in (asked, scripted.values()):
@@ -227,7 +227,7 @@ def test_random_scenarios_are_never_empty(monkeypatch: pytest.MonkeyPatch) -> No
         asked.append(program)
         return ScenarioJudgement(program, (), StepResult("done"), CaseResult.AGREES)
 
-    monkeypatch.setattr(scenario_questions, "judge_program", judge)
+    monkeypatch.setattr(generation, "judge_program", judge)
     assert search(stub_port(), 60, 1, lambda _: None) is None
     assert asked
     assert all(program.steps for program in asked)
