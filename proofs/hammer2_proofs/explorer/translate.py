@@ -11,7 +11,6 @@ the records of a state or an enumerate of them, continue, break, return; any, al
 
 import ast
 import inspect
-import textwrap
 from collections.abc import Callable, Mapping
 from typing import Any, get_type_hints
 
@@ -19,6 +18,7 @@ from hammer2_proofs.explorer.dialect.signatures import attribute_uses
 from hammer2_proofs.explorer.dialect.statements import Statements
 from hammer2_proofs.explorer.dialect.terms import NotInDialect, Result, Scope, Translated
 from hammer2_proofs.explorer.layout import Layout
+from hammer2_proofs.smt.source import read_source
 from hammer2_spec.transition_system import Model
 
 CHOICE = "CHOICE"
@@ -81,21 +81,17 @@ class Translator(Statements):
         """Translate a function, after the functions that it calls."""
         if function in self._done:
             return self._done[function]
-        source, line = inspect.getsourcelines(function)
-        path = inspect.getsourcefile(function) or "?"
-        tree = ast.parse(textwrap.dedent("".join(source))).body[0]
-        if not isinstance(tree, ast.FunctionDef):
-            raise NotInDialect(f"{path}:{line}: {function} is no plain function")
-        if tree.name != function.__name__:
-            raise NotInDialect(f"{path}:{line}: the text changed since {function.__name__} was imported from it")
-        return self.parsed(function, with_variants(tree, self.variants.get(function, {})), path, line)
+        source = read_source(function)
+        return self.parsed(function, with_variants(source.tree, self.variants.get(function, {})), source.file, 1)
 
     def parsed(self, function: Callable[..., object], tree: ast.FunctionDef, path: str, line: int) -> Translated:
-        """Translate a function that is already parsed."""
+        """Translate a parsed function. ``line`` is the line of the file at which the tree's line 1 stands."""
         hints = get_type_hints(function)
         constants = inspect.getclosurevars(function)
         if constants.nonlocals:
-            raise NotInDialect(f"{path}:{line}: {function.__name__} captures {sorted(constants.nonlocals)}")
+            raise NotInDialect(
+                f"{path}:{line + tree.lineno - 1}: {function.__name__} captures {sorted(constants.nonlocals)}"
+            )
         scope = Scope(function, line, path, getattr(function, "__globals__", {}), Result("int"))
         scope.result = self._result(scope, tree, hints.get("return"))
         scope.uses = attribute_uses(tree)

@@ -1,4 +1,4 @@
-"""Reading a function's source for the lifter, and checking it against the dialect.
+"""Reading a function's source for the lifter and the explorer, and checking it against the lifter's dialect.
 
 The source comes from the file that the code object names. It is recompiled and must give the same code, so what is
 lifted is what CPython runs. This module also defines the dialect's syntax and the allowed globals.
@@ -16,6 +16,8 @@ from types import CodeType, FunctionType
 from typing import NamedTuple
 
 import icontract
+
+from hammer2_proofs.support.dialect_error import DialectError
 
 BUILTINS = (all, any, bool, enumerate, frozenset, len, max, min, range, set, sum, tuple, zip)
 
@@ -41,12 +43,15 @@ class Place(NamedTuple):
         return f"{self.file}:{self.line}:{self.column}"
 
 
-class Refused(Exception):
-    """A construct is outside the dialect."""
+class Refused(DialectError):
+    """The source cannot be read, or the lifter does not accept a construct."""
 
     def __init__(self, place: Place, construct: str, reason: str) -> None:
         super().__init__(f"{place}: {construct}: {reason}")
         self.place, self.construct, self.reason = place, construct, reason
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return type(self), (self.place, self.construct, self.reason)  # for the way back from a worker process
 
 
 @dataclass(frozen=True, eq=False)
@@ -148,8 +153,8 @@ def _global_bindings(tree: ast.Module) -> Iterator[str]:
     return walk(tree, True)
 
 
-def source_of(function: Callable[..., object]) -> Source:
-    """Return a function's source, after checking that it matches the running code and the dialect's syntax.
+def read_source(function: Callable[..., object]) -> Source:
+    """Return a function's source, after checking that it matches the running code.
 
     icontract's decorators are unwrapped; all others are refused. Raises Refused.
     """
@@ -177,10 +182,16 @@ def source_of(function: Callable[..., object]) -> Source:
         frozenset(_locals(definition)),
         bindings,
     )
-    _check_definition(source)
     if function is not inner:
         _check_decorators(source)
-    for node in _body(definition):
+    return source
+
+
+def source_of(function: Callable[..., object]) -> Source:
+    """Return a function's source, after also checking its syntax against the lifter's dialect. Raises Refused."""
+    source = read_source(function)
+    _check_definition(source)
+    for node in _body(source.tree):
         _check_syntax(source, node)
     _check_shadowing(source)
     return source

@@ -78,7 +78,6 @@ def prove(
     from hammer2_oracle.cli.reports import prove as prove_report
     from hammer2_proofs.proving import obligations
     from hammer2_proofs.smt.obligations import SOLVERS, TIMEOUT_SECONDS
-    from hammer2_proofs.smt.source import Refused
     from hammer2_proofs.vote.obligations import named
 
     try:
@@ -89,8 +88,6 @@ def prove(
                 asked = obligations(names, semantics, lift=not listing)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
-    except Refused as refused:
-        raise click.ClickException(f"outside the dialect: {refused}") from None
     except KeyboardInterrupt:
         raise KeyboardInterrupt("while lifting the sources; nothing was proved yet") from None
     if listing:

@@ -4,10 +4,12 @@ import ast
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from hammer2_proofs.support.dialect_error import DialectError
+
 INDENT = "    "
 
 
-class NotInDialect(Exception):
+class NotInDialect(DialectError):
     """Raised for a construct that CPython, the explorer and the SMT lift might not interpret alike."""
 
 
