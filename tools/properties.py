@@ -1,12 +1,15 @@
-"""Write docs/reference/properties.md from the stored results: ``python tools/properties.py``."""
+"""Write the property tables of the manual, and the numbers of properties in the README."""
 
+import re
 from pathlib import Path
 from typing import Final
 
 from hammer2_proofs.decision import stored_matrix
 from hammer2_spec.decision.properties import PROPERTIES, hypothesis_of
+from hammer2_spec.vote.findings import property_table
 
-PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "properties.md"
+ROOT: Final = Path(__file__).parent.parent
+PAGE: Final = ROOT / "docs" / "reference" / "properties.md"
 HEAD: Final = """# Properties of resolve
 
 z3 proves or refutes each property of the [2015 decision](../explanation/decision.md) for every configuration of up to
@@ -38,5 +41,30 @@ def page() -> str:
     return "\n".join(lines) + "\n"
 
 
+def replaced(file: Path, texts: dict[str, object]) -> str:
+    """Return a file's text with the match of each pattern replaced. Raise ValueError unless each matches once."""
+    text = file.read_text(encoding="utf-8")
+    for pattern, new in texts.items():
+        text, count = re.subn(pattern, str(new), text)
+        if count != 1:
+            raise ValueError(f"{file}: {pattern} matches {count} times, expected once")
+    return text
+
+
+def pages() -> dict[Path, str]:
+    """Return the text of each file that lists or counts properties."""
+    votes = property_table()
+    rows = "".join(f"| `{row.name}` | {row.upstream} | {row.repaired} | {row.findings} |\n" for row in votes)
+    counts: dict[str, object] = {
+        r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
+        r"\d+(?=\sproperties\sof\s`cluster_check`)": sum(row.repaired == "proved" for row in votes),
+        r"\d+(?=\sof\s`xop_collect`)": sum(row.repaired == "explored" for row in votes),
+    }
+    readme, current = ROOT / "README.md", PAGE.with_name("current-findings.md")
+    table = r"(?<=\| repaired \| findings \|\n\|---\|---\|---\|---\|\n)(\|.*\n)+"
+    return {PAGE: page(), readme: replaced(readme, counts), current: replaced(current, {table: rows})}
+
+
 if __name__ == "__main__":
-    PAGE.write_text(page(), encoding="utf-8")
+    for path, content in pages().items():
+        path.write_text(content, encoding="utf-8")

@@ -12,7 +12,9 @@ from pathlib import Path
 
 import pytest
 
+import properties
 from hammer2_oracle.cli import COMMANDS
+from hammer2_spec.decision.properties import PROPERTIES
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
@@ -98,6 +100,29 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
     with (tmp_path / "spec/hammer2_spec/decision/properties.py").open("a") as file:
         file.write(code)
     check_shell_examples(page, tmp_path, PYTHONPATH=str(tmp_path / "spec"))
+
+    for name in ("proofs", "tools", "docs"):
+        shutil.copytree(ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copy(ROOT / "README.md", tmp_path)
+
+    def run(*words):
+        environment = os.environ | {"PYTHONPATH": f"{tmp_path}/spec:{tmp_path}/proofs"}
+        return subprocess.check_output([sys.executable, *words], cwd=tmp_path, env=environment, text=True).splitlines()
+
+    [computed, _summary] = run("-m", "hammer2_proofs.decision.matrix", "--write")
+    assert "a_slave_is_never_the_focus" in computed
+    run("tools/properties.py")
+    assert f"[{len(PROPERTIES) + 1} properties]" in (tmp_path / "README.md").read_text()
+
+    # Changing a helper invalidates the rows that use it, and no others.
+    file = tmp_path / "spec/hammer2_spec/decision/properties.py"
+    file.write_text(file.read_text().replace("or second.prior < 0", "or second.prior < 1"))
+    kept = run("-c", "from hammer2_proofs.decision.stored_matrix import *; print(*unchanged_rows(), sep='\\n')")
+    assert {prop.name for prop in PROPERTIES} - {*kept} == {"the_past_plays_no_part"}
+
+
+def test_the_tables_and_counts_of_properties_are_current():
+    assert {path: path.read_text() for path in properties.pages()} == properties.pages(), "make regenerate"
 
 
 @pytest.mark.parametrize(("page", "limit"), [("README.md", 8000), ("CHANGELOG.md", 6000)])

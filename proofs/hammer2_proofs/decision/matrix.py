@@ -1,7 +1,7 @@
 """The matrix of properties against sets of repairs, and the minimal sets under which each property holds.
 
     python -m hammer2_proofs.decision.matrix            checks every stored result again
-    python -m hammer2_proofs.decision.matrix --write    computes and stores the matrix
+    python -m hammer2_proofs.decision.matrix --write    computes the new and changed rows, and stores the matrix
 
 The stored matrix is valid only for the sources whose hash it contains.
 """
@@ -25,6 +25,8 @@ from hammer2_proofs.decision.stored_matrix import (
     examples_of,
     is_current,
     load,
+    row_digests,
+    unchanged_rows,
 )
 from hammer2_proofs.smt.obligations import NotReproduced, Status, discharge
 from hammer2_spec.decision.properties import PROPERTIES, AnyProperty
@@ -145,18 +147,19 @@ def _repaired(enough: Sequence[object], undecided: Sequence[object]) -> Property
 
 
 def compute(progress: Progress) -> Row:
-    """Compute the whole matrix."""
-    rows = []
+    """Compute the matrix, reusing each stored row whose inputs have not changed."""
+    rows = unchanged_rows()
     for prop in PROPERTIES:
-        rows.append(full_row(prop))
-        progress(summary_line(rows[-1]))
-    return {"decision": "resolve", "sources": digest(), "rows": rows}
+        if prop.name not in rows:
+            rows[prop.name] = full_row(prop)
+            progress(summary_line(rows[prop.name]))
+    return {"decision": "resolve", "sources": digest(), "rows": [rows[prop.name] for prop in PROPERTIES]}
 
 
 def store(matrix: Row) -> None:
     """Write a matrix to its file."""
     STORED.parent.mkdir(exist_ok=True)
-    STORED.write_text(json.dumps(matrix, indent=1) + "\n")
+    STORED.write_text(json.dumps(matrix | {"inputs": row_digests() if is_current(matrix) else {}}, indent=1) + "\n")
 
 
 def summary_line(row: Row) -> str:
@@ -230,7 +233,7 @@ def _finish(wrong: Sequence[Difference], started: float) -> NoReturn:
 
 
 @click.command()
-@click.option("--write", is_flag=True, help="Compute the whole matrix and store it.")
+@click.option("--write", is_flag=True, help="Compute the rows of new and changed properties, and store them.")
 @click.option("--renew", is_flag=True, help="Mark the stored matrix as current if every row still holds.")
 def main(*, write: bool, renew: bool) -> None:
     """Prove or refute every property of resolve, with and without repairs, and compare with the stored results."""
@@ -245,6 +248,8 @@ def main(*, write: bool, renew: bool) -> None:
                 for row in matrix["rows"]
                 if row["undecided"]
             ]
+            refuted = [row["property"] for row in matrix["rows"] if row["repaired"]["standing"] == "refuted"]
+            wrong += [Difference(f"{name} is refuted with all repairs") for name in refuted]
         elif not (renew and is_current(load())):
             for difference in differences(load(), click.echo):
                 wrong.append(difference)

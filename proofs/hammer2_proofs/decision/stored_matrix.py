@@ -1,5 +1,6 @@
 """Reading the stored matrix, which needs no solver."""
 
+import ast
 import json
 from collections.abc import Mapping
 from hashlib import sha256
@@ -14,7 +15,7 @@ import hammer2_spec.decision.resolve
 import hammer2_spec.vocabulary
 from hammer2_proofs.decision.examples import Example
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_proofs.support.source_hash import source_hash
+from hammer2_proofs.support.source_hash import source_hash, syntax_of
 from hammer2_spec.decision.configuration import Configuration, Slot
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 
@@ -34,6 +35,39 @@ def digest() -> str:
     """Hash the inputs of the matrix."""
     sources = source_hash(Path(str(module.__file__)) for module in SOURCES)
     return sha256(" ".join([sources, *RESOLVE_REPAIRS]).encode()).hexdigest()
+
+
+def row_digests() -> dict[str, str]:
+    """Hash the inputs of each row: the decision, the property, and the definitions that the property uses."""
+    properties = hammer2_spec.decision.properties
+    common = source_hash(Path(str(module.__file__)) for module in SOURCES if module is not properties)
+    # For each global name, the statements that bind it; "" stands for the statements that bind none.
+    statements: dict[str, list[tuple[str, frozenset[str]]]] = {}
+    for node in ast.parse(Path(properties.__file__).read_bytes()).body:
+        syntax = syntax_of(ast.unparse(node).encode())
+        bound = {it.id for it in ast.walk(node) if isinstance(it, ast.Name) and isinstance(it.ctx, ast.Store)}
+        for name in [node.name] if isinstance(node, ast.FunctionDef | ast.ClassDef) else bound or [""]:
+            statements.setdefault(name, []).extend([(syntax.logic, syntax.names)] if syntax.logic else [])
+        for dotted, local in syntax.imports:
+            statements.setdefault(local or dotted.partition(".")[0], []).append((dotted, frozenset()))
+
+    def of(name: str) -> str:
+        used, waiting = set[str](), {name, ""}
+        while waiting := (waiting & statements.keys()) - used:
+            used |= waiting
+            waiting = {other for it in waiting for _, names in statements[it] for other in names}
+        own = [logic for it in sorted(used) for logic, _ in statements[it]]
+        return sha256(" ".join([common, *RESOLVE_REPAIRS, *own]).encode()).hexdigest()[:16]
+
+    return {prop.name: of(prop.name) for prop in properties.PROPERTIES}
+
+
+def unchanged_rows() -> dict[str, Row]:
+    """Return, by property, the decided rows of the stored matrix whose inputs have not changed."""
+    stored = json.loads(STORED.read_text()) if STORED.exists() else {}
+    same = {name for name, _ in stored.get("inputs", {}).items() & row_digests().items()}
+    rows = [row for row in stored.get("rows", ()) if not row["undecided"] and row["seed"]["standing"] != "undecided"]
+    return {row["property"]: row for row in rows if row["property"] in same}
 
 
 def _configuration_as_json(configuration: Configuration) -> Row:
@@ -65,6 +99,7 @@ def examples_of(row: Row) -> list[Example]:
 def load() -> Row:
     """Read the stored matrix. Raises FileNotFoundError."""
     found: Row = json.loads(STORED.read_text())
+    found.pop("inputs", None)
     return found
 
 
