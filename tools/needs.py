@@ -12,7 +12,7 @@ from typing import Any, Final, NotRequired, TypedDict
 
 import click
 
-from hammer2_oracle.cli.reports import protocol as protocol_report
+from hammer2_oracle.findings import protocol as protocol_report
 from hammer2_oracle.operations.counterexamples import evidence
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.explorer.report import traces

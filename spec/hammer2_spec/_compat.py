@@ -47,12 +47,13 @@ def install_aliases(package: str, moved: Mapping[str, str]) -> None:
             ALIASES[beside] = target
 
 
-def forward_released_names(module: str, to: str) -> None:
-    """Let a module find the names that have left it in the module ``to``, which is loaded on first use."""
+def forward_released_names(module: str, *others: str) -> None:
+    """Let a module find the names that have left it in other modules, which are loaded on first use."""
 
     def find(name: str) -> object:
-        if name.startswith("_") or name not in (names := vars(import_module(to))):
-            raise AttributeError(f"module {module!r} has no attribute {name!r}")
-        return names[name]
+        for other in () if name.startswith("_") else others:
+            if name in (names := vars(import_module(other))):
+                return names[name]
+        raise AttributeError(f"module {module!r} has no attribute {name!r}")
 
     vars(sys.modules[module])["__getattr__"] = find

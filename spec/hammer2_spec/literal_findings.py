@@ -17,8 +17,8 @@ class LiteralFinding(NamedTuple):
     story: str
 
 
-LITERAL_FINDINGS: dict[str, LiteralFinding] = {
-    "every majority of intact media yields what was acknowledged": LiteralFinding(
+NUMBERED: dict[tuple[str, str], LiteralFinding] = {
+    ("V01", "every majority of intact media yields what was acknowledged"): LiteralFinding(
         title="An acknowledged write is on no disk",
         lines="79-88",
         claims=("C05", "C97"),
@@ -27,7 +27,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "on their disks. If they crash, the write is lost although every disk is intact."
         ),
     ),
-    "a hard read returns everything acknowledged": LiteralFinding(
+    ("V02", "a hard read returns everything acknowledged"): LiteralFinding(
         title="A read returns a write, and the next read does not",
         lines="57-77, 1411-1414",
         claims=("C32", "C34"),
@@ -36,7 +36,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "progress. If that write is aborted, its dirty data is discarded and the next read returns the older data."
         ),
     ),
-    "a tid has one content": LiteralFinding(
+    ("V03", "a tid has one content"): LiteralFinding(
         title="Two nodes have the same tid and different data",
         lines="79-88",
         claims=("C01", "C05"),
@@ -45,7 +45,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "newest tid but lacks data, and comparing tids can no longer detect that."
         ),
     ),
-    "a node declared synchronized is": LiteralFinding(
+    ("V04", "a node declared synchronized is"): LiteralFinding(
         title="A node that lacks a write looks synchronized",
         lines="79-88, 1425-1427",
         claims=("C90", "C97"),
@@ -54,7 +54,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "took the next has the newest tid, so it is never resynchronized."
         ),
     ),
-    "the focus is valid": LiteralFinding(
+    ("V05", "the focus is valid"): LiteralFinding(
         title="Reads go through a node that lacks a write",
         lines="79-88, 472-481",
         claims=("C35",),
@@ -63,7 +63,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "it alone has that tid, and reads go to it."
         ),
     ),
-    "msynced and ssynced mean what they say": LiteralFinding(
+    ("V06", "msynced and ssynced mean what they say"): LiteralFinding(
         title="MSYNCED is set while a master lacks a write",
         lines="79-88, 532-541",
         claims=("C40",),
@@ -73,7 +73,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "tid, MSYNCED is set, and the synchronization thread sees no work."
         ),
     ),
-    "acknowledged versions are nested": LiteralFinding(
+    ("V07", "acknowledged versions are nested"): LiteralFinding(
         title="Data that was read is missing from the next acknowledged version",
         lines="421-428, 1440-1443",
         claims=("C34", "C95"),
@@ -82,7 +82,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "holds an aborted write shows it to a reader, but the next acknowledged version does not contain it."
         ),
     ),
-    "an unmarked root shows one whole version": LiteralFinding(
+    ("V08", "an unmarked root shows one whole version"): LiteralFinding(
         title="A root with the newest tid covers a write that no other node has",
         lines="1411-1413, 1440-1443",
         claims=("C92", "C95"),
@@ -91,7 +91,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "gets it first and is flushed, the disk has the current tid above a leaf of another version."
         ),
     ),
-    "an element that looks certified is": LiteralFinding(
+    ("V09", "an element that looks certified is"): LiteralFinding(
         title="The next pass skips data that was never copied",
         lines="1411-1413, 1429-1431",
         claims=("C91", "C92"),
@@ -100,7 +100,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "first and is interrupted, the next pass does not look below the root."
         ),
     ),
-    "a target declared in step is": LiteralFinding(
+    ("V10", "a target declared in step is"): LiteralFinding(
         title="A node rejoins with data that no other node has",
         lines="1440-1443",
         claims=("C95", "C97"),
@@ -109,7 +109,7 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
             "node counts as resynchronized, and votes and serves reads with a stale leaf."
         ),
     ),
-    "what a pass ends with is on the media": LiteralFinding(
+    ("V11", "what a pass ends with is on the media"): LiteralFinding(
         title="A pass ends before its snapshot is on disk",
         lines="1440-1443",
         claims=("C95",),
@@ -120,3 +120,6 @@ LITERAL_FINDINGS: dict[str, LiteralFinding] = {
     ),
 }
 """Keyed by the ``stable_name`` of the violated invariant."""
+"""By id and violated invariant."""
+
+LITERAL_FINDINGS = {invariant: finding for (_, invariant), finding in NUMBERED.items()}

@@ -5,16 +5,33 @@ import pytest
 from click.testing import CliRunner
 
 import needs
-from findings import PAGES, closes, findings_needed_by, pages, protocol_rows, titles
-from findings import needs as stored_needs
-from hammer2_oracle.cli.reports import findings as findings_report
-from hammer2_oracle.cli.reports import reproduce
-from hammer2_oracle.cli.reports.findings import EFFORT, efforts
-from hammer2_oracle.cli.reports.reproduce import find_again
+from findings import PAGES, described, pages
+from hammer2_oracle.findings import original, protocol
+from hammer2_oracle.findings.catalogue import entries
+from hammer2_oracle.findings.entry import EFFORT, efforts
+from hammer2_oracle.findings.entry import needs as stored_needs
+from hammer2_oracle.findings.protocol import closes
+from hammer2_oracle.findings.sections import findings_needed_by
+from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.literal_findings import LITERAL_FINDINGS
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from tests.support.paths import ROOT
+
+
+def protocol_rows():
+    return protocol.by_number(protocol_findings.load())
+
+
+def find_again(number):
+    return entries()[number].search()
+
+
+def test_v_ids_do_not_depend_on_the_order_of_the_stored_rows():
+    rows = protocol_findings.load()
+    assert protocol.violations(rows[::-1]) == protocol.violations(rows)
+    with pytest.raises(click.ClickException, match="disagree about: a tid has one content"):
+        protocol.violations([row for row in rows if row.get("sentence") != "a tid has one content"])
 
 
 def test_the_pages_are_current(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -71,7 +88,7 @@ def test_a_counterexample_of_the_original_is_blocked_only_by_its_missing_mechani
 
 
 def test_every_finding_has_a_stored_search_effort() -> None:
-    assert list(efforts()) == list(titles()), f"python tools/findings.py --measure writes {EFFORT}"
+    assert list(efforts()) == list(described()), f"python tools/findings.py --measure writes {EFFORT}"
 
 
 @pytest.mark.parametrize("number", ["F05", "F20", "P08", "P16", "P24", "V05"])
@@ -82,19 +99,19 @@ def test_the_search_reproduces_the_stored_effort(number: str) -> None:
 
 
 def test_reproducing_a_redundant_repair_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(reproduce, "evidence", lambda _: None)
+    monkeypatch.setattr(original, "evidence", lambda _: None)
     with pytest.raises(click.ClickException, match="believed_writes is not needed any more"):
         find_again("F20")
 
 
 def test_a_counterexample_that_differs_from_the_stored_one_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    stored = findings_report.broken_without(findings_report.current_matrix(), FINDINGS["F05"])
+    stored = original.broken_without(original.current_matrix(), FINDINGS["F05"])
     other = stored[0]._replace(example=stored[-1].example)
     assert other != stored[0]
-    monkeypatch.setattr(findings_report, "broken_without", lambda *_: [other])
+    monkeypatch.setattr(original, "broken_without", lambda *_: [other])
     with pytest.raises(click.ClickException, match="differs from the stored one"):
         find_again("F05")
 
 
 def test_a_page_cites_its_lines_of_the_original() -> None:
-    assert f"See lines {FINDINGS['F01'].lines} of [the original]" in (PAGES / "F01.md").read_text()
+    assert f"#the-original), lines {FINDINGS['F01'].lines}; " in (PAGES / "F01.md").read_text()

@@ -125,7 +125,11 @@ BUGS = {
         "impl/hammer2_cluster/operations/locking.py",
         "if on.semantics.cleared_access:",
         "if False:",
-        narrowed("hammer2_oracle.selfcheck.verify.defects", "m.FINDINGS = {'F46': m.FINDINGS['F46']}"),
+        narrowed(
+            "hammer2_oracle.selfcheck.verify.defects",
+            "m.KINDS = [m.KINDS[1]._replace(entries=lambda: [F46])]",
+            "F46 = m.entries()['F46']",
+        ),
         "still fails with the repair",
     ),
     "tested-claims": Bug(

@@ -6,6 +6,7 @@ from typing import Any, Final
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decision.cluster_check import may_vote
 from hammer2_oracle.records.kinds import Difference
+from hammer2_oracle.vote.records import record_of
 from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed, decision_of, violated
 from hammer2_spec.decision.notation import format_focus, type_name
 from hammer2_spec.vote.calls import Call, Collected, Run, Slot
@@ -117,3 +118,14 @@ def draw_differences(found: Sequence[Difference]) -> Iterator[str]:
     for field, expected, got, step in found:
         show = formats.get(field, str)
         yield f"{'' if step is None else f'event {step}: '}{field}: expected {show(expected)}, got {show(got)}"
+
+
+def case_as_json(case: Case, repairs: Repairs) -> dict[str, Any]:
+    """Return a case with the reference's answers and the properties that they violate."""
+    return {
+        "decision": decision_of(case),
+        "semantics": describe(repairs),
+        "record": record_of(case, answer(case, repairs)),
+        "violates": sorted(violated(case, repairs)) if assumed(case) else None,
+        "reproduce": command_line(case, repairs),
+    }

@@ -125,7 +125,7 @@ def quorums_overlap(call: Call, result: Result) -> bool:
 
 
 def a_failed_node_is_no_vote(call: Call, result: Result) -> bool:
-    """Success means that a quorum holds the key without node errors (C5)."""
+    """Success means that a quorum holds the key without node errors (C05)."""
     return result.code != OK or is_quorum(call, tuple(holds(call, s) and s.error == 0 for s in call.slots))
 
 
@@ -167,7 +167,7 @@ def the_focus_is_a_voter(call: Call, result: Result) -> bool:
 
 
 def a_sound_quorum_succeeds(call: Call, result: Result) -> bool:
-    """A quorum of sound, equal copies succeeds, whatever the other nodes report (C2)."""
+    """A quorum of sound, equal copies succeeds, whatever the other nodes report (C02)."""
     return result.code == OK or not any(
         is_quorum(call, tuple(holds(call, s) and sound(s) and same_version(s.chain, t.chain) for s in call.slots))
         for t in call.slots
@@ -175,7 +175,7 @@ def a_sound_quorum_succeeds(call: Call, result: Result) -> bool:
 
 
 def a_finished_quorum_ends_the_scan(call: Call, result: Result) -> bool:
-    """The end of a scan is ENOENT if a quorum has finished, whatever the other nodes report (C2)."""
+    """The end of a scan is ENOENT if a quorum has finished, whatever the other nodes report (C02)."""
     return result.code == ENOENT or not (call.end and is_quorum(call, tuple(finished(s) for s in call.slots)))
 
 
@@ -183,7 +183,7 @@ def a_finished_quorum_ends_the_scan(call: Call, result: Result) -> bool:
 
 
 def a_skipped_key_has_no_quorum(call: Call, result: Result) -> bool:
-    """ESRCH means that the key has no quorum even if all pending, failed and missing masters hold it (C4)."""
+    """ESRCH means that the key has no quorum even if all pending, failed and missing masters hold it (C04)."""
     possible = votes_of(call, tuple(holds(call, s) or pending(s) or failed(s) for s in call.slots))
     return result.code != ESRCH or possible + masters(call) - voters(call) <= masters(call) // 2
 
@@ -205,7 +205,7 @@ def a_conflict_is_final(call: Call, result: Result) -> bool:
 
 
 def the_end_needs_a_quorum(call: Call, result: Result) -> bool:
-    """ENOENT means that a quorum has finished (C4)."""
+    """ENOENT means that a quorum has finished (C04)."""
     return result.code != ENOENT or is_quorum(call, tuple(finished(s) for s in call.slots))
 
 

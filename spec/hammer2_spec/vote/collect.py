@@ -99,7 +99,7 @@ def assumed(run: Run) -> bool:
 
 
 def returned_entries_have_a_quorum(history: History) -> bool:
-    """A quorum has delivered each returned entry at its tid, without errors (C4, C28)."""
+    """A quorum has delivered each returned entry at its tid, without errors (C04, C28)."""
     return all(
         chain.key is not None
         and history.is_quorum(sound(it) and it.chain.tid == chain.tid for it in history.copies(chain.key))
@@ -116,7 +116,7 @@ def keys_ascend(history: History) -> bool:
 
 
 def no_agreed_entry_is_lost(history: History) -> bool:
-    """The scan omits no entry on which a quorum agrees (C4)."""
+    """The scan omits no entry on which a quorum agrees (C04)."""
     return not any(history.agreed(key) for key in history.omitted())
 
 
@@ -126,7 +126,7 @@ def no_conflict_is_hidden(history: History) -> bool:
 
 
 def a_complete_scan_has_a_quorum(history: History) -> bool:
-    """ENOENT means that a quorum has reached a normal end (C4)."""
+    """ENOENT means that a quorum has reached a normal end (C04)."""
     return history.ending != ENOENT or history.is_quorum(map(sound, history.copies(None)))
 
 
@@ -134,7 +134,7 @@ def a_complete_scan_has_a_quorum(history: History) -> bool:
 
 
 def a_minority_cannot_stop_a_scan(history: History) -> bool:
-    """The scan neither fails nor waits if a quorum delivers the same complete, sound feed (C2)."""
+    """The scan neither fails nor waits if a quorum delivers the same complete, sound feed (C02)."""
     if history.ending in (None, ENOENT) and not history.waiting:
         return True
     complete = [feed[:-1] for feed in history.votes() if feed and feed[-1].chain.key is None and all(map(sound, feed))]

@@ -3,15 +3,9 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from hammer2_oracle.cli.reports import findings as findings_report
-from hammer2_oracle.cli.reports import protocol as protocol_report
+from hammer2_oracle.findings.catalogue import KINDS
 from hammer2_oracle.selfcheck.verify.runner import Run
-from hammer2_oracle.vote.explanation import drawn_findings
 from hammer2_proofs.decision import stored_matrix
-from hammer2_proofs.decision.examples import drawn
-from hammer2_proofs.protocol import findings as protocol_findings
-from hammer2_spec.findings import FINDINGS
-from hammer2_spec.semantics import RESOLVE_REPAIRS
 from hammer2_spec.vote.findings import property_table
 
 
@@ -56,19 +50,6 @@ def counterexamples(run: Run) -> Iterator[Counterexample]:
     """Yield the counterexamples by group."""
     if not run.passed("findings"):
         return
-    for number, (title, drawing) in drawn_findings().items():
-        yield Counterexample("today's HAMMER2", number, title, "", drawing)
-    stored = stored_matrix.load()
-    for number, finding in FINDINGS.items():
-        if finding.repair in RESOLVE_REPAIRS:
-            shown = findings_report.broken_in_the_original(stored, finding)
-            drawing = [*drawn(*(shown or findings_report.broken_without(stored, finding)[0]))]
-        else:
-            drawing = findings_report.stored_trace(finding.repair)
-        yield Counterexample("the 2015 code", number, finding.title, finding.story, drawing)
-    if protocol_findings.is_current():
-        for number, row in protocol_report.by_number(protocol_findings.load()).items():
-            gap = protocol_report.finding_of(number, row)
-            yield Counterexample(
-                "the 2015 protocol design", number, gap.title, gap.story, [*protocol_report.drawn(row)]
-            )
+    for kind in KINDS:
+        for entry in kind.entries() if kind.can_be_replayed() else ():
+            yield Counterexample(kind.subject, entry.number, entry.title, entry.description, entry.drawing())

@@ -12,7 +12,9 @@ from click.testing import CliRunner, Result
 
 from hammer2_cluster.core.program import program, python
 from hammer2_oracle.cli import main
-from hammer2_oracle.cli.reports.findings import efforts
+from hammer2_oracle.findings import rendering, vote
+from hammer2_oracle.findings.catalogue import entries
+from hammer2_oracle.findings.entry import efforts
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision import stored_matrix
 from hammer2_proofs.decision.examples import judge
@@ -45,13 +47,34 @@ def in_one_line(text: str) -> str:
     return " ".join(text.split())
 
 
-def test_the_overview_names_every_finding_and_every_property() -> None:
-    text = printed()
+def test_the_list_has_one_line_for_each_finding_and_the_matrices_need_a_flag() -> None:
+    lines = [line for line in printed().splitlines() if line and not line.startswith("Findings in ")]
+    assert [line[:3] for line in lines] == [*vote.FINDINGS, *FINDINGS, *PROTOCOL_NUMBERS]
     for number, finding in FINDINGS.items():
-        assert f"{number}  {finding.title}" in text
-        assert f"fixed by {finding.repair}" in text
+        assert f"{number}  {finding.title} (+{finding.repair})" in lines
+    text = printed("--matrices")
     for prop in PROPERTIES:
         assert f" {prop.name}: " in text
+
+
+@pytest.mark.parametrize(
+    ("number", "matrix"),
+    [("Q01", "hammer2_xop_collect "), ("F01", "Properties of resolve"), ("P01", "The effect of disabling")],
+)
+def test_every_kind_has_a_matrix_and_a_page(number: str, matrix: str) -> None:
+    assert matrix in printed(number, "--matrices").removeprefix(printed(number))
+    assert "\n## Counterexample" in rendering.markdown(entries()[number])
+
+
+@pytest.mark.parametrize("number", [pytest.param(it, marks=[pytest.mark.slow] * (it != "Q01")) for it in vote.FINDINGS])
+def test_a_finding_of_the_vote_is_found_again(number: str) -> None:
+    assert json.loads(printed(number, "--reproduce", "--json"))["again"]["breaks"] in vote.FINDINGS[number].examples
+
+
+def test_a_finding_of_the_vote_is_not_reproduced_by_another_defect(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(vote.FINDINGS, "Q09", vote.FINDINGS["Q09"]._replace(repair="top_tid"))
+    monkeypatch.setattr(vote, "BOUNDS", vote.BOUNDS[:1])
+    assert "top_tid is not needed any more" in run("Q09", "--reproduce").stderr
 
 
 @pytest.mark.parametrize("number", FINDINGS)
@@ -80,7 +103,7 @@ def test_the_printed_command_reproduces_the_example(number: str) -> None:
 @pytest.mark.parametrize("number", DECISION_FINDINGS)
 def test_the_original_violates_a_property_and_the_repair_alone_fixes_it(number: str) -> None:
     finding = FINDINGS[number]
-    text = printed(number)
+    text = in_one_line(printed(number))
     assert f"With all repairs but this one, semantics -{finding.repair}, resolve violates " in text
     shown = json.loads(printed(number, "--json"))["finding"]["seed_example"]
     if shown is None:
@@ -127,7 +150,7 @@ def test_no_such_finding_is_bad_usage(number: str) -> None:
     result = run(number)
     assert result.exit_code == Status.BAD_INPUT
     assert f"unknown finding '{number}', expected F01 to " in result.stderr
-    assert ", V01 to V" in result.stderr
+    assert ", Q01 to Q13, V01 to V" in result.stderr
 
 
 @pytest.mark.parametrize("number", ["F3", "f003", "p1"])
@@ -152,10 +175,10 @@ def test_a_missing_matrix_says_how_to_make_it(monkeypatch: pytest.MonkeyPatch, t
 
 
 def test_the_overview_names_every_finding_of_the_protocol_and_its_matrix() -> None:
-    text = printed()
+    text = printed("--matrices")
     for number, finding in PROTOCOL_FINDINGS.items():
         assert f"{number}  {finding.title}" in text
-    assert "\nV01   4 steps  An acknowledged write is on no disk\n" in text
+    assert "\nV01  An acknowledged write is on no disk\n" in text
     assert "disable_on_disconnect     one client                 holds" in text
 
 
@@ -191,7 +214,7 @@ def test_reproduce_requires_a_finding_number() -> None:
 def test_a_defect_in_the_comments_is_shown_with_its_claims_and_lines(finding: LiteralFinding) -> None:
     number = next(number for number in PROTOCOL_NUMBERS if printed(number).startswith(f"{number}  {finding.title}\n"))
     text = in_one_line(printed(number))
-    assert f"lines {finding.lines} " in text
+    assert f"lines {finding.lines}. " in text
     assert in_one_line(finding.story) in text
     for name in finding.claims:
         assert in_one_line(f"{name} ({CLAIMS[name].lines or 'derived'}): {CLAIMS[name].promise}") in text

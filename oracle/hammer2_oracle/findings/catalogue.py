@@ -1,0 +1,24 @@
+"""All findings by id.
+
+To add a kind of finding, subclass ``Entry``, describe the kind in a ``Kind``, and list it in ``KINDS``. Every option of
+``hammer2-cluster findings``, the ``findings`` step of ``verify`` and its HTML report then cover it.
+"""
+
+from itertools import groupby
+from typing import Final
+
+from hammer2_oracle.findings import original, protocol, vote
+from hammer2_oracle.findings.entry import Entry, Kind
+
+KINDS: Final = (vote.KIND, original.KIND, protocol.KIND)
+
+
+def entries(*kinds: Kind) -> dict[str, Entry]:
+    """Return the findings of these kinds, or of all, by id."""
+    return {entry.number: entry for kind in kinds or KINDS for entry in kind.entries()}
+
+
+def ranges(*kinds: Kind) -> str:
+    """Summarize the ids of these kinds: ``P01 to P27, V01 to V11``."""
+    groups = [[*group] for _, group in groupby(sorted(entries(*kinds)), key=lambda number: number[0])]
+    return ", ".join(f"{group[0]} to {group[-1]}" for group in groups)

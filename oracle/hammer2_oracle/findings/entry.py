@@ -1,0 +1,100 @@
+"""The interface between the kinds of findings and their users: the command, the manual and ``verify``."""
+
+import json
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from typing import Any, Final, NamedTuple
+
+from hammer2_proofs.support.paths import DATA
+
+WIDTH: Final = 110
+EFFORT: Final = DATA / "findings" / "effort.json"
+"""For each finding that has a page: the result, the search space and the CPU time of its latest reproduction."""
+NEEDS: Final = EFFORT.with_name("needs.json")
+
+
+class Section(NamedTuple):
+    """A part of a finding's description."""
+
+    title: str
+    blocks: Sequence[str | list[str]]
+    """A string is a paragraph in Markdown, or a list item if it starts with a dash. A list is preformatted lines."""
+    page_only: bool = False
+    """Left out in a terminal."""
+
+
+class Again(NamedTuple):
+    """The result of a search."""
+
+    size: str
+    """The size of the smallest counterexample, in slots or steps."""
+    seen: str
+    """The search space."""
+    breaks: str
+    """The violated property."""
+
+
+class Entry(ABC):
+    """One finding."""
+
+    number: str
+    title: str
+    decision = "resolve"
+    """The function that ``--json`` names."""
+    repair = ""
+    """The switch that fixes it, if one does."""
+    claims: Sequence[str] = ()
+    description = ""
+
+    @abstractmethod
+    def sections(self) -> Iterator[Section]:
+        """Describe the finding in full."""
+
+    @abstractmethod
+    def drawing(self) -> list[str]:
+        """Draw the main counterexample."""
+
+    @abstractmethod
+    def as_json(self) -> dict[str, Any]:
+        """Return the members of the command's JSON object."""
+
+    @abstractmethod
+    def search(self) -> Again:
+        """Find a counterexample afresh. Raise click.ClickException if there is none, or not the stored one."""
+
+    @abstractmethod
+    def problems(self) -> Iterator[str]:
+        """Rerun the counterexamples, and yield whatever contradicts the finding."""
+
+
+class Kind(NamedTuple):
+    """The findings about one subject."""
+
+    subject: str
+    """Reads well after "in"."""
+    decisions: tuple[str, ...]
+    """The values of ``--decision`` that it belongs to."""
+    entries: Callable[[], Iterable[Entry]]
+    matrix: Callable[[str], Iterable[str]]
+    """Draws the verdicts on the properties, for one of ``decisions``."""
+    as_json: Callable[[str], dict[str, Any]]
+    """Returns its members of the list's JSON object, for one of ``decisions``."""
+    staleness: Callable[[], str] = str
+    """Returns a warning if its stored results are out of date."""
+    can_be_replayed: Callable[[], bool] = lambda: True
+    """Returns False while ``verify`` must skip the findings, because their stored traces describe another model."""
+
+
+@cache
+def efforts() -> Mapping[str, Any]:
+    """Load the stored results of the latest reproductions."""
+    kept: dict[str, Any] = json.loads(EFFORT.read_text(encoding="utf-8"))
+    return kept
+
+
+@cache
+def needs() -> Mapping[str, Any]:
+    """Load the properties that fail without each repair of the operations and the protocol."""
+    kept: dict[str, Any] = json.loads(NEEDS.read_text(encoding="utf-8"))
+    return kept

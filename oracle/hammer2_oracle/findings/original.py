@@ -1,0 +1,274 @@
+"""The F findings: defects in resolve and the operations of the 2015 code."""
+
+import shlex
+import textwrap
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+import click
+
+from hammer2_cluster.core.program import from_here, pasted, python
+from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section, efforts
+from hammer2_oracle.findings.sections import affected_properties, introduction, reproduction
+from hammer2_oracle.operations.counterexamples import MOST_BAD, STORED, evidence
+from hammer2_oracle.operations.kind import decode, draw_before
+from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.decision import stored_matrix
+from hammer2_proofs.decision.examples import Example, drawn, judge
+from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.operations.search import Case
+from hammer2_spec.decision.configuration import FOREIGN
+from hammer2_spec.decision.properties import PROPERTIES, AnyProperty
+from hammer2_spec.findings import FINDINGS, Finding
+from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, VERSION_2_REPAIRS, Semantics, all_but, describe
+from hammer2_spec.vocabulary import PfsType
+
+
+class Shown(NamedTuple):
+    """A violated property with its smallest counterexample."""
+
+    prop: AnyProperty
+    example: Example
+    semantics: Semantics
+
+
+def _regenerate_command() -> str:
+    return f"{python()} -m hammer2_proofs.decision.matrix --write"
+
+
+def current_matrix() -> dict[str, Any]:
+    """Return the stored matrix. The command warns if it is out of date."""
+    try:
+        stored = stored_matrix.load()
+    except FileNotFoundError:
+        raise click.ClickException(f"{stored_matrix.STORED} is missing: {_regenerate_command()}") from None
+    return stored
+
+
+def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:
+    """Return the properties that fail with all repairs but this one: the finding's claims first, then by simplicity."""
+    properties = {prop.name: prop for prop in PROPERTIES}
+    without = REPAIRED._replace(**{finding.repair: False})
+    shown = [
+        Shown(
+            properties[row["property"]],
+            stored_matrix.example_from_json(row["refuted_without"][finding.repair]),
+            without,
+        )
+        for row in stored["rows"]
+        if finding.repair in row["refuted_without"]
+    ]
+    own = set(finding.claims)
+    return sorted(shown, key=lambda it: (not own & {*it.prop.claims}, surprises(it.example)))
+
+
+def broken_in_the_original(stored: dict[str, Any], finding: Finding) -> Shown | None:
+    """Return the simplest counterexample of the original that this repair alone fixes, preferring its own claims."""
+    properties = {prop.name: prop for prop in PROPERTIES}
+    alone = SEED._replace(**{finding.repair: True})
+    shown = [
+        Shown(properties[row["property"]], stored_matrix.example_from_json(row["seed"]["example"]), SEED)
+        for row in stored["rows"]
+        if row["seed"]["example"]
+    ]
+    fixed = [it for it in shown if judge(it.prop, it.example, alone).holds]
+    own = set(finding.claims)
+    return min(fixed, key=lambda it: (not own & {*it.prop.claims}, surprises(it.example)), default=None)
+
+
+def surprises(example: Example) -> int:
+    """Score the unusual features of an example. Lower is simpler."""
+    found = 0
+    for slots, pfs_nmasters, prior, _ in filter(None, (example.first, example.other)):
+        found += 2 * len(slots) + (not pfs_nmasters) + (prior is not None) + 2 * (prior == FOREIGN)
+        for slot in slots:
+            strange_type = slot.type not in set(PfsType) or slot.type == PfsType.NONE
+            found += (not slot.present) or (slot.error != 0) + 2 * strange_type
+    return found
+
+
+def stored_trace(repair: str) -> list[str]:
+    """Draw the last step of the stored counterexample for a repair of the operations."""
+    for number, line in enumerate(STORED.read_bytes().splitlines(), 1):
+        trace = decode(line)
+        if trace.id.split()[1].rstrip(":") == repair:
+            last = len(trace.steps) - 1
+            file = shlex.quote(from_here(str(STORED)))
+            steps = [type(step).__struct_config__.tag for step in trace.steps]
+            outcome = getattr(trace.steps[last], "outcome", "ok")
+            return [
+                f"run        {trace.id.partition(': ')[2]}: {', '.join(map(str, steps))}",
+                *textwrap.wrap(
+                    f"violates   {efforts()[trace.id.split()[0]]['breaks']}", WIDTH, subsequent_indent=" " * 11
+                ),
+                f"last step  {steps[last]}, outcome {outcome}; before it:",
+                *(f"    {line}" for line in draw_before(trace, last)),
+                f"$ sed -n {number}p {file} | {pasted('check', '--semantics', describe(all_but(repair)), '-')}",
+            ]
+    raise click.ClickException(f"{STORED} has no trace for {repair}: {python()} tools/store_findings.py")
+
+
+def problems_of(repair: str) -> Iterator[str]:
+    """Search for a counterexample without a repair, and yield whatever differs from the finding."""
+    found = evidence(repair)
+    if found is None:
+        yield f"no property fails without {repair}"
+    elif repair not in RESOLVE_REPAIRS:
+        example = found.counterexample
+        case = Case(example.program, PROGRAMS[example.program], example.world, WORLDS[example.world])
+        if found.trace not in map(decode, STORED.read_bytes().splitlines()):
+            yield "the stored trace differs; run make regenerate"
+        if repair not in VERSION_2_REPAIRS and case.run(SEED, example.picks)[2] is None:
+            yield "the original passes the counterexample"
+        if case.run(all_but(repair)._replace(**{repair: True}), example.picks)[2] is not None:
+            yield "the counterexample still fails with the repair"
+
+
+class _Original(Entry):
+    def __init__(self, number: str, finding: Finding) -> None:
+        self.number, self.finding, self.title, self.repair = number, finding, finding.title, finding.repair
+        self.claims, self.description = finding.claims, finding.story
+
+    def sections(self) -> Iterator[Section]:
+        yield from introduction(self.finding, f"repair `{self.repair}`")
+        yield Section("Repair", [self.finding.mended])
+
+    def as_json(self) -> dict[str, Any]:
+        return {"decision": self.decision, "finding": _as_json(self.number, self.finding, current_matrix())}
+
+    def problems(self) -> Iterator[str]:
+        return problems_of(self.repair)
+
+
+class _InResolve(_Original):
+    def sections(self) -> Iterator[Section]:
+        stored = current_matrix()
+        broken, shown = broken_without(stored, self.finding), broken_in_the_original(stored, self.finding)
+        yield from super().sections()
+        yield Section(
+            "Counterexample in the original",
+            _example("The original, semantics seed,", shown)
+            if shown
+            else ["No smallest counterexample of the original is fixed by this repair alone."],
+        )
+        enough = {
+            row["property"]: " or ".join(" + ".join(f"`{name}`" for name in names) for names in row["enough"])
+            for row in stored["rows"]
+        }
+        items = [f"- `{it.name}` ({', '.join(it.claims)}); holds with {enough[it.name]}" for it, _, _ in broken]
+        refuted = f"With only this repair missing, z3 refutes {counted(len(broken), 'property')}:"
+        yield Section("Affected properties", [refuted, *items])
+        without = f"With all repairs but this one, semantics -{self.repair}, resolve"
+        yield Section("Counterexample without this repair", _example(without, broken[0]))
+        yield reproduction(
+            self.number,
+            "z3 finds the smallest cluster that violates the property, and CPython confirms it.",
+            f"prove --semantics -{self.repair} {broken[0].prop.name}",
+        )
+
+    def drawing(self) -> list[str]:
+        stored = current_matrix()
+        return [*drawn(*(broken_in_the_original(stored, self.finding) or broken_without(stored, self.finding)[0]))]
+
+    def search(self) -> Again:
+        from hammer2_proofs.decision.matrix import FEW
+        from hammer2_proofs.decision.property_proofs import Search
+
+        shown = broken_without(current_matrix(), self.finding)[0]
+        if Search(shown.prop, shown.semantics).smallest(FEW) != shown.example:
+            raise click.ClickException(f"the smallest example against {shown.prop.name} differs from the stored one")
+        size = counted(len(shown.example.first.slots), "slot")
+        return Again(size, f"all clusters of up to {FEW} slots", shown.prop.sentence)
+
+
+def _example(subject: str, shown: Shown) -> list[str | list[str]]:
+    return [f"{subject} violates `{shown.prop.name}`; the smallest example:", shown.prop.sentence, [*drawn(*shown)]]
+
+
+class _InAnOperation(_Original):
+    def sections(self) -> Iterator[Section]:
+        yield from super().sections()
+        yield Section(
+            "Counterexample without this repair",
+            [
+                f"The smallest run found that fails with all repairs but this one, semantics -{self.repair}:",
+                self.drawing(),
+                "The command replays the recorded run; with `--semantics repaired` it shows what the repair changes.",
+            ],
+        )
+        yield from affected_properties(self.number, {})
+        yield reproduction(
+            self.number,
+            f"The search runs every test program on every initial cluster (world), with up to {MOST_BAD} faults or "
+            "other unusual answers from the chain layer, smallest runs first.",
+        )
+
+    def drawing(self) -> list[str]:
+        return stored_trace(self.repair)
+
+    def search(self) -> Again:
+        found = evidence(self.repair)
+        if found is None:
+            raise click.ClickException(f"{self.repair} is not needed any more")
+        example, seen = found.counterexample, f"{len(PROGRAMS)} programs in {len(WORLDS)} worlds"
+        below = f" (the layer below: {', '.join(example.answers)})" if example.answers else ""
+        return Again(counted(len(found.trace.steps), "step"), seen, example.message + below)
+
+
+def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str, Any]:
+    """Return a finding as JSON, with its counterexamples."""
+    row: dict[str, Any] = {"number": number, **finding._asdict()}
+    if finding.repair in RESOLVE_REPAIRS:
+        row["broken"] = [
+            {"property": it.prop.name, "claims": it.prop.claims, "example": stored_matrix.example_as_json(it.example)}
+            for it in broken_without(stored, finding)
+        ]
+        in_the_original = broken_in_the_original(stored, finding)
+        row["seed_example"] = in_the_original and {
+            "property": in_the_original.prop.name,
+            "claims": in_the_original.prop.claims,
+            "example": stored_matrix.example_as_json(in_the_original.example),
+        }
+        row["broken_in_the_seed"] = [
+            it["property"]
+            for it in stored["rows"]
+            if it["seed"]["standing"] == "refuted" and finding.repair in _used(it)
+        ]
+    else:
+        row["run"] = stored_trace(finding.repair)
+    return row
+
+
+def _used(row: dict[str, Any]) -> set[str]:
+    return {repair for names in row["enough"] for repair in names}
+
+
+def _entries() -> list[Entry]:
+    return [(_InResolve if it.repair in RESOLVE_REPAIRS else _InAnOperation)(key, it) for key, it in FINDINGS.items()]
+
+
+def _matrix(_decision: str) -> Iterator[str]:
+    rows = current_matrix()["rows"]
+    yield "Properties of resolve: in the original, with all repairs, and the minimal sufficient repairs"
+    for row in rows:
+        sets = " or ".join(" + ".join(names) or "none needed" for names in row["enough"])
+        yield f"  {row['seed']['standing']:<8} {row['repaired']['standing']:<6} {row['property']}: {sets}"
+    original, repaired = (sum(row[key]["standing"] != "holds" for row in rows) for key in ("seed", "repaired"))
+    yield f"Of {len(rows)} properties the original violates {original}, the repaired decision {repaired}"
+
+
+def _everything(decision: str) -> dict[str, Any]:
+    stored = current_matrix()
+    found = {number: _as_json(number, finding, stored) for number, finding in FINDINGS.items()}
+    return {"decision": decision, "findings": found, "matrix": stored}
+
+
+def _staleness() -> str:
+    warning = f"{stored_matrix.STORED.name} is out of date. Regenerate it with: {_regenerate_command()}"
+    return "" if stored_matrix.is_current(current_matrix()) else warning
+
+
+KIND: Final = Kind("the 2015 code", ("resolve",), _entries, _matrix, _everything, _staleness)
+
+# Released name.
+broken_in_the_seed = broken_in_the_original

@@ -1,0 +1,44 @@
+"""Format the sections of a finding for a terminal or a page."""
+
+import re
+import textwrap
+from collections.abc import Iterator
+from typing import Final
+
+from hammer2_cluster.core.program import NAME, program
+from hammer2_oracle.findings.entry import WIDTH, Entry
+
+MARKUP: Final = re.compile(r"\*\*|`|\[([^]]*)\]\([^)]*\)")
+
+
+def _wrapped(text: str) -> list[str]:
+    indent = "  " if text.startswith("- ") else ""
+    return textwrap.wrap(text, WIDTH, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+
+
+def text(entry: Entry) -> Iterator[str]:
+    """Yield the lines below a finding's title in a terminal."""
+    for section in entry.sections():
+        if not section.page_only:
+            yield from ("", f"{section.title}:")
+            for block in section.blocks:
+                yield from _wrapped(MARKUP.sub(r"\1", block)) if isinstance(block, str) else _indented(block)
+
+
+def _indented(lines: list[str]) -> Iterator[str]:
+    return (line if line.startswith("$ ") else f"  {line}" for line in lines)
+
+
+def markdown(entry: Entry) -> str:
+    """Return a finding's page."""
+    lines = [f"# {entry.number}: {entry.title}"]
+    for section in entry.sections():
+        lines += ["", f"## {section.title}"]
+        in_list = False
+        for block in section.blocks:
+            if isinstance(block, str):
+                lines += [*([] if in_list and block.startswith("- ") else [""]), *_wrapped(block)]
+            else:
+                lines += ["", "```text", *(line.replace(program(), NAME).rstrip() for line in block), "```"]
+            in_list = isinstance(block, str) and block.startswith("- ")
+    return "\n".join(lines) + "\n"

@@ -1,0 +1,50 @@
+"""The sections that the findings about the 2015 code and its protocol have in common."""
+
+from collections.abc import Collection, Iterator, Mapping
+
+from hammer2_cluster.core.program import NAME
+from hammer2_oracle.findings.entry import Section, efforts, needs
+from hammer2_spec.claims import CLAIMS
+from hammer2_spec.findings import Finding
+from hammer2_spec.literal_findings import LiteralFinding
+from hammer2_spec.transition_system import for_display
+
+
+def introduction(finding: Finding | LiteralFinding, fixed_by: str = "") -> Iterator[Section]:
+    """Yield the sections on the claims and the defect."""
+    place = f"See [the original](../../explanation/trusted-base.md#the-original), lines {finding.lines}"
+    claims = [f"- **{it}** ({CLAIMS[it].lines or 'derived'}): {CLAIMS[it].promise}" for it in finding.claims]
+    yield Section("Claims", claims)
+    yield Section("Defect", [finding.story, f"{place}; fixed by the {fixed_by}." if fixed_by else f"{place}."])
+
+
+def links(numbers: Collection[str]) -> str:
+    """Format links to findings."""
+    return ", ".join(f"[{number}]({number}.md)" for number in numbers)
+
+
+def findings_needed_by(name: str) -> list[str]:
+    """Return the findings whose repairs a property needs."""
+    return [number for number, kept in needs().items() if name in kept["fail"]]
+
+
+def affected_properties(number: str, meanings: Mapping[str, str]) -> Iterator[Section]:
+    """Yield the properties that fail without a repair, and the other repairs that they need, once they are stored."""
+    if number not in needs() or number not in efforts():
+        return
+    blocks = [f"With only this repair missing, these properties fail ({needs()[number]['seen']}):"]
+    for name in sorted(needs()[number]["fail"], key=lambda name: not efforts()[number]["breaks"].startswith(name)):
+        others = [other for other in findings_needed_by(name) if other != number]
+        meaning = f" {meanings[name]}" if name in meanings else ""
+        also = f" It also needs the repairs of {links(others)}." if others else ""
+        blocks.append(f"- **{for_display(name).removesuffix('.')}**.{meaning}{also}")
+    yield Section("Affected properties", blocks, page_only=True)
+
+
+def reproduction(number: str, method: str, command: str = "") -> Section:
+    """Return the section on repeating the search, optionally with a subcommand that runs it directly."""
+    kept = efforts().get(number)
+    cost = f" That takes {kept['cpu_seconds']:.1f} CPU-seconds ({kept['seen']})." if kept else ""
+    direct = " The second command runs the search directly." if command else ""
+    commands = [f"$ {NAME} {it}" for it in (f"findings {number} --reproduce", command) if it]
+    return Section("Reproduce", [method + cost + direct, commands], page_only=True)
