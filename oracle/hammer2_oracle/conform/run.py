@@ -41,7 +41,7 @@ class Plan(NamedTuple):
     slots: int = 2
     """Test all clusters of up to this many slots. Each further slot takes about 25 times as long."""
     lives: int = 200
-    """The number of random examples for each part."""
+    """The released name of ``examples``."""
     programs: int = 1_000
     """The maximum number of programs whose operations are tested."""
     seed: int = 20150330
@@ -55,6 +55,11 @@ class Plan(NamedTuple):
     fault_rounds: int = 7
     """The number of faults in the concurrent test. 0 leaves the test out."""
     concurrent_only: bool = False
+
+    @property
+    def examples(self) -> int:
+        """The number of random examples for each part."""
+        return self.lives
 
 
 def run_conformance(
@@ -145,11 +150,11 @@ def _test_decisions(examination: Examination, report: Report, plan: Plan, tell: 
             report.tally.note(judge(configuration, reply, report.semantics))
             if n % 1000 == 0:
                 tell(report)
-    if plan.lives and not report.tally.bad:
+    if plan.examples and not report.tally.bad:
         from hammer2_oracle.conform.resolve.random_cases import search
 
-        report.tally.begin(f"{plan.lives:,} random lives")
-        found = search(examination, report.semantics, plan.lives, plan.seed, avoid_assertions, report.tally.note)
+        report.tally.begin(f"{plan.examples:,} random lives")
+        found = search(examination, report.semantics, plan.examples, plan.seed, avoid_assertions, report.tally.note)
         if found is not None:
             report.tally.note(found)
 
@@ -171,9 +176,9 @@ def _test_operations(examination: Examination, report: Report, plan: Plan, tell:
         report.tally.note(judgement)
         if n % 100 == 0:
             tell(report)
-    if plan.lives and report.tally.bad == before:
-        report.tally.begin(f"operations on {plan.lives:,} random days")
-        found = search(examination, report.semantics, plan.lives, plan.seed, avoid_assertions, report.tally.note)
+    if plan.examples and report.tally.bad == before:
+        report.tally.begin(f"operations on {plan.examples:,} random days")
+        found = search(examination, report.semantics, plan.examples, plan.seed, avoid_assertions, report.tally.note)
         if found is not None:
             report.tally.note(found)
 
@@ -216,9 +221,9 @@ def _test_scenarios(
         elif judgement.standing is CaseResult.DIFFERS:
             judgement = smallest(judgement, partial(judge_program, examination=examination, guarantees=guarantees))
         note(judgement)
-    if plan.lives and cluster.stored and report.tally.bad == before:
-        report.tally.begin(f"scenarios: {plan.lives:,} random ones")
-        if bad := search(examination, plan.lives, plan.seed, note, guarantees):
+    if plan.examples and cluster.stored and report.tally.bad == before:
+        report.tally.begin(f"scenarios: {plan.examples:,} random ones")
+        if bad := search(examination, plan.examples, plan.seed, note, guarantees):
             note(bad)
 
 

@@ -190,7 +190,7 @@ def conform(  # noqa: PLR0913 - one for each option
     outputs = conform_run.Outputs(directory, junit, html)
     with closing(conform_run.start(command, timeout)) as examination:
         if votes := _selected_votes(decision, examination.introduction.parts):
-            reject_options(votes[0], "programs", "html", *OF_CLUSTERS, *["profile"] * plan.strict)
+            reject_options(votes[0], "programs", *OF_CLUSTERS, *["profile"] * plan.strict)
             by_properties = properties_only or baseline is not None
             options = conform_votes.VoteOptions(
                 votes, semantics, profile == "one-node", by_properties, baseline, update_baseline, _as_typed(command)

@@ -2,10 +2,11 @@
 
 import json
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
@@ -13,8 +14,8 @@ from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform.cluster.saved_history import Rerun
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.output import report as reports
-from hammer2_oracle.conform.output.divergence import AnyDivergence, save
-from hammer2_oracle.conform.output.report import Report
+from hammer2_oracle.conform.output.divergence import Stored, save
+from hammer2_oracle.conform.output.results import Results, heading
 from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.run import Plan, run_conformance
@@ -62,59 +63,75 @@ def run(
     reproduce = reproduction(command, plan, with_seed=concurrent is not None)
     rerun = Rerun(_options(plan._replace(concurrent_only=True), with_seed=True), command)
     divergences = reports.records(report, command, reproduce)
-    kept, errors = _write_outputs(report, divergences, outputs, rerun)
     if concurrent and concurrent.case_result is CaseResult.DIFFERS and not divergences:
         reproduce = rerun.command
-    if as_json:
-        click.echo(json.dumps(reports.as_json(report, command, reproduce)))
-    else:
-        _show(report, kept, reproduce)
-    for message in errors:
-        complain(message)
-    return worst(report.status, Status.BAD_INPUT if errors else Status.AGREE)
+    writers = [partial(report.cluster.save_history, outputs.divergences, rerun)] if report.cluster else []
+    summary = partial(reports.as_json, report, command, reproduce) if as_json else None
+    results_of = partial(reports.results, report, divergences)
+    return deliver(divergences, results_of, summary, report.status, reproduce, outputs, writers)
 
 
-def _write_outputs(
-    report: Report, divergences: Sequence[AnyDivergence], outputs: Outputs, rerun: Rerun
-) -> tuple[list[Path], Sequence[str]]:
-    """Write the output files. Return the paths of the divergences, and a message for each failed write."""
-    kept: list[Path] = []
+def deliver(
+    divergences: Sequence[Stored],
+    results_of: Callable[[Sequence[Path]], Results],
+    summary: Callable[[], dict[str, Any]] | None,
+    status: Status,
+    reproduce: str,
+    outputs: Outputs,
+    writers: Sequence[Callable[[], None]],
+) -> Status:
+    """Write the files and print the results, for any kind of port. A failed write loses nothing else.
 
-    def keep() -> None:
-        kept.extend(save(divergences, outputs.divergences))
+    Args:
+        divergences: the failures to save.
+        results_of: describes the test, given the files of the divergences.
+        summary: returns the JSON object to print instead of the text.
+        status: the result of the test.
+        reproduce: the command line that repeats it.
+        outputs: the files to write.
+        writers: write further files, before the results are described.
+    """
+    kept, errors = list[Path](), []
 
-    def write_junit(path: Path) -> None:
-        from hammer2_oracle.conform.output.junit import write
-
-        write(path, report, divergences)
-
-    def write_page(path: Path) -> None:
-        from hammer2_oracle.conform.output.page import page
-
-        write_whole(path, page(report, divergences, kept).encode(errors="backslashreplace"))
-
-    writers: list[Callable[[], None]] = [keep]
-    writers += [partial(report.cluster.save_history, outputs.divergences, rerun)] if report.cluster else []
-    writers += [partial(write_junit, outputs.junit)] if outputs.junit else []
-    writers += [partial(write_page, outputs.html)] if outputs.html else []
-    errors = []
-    for writer in writers:
+    @contextmanager
+    def noting_errors() -> Iterator[None]:
         try:
-            writer()
+            yield
         except OSError as error:
             errors.append(f"cannot write {error.filename}: {error.strerror}")
-    return kept, errors
+
+    for writer in (lambda: kept.extend(save(divergences, outputs.divergences)), *writers):
+        with noting_errors():
+            writer()
+    results = results_of(kept)
+    if outputs.junit:
+        from hammer2_oracle.conform.output.junit import xml
+
+        with noting_errors():
+            write_whole(outputs.junit, xml(results))
+    if outputs.html:
+        from hammer2_oracle.conform.output.page import html
+
+        with noting_errors():
+            write_whole(outputs.html, html(results).encode(errors="backslashreplace"))
+    if summary:
+        click.echo(json.dumps(summary()))
+    else:
+        _show(results, [f"Reproduce with: {reproduce}"] if status else [])
+    for message in errors:
+        complain(message)
+    return worst(status, Status.BAD_INPUT if errors else Status.AGREE)
 
 
-def _show(report: Report, kept: Sequence[Path], reproduce: str) -> None:
+def _show(results: Results, last: Sequence[str]) -> None:
     screen = Screen()
-    for line in reports.lines(report, kept):
+    screen.line(heading(results.introduction))
+    for part in results.parts:
+        for line in part.lines:
+            screen.line(line)
+        screen.line(part.summary, "bold red" if part.status else "bold green")
+    for line in (*results.commands, *last):
         screen.line(line)
-    screen.line(report.summary, "bold red" if report.status else "bold green")
-    for line in report.cluster.commands() if report.cluster else ():
-        screen.line(line)
-    if report.status:
-        screen.line(f"Reproduce with: {reproduce}")
 
 
 def reproduction(command: Sequence[str], plan: Plan, *, with_seed: bool = False) -> str:
@@ -130,8 +147,7 @@ def _options(plan: Plan, *, with_seed: bool) -> list[str]:
         words += ["--semantics", "auto"]
     elif plan.semantics is not None:
         words += ["--semantics", describe(plan.semantics)]
-    for name in ("slots", "lives", "programs", "seed", "timeout", "recovery_window", "clients", "fault_rounds"):
+    for name in ("slots", "examples", "programs", "seed", "timeout", "recovery_window", "clients", "fault_rounds"):
         if (value := getattr(plan, name)) != getattr(default, name) or (with_seed and name == "seed"):
-            flag = "examples" if name == "lives" else name.replace("_", "-")
-            words += [f"--{flag}", f"{value:g}" if isinstance(value, float) else str(value)]
+            words += [f"--{name.replace('_', '-')}", f"{value:g}" if isinstance(value, float) else str(value)]
     return words + ["--profile", "strict"] * plan.strict + ["--concurrent-only"] * plan.concurrent_only

@@ -1,16 +1,15 @@
 """Run ``hammer2-cluster conform`` on a port of check or collect, and print the results."""
 
-import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import click
-import msgspec
 
-from hammer2_cluster.core.program import from_here, pasted
-from hammer2_oracle.cli.reports.conform import Outputs
-from hammer2_oracle.conform.output.divergence import VoteDivergence, save
+from hammer2_oracle.cli.reports.conform import Outputs, deliver
+from hammer2_oracle.conform.output import vote_report
+from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.port.examination import Examination, GivenUp, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
 from hammer2_oracle.conform.run import Plan
@@ -19,23 +18,18 @@ from hammer2_oracle.conform.vote import checker as votes
 from hammer2_oracle.conform.vote.checker import (
     AS_UPSTREAM,
     ONLY_HERE,
-    VERDICTS,
-    Counterexample,
     NoAnswer,
     Port,
     VoteReport,
 )
 from hammer2_oracle.records.reading import Unreadable
-from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status, worst
 from hammer2_oracle.vote.profile import Profile
-from hammer2_oracle.vote.records import input_of, output_of
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.vote.evaluation import assumed
-from hammer2_spec.vote.findings import findings_of
-from hammer2_spec.vote.repairs import describe, parse
+from hammer2_spec.vote.repairs import parse
 
-CASES_PER_LIFE: Final = {"check": 50, "collect": 5}
+CASES_PER_EXAMPLE: Final = {"check": 50, "collect": 5}
 
 
 class VoteOptions(NamedTuple):
@@ -68,35 +62,26 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         for report in reports:
             _test(Port(examination, profile), report, plan, allowed if options.properties_only else None)
             for it in report.counterexamples:
-                kept.append(_divergence(it, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
+                kept.append(vote_report.record(it, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
         examination.stop()
     except (KeyboardInterrupt, GivenUp, ProtocolError) as error:
         reports[-1].stopped = str(error) or "interrupted"
         status = Status.DIFFER if isinstance(error, ProtocolError) else Status.UNDECIDED
-    status = worst(status, *map(_status, reports))
+    status = worst(status, *map(vote_report.status_of, reports))
 
-    if as_json:
-        click.echo(
-            json.dumps(_as_json(examination, reports, kept) | {"status": status, "reproduce": options.reproduce})
-        )
-    else:
-        _show(examination, reports)
-    save(kept, outputs.divergences)
-    if outputs.junit:
-        from hammer2_oracle.conform.output.junit import write_votes
-
-        write_votes(outputs.junit, examination.introduction, reports)
+    writers = []
     if options.baseline and options.update_baseline and not status:
-        baseline.write(options.baseline, known | {k: v for it in reports for k, v in it.properties.items()})
-    if kept and not as_json:
-        Screen().line(f"Test a fix with: {pasted('replay', from_here(str(outputs.divergences)))}")
-    if status and not as_json:
-        Screen().line(f"Reproduce with: {options.reproduce}")
-    return status
+        verdicts = known | {name: verdict for it in reports for name, verdict in it.properties.items()}
+        writers.append(partial(baseline.write, options.baseline, verdicts))
+    summary = vote_report.as_json(examination, reports, kept) | {"status": status, "reproduce": options.reproduce}
+    describe = partial(vote_report.results, examination.introduction, reports, kept)
+    return deliver(kept, describe, (lambda: summary) if as_json else None, status, options.reproduce, outputs, writers)
 
 
 def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | None) -> None:
-    drawn = port.profile.cases(report.decision, plan.slots, plan.lives * CASES_PER_LIFE[report.decision], plan.seed)
+    drawn = port.profile.cases(
+        report.decision, plan.slots, plan.examples * CASES_PER_EXAMPLE[report.decision], plan.seed
+    )
     cases = list(drawn if allowed is None else filter(assumed, drawn))
     try:
         with progress_display(report.decision, len(cases)) as update:
@@ -116,75 +101,5 @@ def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | 
             report.counterexamples.append(port.unanswered(case, error))
 
 
-def _status(report: VoteReport) -> Status:
-    if report.counterexamples or report.differed:
-        return Status.DIFFER
-    return Status.UNDECIDED if report.stopped or not report.cases else Status.AGREE
-
-
-def _divergence(found: Counterexample, report: VoteReport, examination: Examination, reproduce: str) -> VoteDivergence:
-    examination.renew()  # a replay also starts with a new process
-    try:
-        stable = Port(examination, report.profile).fails(found.case, found.violates, found.only_here)
-    except NoAnswer:
-        stable = found.got is None
-    return VoteDivergence(
-        standing="misbehaved" if found.got is None else "differs",
-        detail=found.title,
-        stable=stable,
-        semantics=describe(report.profile.repairs),
-        implementation=[*examination.command],
-        introduction=examination.introduction,
-        reproduce=reproduce,
-        question=input_of(found.case),
-        expected=list(map(output_of, report.profile.accepted(found.case)[0])),
-        got=None if found.got is None else list(map(output_of, found.got)),
-        violates=found.violates,
-        only_here=found.only_here,
-        one_node=report.profile.one_node,
-    )
-
-
-def _lines(report: VoteReport) -> Iterator[str]:
-    semantics = describe(report.profile.repairs)
-    if report.matches is not None:
-        yield f"{report.decision} matches {semantics if report.matches else 'none of the known semantics'}"
-    for name, verdict in report.properties.items():
-        yield f"{name:33}{verdict}" + (f" ({' '.join(findings_of(name))})" if verdict == AS_UPSTREAM else "")
-    for found in report.counterexamples:
-        yield f"{report.decision} {found.title}"
-        yield from (f"    {line}" for line in found.lines)
-    if report.stopped:
-        yield f"stopped: {report.stopped}"
-    outcome = f", {report.differed:,} differ from {semantics}" if report.differed or not report.stopped else ""
-    if report.properties:
-        counts = [list(report.properties.values()).count(verdict) for verdict in VERDICTS]
-        outcome = f"; {counts[0]} properties hold, {counts[1]} {AS_UPSTREAM}, {counts[2]} {ONLY_HERE}"
-    yield f"{report.decision}: {report.cases:,} cases{outcome}"
-
-
-def _show(examination: Examination, reports: Sequence[VoteReport]) -> None:
-    screen, port = Screen(), examination.introduction
-    screen.line(f"{port.name} {port.version} ({port.language}), which claims to be {port.semantics}")
-    for report in reports:
-        *lines, summary = _lines(report)
-        for line in lines:
-            screen.line(line)
-        screen.line(summary, "bold red" if _status(report) else "bold green")
-
-
-def _as_json(examination: Examination, reports: Sequence[VoteReport], kept: Sequence[VoteDivergence]) -> dict[str, Any]:
-    return {
-        "command": "conform",
-        "implementation": [*examination.command],
-        "introduction": msgspec.to_builtins(examination.introduction),
-        "decisions": sum(it.cases for it in reports),
-        "differs": sum(it.differed for it in reports),
-        "parts": {
-            it.decision: {"cases": it.cases, "semantics": describe(it.profile.repairs), "matches": it.matches}
-            for it in reports
-        },
-        "properties": {name: verdict for it in reports for name, verdict in it.properties.items()},
-        "stopped": next((it.stopped for it in reports if it.stopped), None),
-        "divergences": msgspec.to_builtins(kept),
-    }
+# Released name.
+CASES_PER_LIFE = CASES_PER_EXAMPLE

@@ -1,27 +1,15 @@
-"""Write conformance results as a self-contained HTML page, with a table for each divergence."""
+"""Write conformance results as a self-contained HTML page."""
 
-from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from hammer2_cluster.core.program import from_here, pasted
-from hammer2_oracle.conform.cluster.scenarios import Program, rows, step_in_words
-from hammer2_oracle.conform.cluster.scenarios import in_words as scenario_in_words
-from hammer2_oracle.conform.judging import described
-from hammer2_oracle.conform.operation.case import world_of
-from hammer2_oracle.conform.operation.checker import call_of, in_json, wire_format
-from hammer2_oracle.conform.output.divergence import AnyDivergence, Divergence, OperationDivergence, ScenarioDivergence
-from hammer2_oracle.conform.output.report import Report, campaign_title, in_counts
-from hammer2_oracle.conform.port.messages import Answer
-from hammer2_oracle.decision.explanation import explain
-from hammer2_oracle.decision.kind import in_words
-from hammer2_oracle.decision.record import focus_read
-from hammer2_oracle.operations.picture import draw as draw_world
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.decision.configuration import Configuration
-from hammer2_spec.decision.notation import arguments, format_flags, format_nmasters, format_slot, type_name
+from hammer2_oracle.conform.output.divergence import VoteDivergence
+from hammer2_oracle.conform.output.pictures import Picture, picture
+from hammer2_oracle.conform.output.results import Results, Row
+from hammer2_spec._compat import forward_released_names
 
 ENVIRONMENT: Final = Environment(
     loader=FileSystemLoader(Path(__file__).parent),
@@ -30,179 +18,23 @@ ENVIRONMENT: Final = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-FIELDS: Final = {"outcome": "o", "focus": "F", "error": "e", "flags": "g"}
 
 
-NO_CELL: Final = -1
-
-
-class Step(NamedTuple):
-    """A table row, with a cell for each node."""
-
-    name: str
-    cells: list[str]
-    kind: str = ""
-    """The CSS class: expected, got or none."""
-    remark: str = ""
-    """Text after the last cell."""
-    wrong: int | None = None
-    """The cell to highlight. NO_CELL highlights the remark, and None the whole row."""
-
-
-class Value(NamedTuple):
-    """A field of the answer."""
-
-    name: str
-    before: str
-    expected: str
-    got: str
-    differs: bool
-
-
-class Picture(NamedTuple):
-    """The data for drawing one divergence."""
-
-    title: str
-    file: str
-    what: str
-    columns: list[str]
-    steps: list[Step]
-    values: list[Value]
-    rules: list[str]
-    parts: list[str]
-    commands: list[str]
-
-
-def page(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence[Path]) -> str:
-    """Return the page. ``kept`` has the files of the divergences, or is empty if they were not saved."""
-    paths = [*map(str, kept), *[""] * (len(divergences) - len(kept))]
+def html(results: Results) -> str:
+    """Return the page."""
     return ENVIRONMENT.get_template("page.html").render(
-        report=report,
-        campaigns=[
-            (campaign_title(name), in_counts(counts)) for name, counts in report.tally.campaigns.items() if counts
-        ],
-        pictures=[picture(it, path) for it, path in zip(divergences, paths, strict=True)],
+        results=results,
+        summary=". ".join(part.summary for part in results.parts),
+        rows=[row for row in results.rows if row.message and row.group != "divergences"],
+        pictures=[it for row in results.rows if (it := _picture(row))],
     )
 
 
-def title(divergence: AnyDivergence) -> str:
-    """Return a short description of a divergence's cluster or operation."""
-    if isinstance(divergence, OperationDivergence):
-        return call_of(divergence.question)
-    if isinstance(divergence, ScenarioDivergence):
-        return f"{scenario_in_words(divergence.question.scenario)}, {counted(len(divergence.question.steps), 'step')}"
-    configuration = divergence.question.configuration
-    members = " ".join("*" * (i == configuration.prior) + format_slot(it) for i, it in enumerate(configuration.slots))
-    return f"{members or 'no members'}, {format_nmasters(configuration.pfs_nmasters)}"
+def _picture(row: Row) -> Picture | None:
+    if isinstance(row.divergence, VoteDivergence):
+        commands = [pasted("replay", from_here(row.file))] if row.file else []
+        return Picture(row.group, Path(row.file).name, row.message, [], [], [], [], [], commands, row.lines)
+    return None if row.divergence is None else picture(row.divergence, row.file)
 
 
-def picture(divergence: AnyDivergence, path: str) -> Picture:
-    """Draw a divergence with nodes as columns and steps as rows."""
-    commands = [pasted("replay", from_here(path))] if path else []
-    if isinstance(divergence, OperationDivergence):
-        return _operation(divergence, path, commands)
-    if isinstance(divergence, ScenarioDivergence):
-        return _scenario(divergence, path, commands)
-    return _decision(divergence, path, commands)
-
-
-def _operation(divergence: OperationDivergence, path: str, commands: list[str]) -> Picture:
-    """Draw an operation: each expected call is a row, marked in its node's column."""
-    world = divergence.question.world
-    numbers = [divergence.question.args.get(name) for name in ("cluster", "cparent")]
-    clusters = [world.clusters[n] for n in numbers if n in world.clusters]
-    count = max((cluster.nchains for cluster in clusters), default=0)
-    homes = {chain: i for cluster in clusters for i, chain in enumerate(cluster.slots[:count]) if chain is not None}
-    steps = []
-    for n, call in enumerate(divergence.calls):
-        message = wire_format(call)
-        name, home = message.pop("f"), homes.get(getattr(call, "chain", getattr(call, "parent", -1)), -1)
-        wrong = divergence.field.startswith(f"calls[{n}]")
-        cells = ["●" if i == home else "" for i in range(count)]
-        steps.append(Step(f"{n} {name}", cells, "expected" if wrong else "", in_json(message)))
-    if divergence.field.startswith("calls["):
-        field, got = divergence.field.rpartition(".")[2], divergence.got
-        message = got if isinstance(got, dict) else {field: got}
-        at = {home for chain, home in homes.items() if chain == message.get("chain", message.get("parent"))}
-        cells = ["●" if i in at else "" for i in range(count)]
-        steps.append(Step("got", cells, "got", in_json(divergence.got)))
-    value = Value(divergence.field or "answer", "", in_json(divergence.right), in_json(divergence.got), True)
-    drawn_world = draw_world(world_of(world).clusters.values())
-    what = (divergence.detail or f"differs first at {divergence.field}") + _remarks(divergence)
-    columns = [f"node {i}" for i in range(count)]
-    return Picture(
-        title(divergence), Path(path).name, what, columns, steps, [value], divergence.rules, drawn_world, commands
-    )
-
-
-def _remarks(divergence: AnyDivergence) -> str:
-    more = f"; and {divergence.more:,} more like it" if divergence.more else ""
-    return more + ("; the result changed when the case was repeated" if divergence.stable is False else "")
-
-
-def _scenario(divergence: ScenarioDivergence, path: str, commands: list[str]) -> Picture:
-    """Draw a scenario, with each node's state in its column."""
-    question, results = divergence.question, divergence.came
-    answered, unanswered = question.steps[: len(results)], question.steps[len(results) :]
-    drawn = rows(Program(question.scenario, tuple(answered)), results)
-    steps = [Step(row.name, row.cells, "", row.result, NO_CELL if row.wrong is None else row.wrong) for row in drawn]
-    steps += [Step(step_in_words(it), [""] * len(question.scenario.nodes)) for it in unanswered]
-    if steps:
-        steps[-1] = steps[-1]._replace(kind="got")
-    wrong = divergence.standing == "differs"
-    values = [Value("answer", "", divergence.expected or "", divergence.got or "", True)] if wrong else []
-    what = (divergence.detail or "violates the specification") + _remarks(divergence)
-    columns = [f"{kind} {n}" for n, kind in enumerate(question.scenario.nodes)]
-    return Picture(title(divergence), Path(path).name, what, columns, steps, values, divergence.rules, [], commands)
-
-
-def _decision(divergence: Divergence, path: str, replay: list[str]) -> Picture:
-    """Draw a call of resolve."""
-    configuration, semantics = divergence.question.configuration, divergence.judged_by
-    parts = explain(configuration, semantics).parts
-    commands = [pasted("resolve", "--semantics", described(semantics), *arguments(configuration)), *replay]
-    wrong = f"differs in {', '.join(divergence.fields)}" if divergence.got else str(divergence.detail)
-    like = f"; this matches {' and '.join(divergence.like)}" if divergence.like else ""
-    return Picture(
-        title(divergence),
-        Path(path).name,
-        f"{wrong}{like}{_remarks(divergence)}",
-        [f"node {i}" for i in range(len(configuration.slots))],
-        list(_steps(divergence, configuration, [part.counted for part in parts])),
-        list(_values(divergence, configuration)),
-        divergence.rules,
-        [f"node {i}: {part.why}" for i, part in enumerate(parts) if configuration.slots[i].present],
-        commands,
-    )
-
-
-def _steps(divergence: Divergence, configuration: Configuration, counted: Sequence[bool]) -> Iterator[Step]:
-    slots = configuration.slots
-    yield Step("member", [type_name(slot.type) if slot.present else "–" for slot in slots])
-    yield Step("mirror_tid", [str(slot.tid) if slot.present else "" for slot in slots])
-    yield Step("error", [str(slot.error or "none") if slot.present else "" for slot in slots])
-    yield _focus("focus before", configuration.prior, len(slots))
-    words = ["counts" if part else "left out" for part in counted]
-    yield Step("quorum", [word if slot.present else "" for word, slot in zip(words, slots, strict=True)])
-    yield _focus("focus expected", focus_read(divergence.expected.F), len(slots), "expected")
-    if divergence.got:
-        wrong = "focus" in divergence.fields
-        yield _focus("focus got", focus_read(divergence.got.F), len(slots), "got" if wrong else "expected")
-
-
-def _focus(name: str, focus: int | None, count: int, kind: str = "") -> Step:
-    at = focus if focus is not None and 0 <= focus < count else None
-    cells = ["●" if i == at else "" for i in range(count)]
-    return Step(name, cells, kind, in_words("focus", focus) if at is None else "")
-
-
-def _values(divergence: Divergence, configuration: Configuration) -> Iterator[Value]:
-    before = {"focus": in_words("focus", configuration.prior), "flags": format_flags(configuration.flags)}
-    for name in FIELDS:
-        got = _value(name, divergence.got) if divergence.got else "nothing"
-        yield Value(name, before.get(name, ""), _value(name, divergence.expected), got, name in divergence.fields)
-
-
-def _value(name: str, answer: Answer) -> str:
-    value = getattr(answer, FIELDS[name])
-    return in_words(name, focus_read(value) if name == "focus" else value)
+forward_released_names(__name__, "hammer2_oracle.conform.output.pictures", "hammer2_oracle.conform.output._released")

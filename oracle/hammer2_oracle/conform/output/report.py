@@ -1,4 +1,4 @@
-"""The results of a conformance test, as text and as JSON."""
+"""The results for a port of the 2015 code or a cluster, for the writers and as JSON."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -10,10 +10,10 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from hammer2_cluster.core.program import from_here, pasted
-from hammer2_oracle.conform.cluster.report import FAILED, ClusterReport
+from hammer2_oracle.conform.cluster.report import FAILED, PASSED, ClusterReport
 from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, drawn_scenario
-from hammer2_oracle.conform.judging import NOBODY, CaseResult, Judgement, Tally, described
+from hammer2_oracle.conform.judging import NOBODY, CaseResult, Judgement, Tally, bad, described
 from hammer2_oracle.conform.operation.case import world_of
 from hammer2_oracle.conform.operation.checker import OperationJudgement, call_of, in_json, wire_format
 from hammer2_oracle.conform.operation.rules import rules
@@ -24,6 +24,8 @@ from hammer2_oracle.conform.output.divergence import (
     ScenarioDivergence,
     ScenarioProgram,
 )
+from hammer2_oracle.conform.output.pictures import title
+from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison, heading
 from hammer2_oracle.conform.port.examination import Failed
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer, Introduction, StepResult, answer, question
@@ -124,8 +126,8 @@ class Report:
 
 def campaign_title(name: str) -> str:
     """Return the title of a campaign."""
-    for key, title in CAMPAIGN_TITLES.items():
-        name = name.replace(key, title)
+    for key, words in CAMPAIGN_TITLES.items():
+        name = name.replace(key, words)
     return name
 
 
@@ -134,10 +136,47 @@ def in_counts(counts: Counter[CaseResult]) -> str:
     return ", ".join(f"{counts[standing]:,} {standing.value}" for standing in CaseResult if counts[standing])
 
 
+def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence[Path]) -> Results:
+    """Prepare a report for the writers. ``kept`` has the files of the divergences, or is empty."""
+    details, commands = ([*report.cluster.lines()], [*report.cluster.commands()]) if report.cluster else ([], [])
+    rows = [*_rows(report, details + commands)]
+    for judgement, it, path in zip_longest(report.tally.first[: len(divergences)], divergences, kept):
+        drawing = [*drawn(judgement, report.semantics)] if judgement else []
+        message, file = it.detail or _failure_message(it), str(path or "")
+        rows.append(Row("divergences", title(it), Verdict.FAILED, message, drawing, it.standing, it, file))
+    notes = [comparison(report.introduction, report.described, report.matches)]
+    notes += [f"{count} skipped: {reason}" for reason, count in report.tally.reasons.most_common()]
+    part = Part([*lines(report, kept)][1:], report.summary, report.status)
+    return Results(report.introduction, report.described, [part], rows, notes, details, commands)
+
+
+def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
+    for name, word in report.verdicts.items():
+        verdict = {PASSED: Verdict.PASSED, FAILED: Verdict.FAILED}.get(word, Verdict.SKIPPED)
+        yield Row("cluster", name, verdict, f"{name} {word}" if word == FAILED else word, of_the_cluster)
+    for name, counts in report.tally.campaigns.items():
+        row = Row("campaigns", campaign_title(name), Verdict.PASSED, in_counts(counts))
+        if bad(counts):
+            row = row._replace(verdict=Verdict.FAILED, category="campaign")
+        elif counts[CaseResult.SKIPPED] and not counts[CaseResult.AGREES]:
+            row = row._replace(verdict=Verdict.SKIPPED, message="; ".join(report.tally.reasons))
+        yield row._replace(lines=[in_counts(counts) or "no test cases"])
+    if report.stopped:
+        yield Row("campaigns", "the test is complete", Verdict.STOPPED, report.stopped, category="stopped")
+
+
+def _failure_message(divergence: AnyDivergence) -> str:
+    if isinstance(divergence, Divergence):
+        return f"{', '.join(divergence.fields)} differ"
+    if isinstance(divergence, OperationDivergence):
+        return f"{divergence.field} differ"
+    return f"expected {divergence.expected}, got {divergence.got}"
+
+
 def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
     """Yield the text report without its summary. ``kept`` has the files of the divergences."""
     who = report.introduction
-    yield f"{who.name} {who.version} ({who.language}), which claims to be {who.semantics}"
+    yield heading(who)
     if report.matches:
         yield f"its answers match {report.described}"
     elif report.matches is not None:

@@ -14,8 +14,9 @@ from msgspec import structs
 
 from hammer2_oracle.conform.output import junit
 from hammer2_oracle.conform.output.divergence import Divergence, file_name
-from hammer2_oracle.conform.output.page import page, picture
-from hammer2_oracle.conform.output.report import Report, records
+from hammer2_oracle.conform.output.page import html
+from hammer2_oracle.conform.output.pictures import picture
+from hammer2_oracle.conform.output.report import Report, records, results
 from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.decision.configuration import Configuration, Slot
@@ -35,9 +36,13 @@ def conformance_result(*fake: str) -> tuple[Report, list[Divergence]]:
     return report, [it for it in divergences if isinstance(it, Divergence)]
 
 
+def page(report, divergences, kept):
+    return html(results(report, divergences, kept))
+
+
 def suite_of(path: Path, *fake: str) -> ET.Element:
     report, divergences = conformance_result(*fake)
-    junit.write(path, report, divergences)
+    path.write_bytes(junit.xml(results(report, divergences, [])))
     suite = ET.parse(path).getroot().find("testsuite")  # noqa: S314 - written a line above
     assert suite is not None
     cases = suite.findall("testcase")
@@ -137,6 +142,19 @@ def test_one_run_writes_junit_and_html(tmp_path: Path) -> None:
     finished = subprocess.run([PROGRAM, *words], cwd=tmp_path, capture_output=True, check=False)
     assert finished.returncode == Status.AGREE
     assert {path.name for path in tmp_path.iterdir()} == {"j.xml", "p.html"}
+
+
+@pytest.mark.parametrize("options", [["--semantics", "repaired"], ["--baseline", "known.json"]])
+def test_a_port_of_the_vote_gets_the_same_files(tmp_path: Path, options: list[str]) -> None:
+    (tmp_path / "known.json").write_text("{}")
+    words = ["conform", "--slots", "1", "--examples", "1", "--junit", "j.xml", "--html", "p.html", *options]
+    port = [sys.executable, PORTS / "vote_port.py", "upstream"]
+    finished = subprocess.run([PROGRAM, *words, "--", *port], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert (finished.returncode, finished.stderr) == (Status.DIFFER, "")
+    text, shown = (tmp_path / "p.html").read_text(), re.findall(r"(?m)^(?:check|collect) [dv].*", finished.stdout)
+    assert text.count("<section>") == JUnitXml.fromfile(str(tmp_path / "j.xml")).failures == len(shown) > 1
+    for file in (tmp_path / "divergences").iterdir():
+        assert f"replay divergences/{file.name}" in text
 
 
 def test_an_unwritable_page_gets_a_one_line_error_after_the_report(tmp_path: Path) -> None:

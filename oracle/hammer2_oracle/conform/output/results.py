@@ -1,0 +1,72 @@
+"""The results of a conformance test in the form that the text, JUnit and HTML writers read, for every kind of port."""
+
+from collections.abc import Sequence
+from enum import Enum, auto
+from typing import NamedTuple
+
+from hammer2_oracle.conform.output.divergence import Stored
+from hammer2_oracle.conform.port.messages import Introduction
+from hammer2_oracle.terminal.status import Status
+
+
+class Verdict(Enum):
+    """The verdict on one row."""
+
+    PASSED = auto()
+    FAILED = auto()
+    SKIPPED = auto()
+    STOPPED = auto()
+
+
+class Row(NamedTuple):
+    """A campaign, a property or a failing case: one test case in JUnit, and one table row or drawing in HTML."""
+
+    group: str
+    name: str
+    verdict: Verdict
+    message: str = ""
+    """The result in a few words."""
+    lines: Sequence[str] = ()
+    """The details of a failure with a divergence, or else the row's output."""
+    category: str | None = None
+    """JUnit's type of failure."""
+    divergence: Stored | None = None
+    file: str = ""
+    """The saved divergence."""
+
+
+class Part(NamedTuple):
+    """The text report on one part of a port."""
+
+    lines: Sequence[str]
+    summary: str
+    status: Status
+
+
+class Results(NamedTuple):
+    """Everything that the writers show."""
+
+    introduction: Introduction
+    semantics: str
+    """The semantics that the port was compared with."""
+    parts: Sequence[Part]
+    rows: Sequence[Row]
+    notes: Sequence[str] = ()
+    """Sentences for the top of the page."""
+    details: Sequence[str] = ()
+    """Preformatted lines for the page."""
+    commands: Sequence[str] = ()
+    """The last lines of the text, with commands to run next."""
+
+
+def heading(port: Introduction) -> str:
+    """Return the first line of the text."""
+    return f"{port.name} {port.version} ({port.language}), which claims to be {port.semantics}"
+
+
+def comparison(port: Introduction, semantics: str, matches: bool | None) -> str:
+    """Say what a port was compared with. ``matches`` is the result of inference, if there was one."""
+    known = {"seed": "the unrepaired 2015 code", "upstream": "today's unrepaired HAMMER2"}
+    inferred = {None: "", True: ", which its answers fit", False: ", the closest semantics; it matches none"}[matches]
+    claim = "" if port.semantics == semantics else f" The port claims {port.semantics}."
+    return f"Compared with {known.get(semantics, 'the reference')} ({semantics}){inferred}.{claim}"

@@ -1,0 +1,130 @@
+"""The results for a port of check or collect, for the writers and as JSON."""
+
+from collections.abc import Iterator, Sequence
+from itertools import zip_longest
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from hammer2_cluster.core.program import from_here, pasted
+from hammer2_oracle.conform.output.divergence import VoteDivergence
+from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison
+from hammer2_oracle.conform.port.examination import Examination
+from hammer2_oracle.conform.port.messages import Introduction
+from hammer2_oracle.conform.vote.checker import (
+    AS_UPSTREAM,
+    HOLDS,
+    ONLY_HERE,
+    VERDICTS,
+    Counterexample,
+    NoAnswer,
+    Port,
+    VoteReport,
+)
+from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.vote.records import input_of, output_of
+from hammer2_spec.vote.findings import findings_of
+from hammer2_spec.vote.repairs import describe
+
+
+def results(
+    port: Introduction, reports: Sequence[VoteReport], divergences: Sequence[VoteDivergence], kept: Sequence[Path]
+) -> Results:
+    """Prepare the reports for the writers. The divergences and their files are in the order of the counterexamples."""
+    saved = zip_longest(divergences, kept)
+    parts, rows = [], []
+    for report in reports:
+        *lines, summary = _lines(report)
+        parts.append(Part(lines, summary, status_of(report)))
+        failures = [(it, *next(saved, (None, None))) for it in report.counterexamples]
+        for name in (None, *report.properties):
+            row = _row(report, name)
+            rows += [
+                row._replace(
+                    verdict=Verdict.FAILED, message=it.title, lines=it.lines, divergence=one, file=str(path or "")
+                )
+                for it, one, path in failures
+                if it.violates == name
+            ] or [row]
+    notes = dict.fromkeys(comparison(port, describe(it.profile.repairs), it.matches) for it in reports)
+    semantics = " and ".join(dict.fromkeys(describe(it.profile.repairs) for it in reports))
+    commands = [f"Test a fix with: {pasted('replay', from_here(str(path.parent)))}" for path in kept[:1]]
+    return Results(port, semantics, parts, rows, [*notes], commands=commands)
+
+
+def _row(report: VoteReport, name: str | None) -> Row:
+    """Return the row of a property, or of the answers, if it has no counterexample. A known violation is skipped."""
+    if name:
+        word = report.properties[name]
+        return Row(report.decision, name, Verdict.PASSED if word == HOLDS else Verdict.SKIPPED, word)
+    if report.stopped:
+        return Row(report.decision, "answers", Verdict.STOPPED, report.stopped, category="stopped")
+    return Row(report.decision, "answers", Verdict.PASSED, f"{report.cases:,} cases of {report.decision}")
+
+
+def status_of(report: VoteReport) -> Status:
+    """Return the exit status for one function."""
+    if report.counterexamples or report.differed:
+        return Status.DIFFER
+    return Status.UNDECIDED if report.stopped or not report.cases else Status.AGREE
+
+
+def record(found: Counterexample, report: VoteReport, examination: Examination, reproduce: str) -> VoteDivergence:
+    """Convert a counterexample to a divergence record, after repeating it."""
+    examination.renew()  # a replay also starts with a new process
+    try:
+        stable = Port(examination, report.profile).fails(found.case, found.violates, found.only_here)
+    except NoAnswer:
+        stable = found.got is None
+    return VoteDivergence(
+        standing="misbehaved" if found.got is None else "differs",
+        detail=found.title,
+        stable=stable,
+        semantics=describe(report.profile.repairs),
+        implementation=[*examination.command],
+        introduction=examination.introduction,
+        reproduce=reproduce,
+        question=input_of(found.case),
+        expected=list(map(output_of, report.profile.accepted(found.case)[0])),
+        got=None if found.got is None else list(map(output_of, found.got)),
+        violates=found.violates,
+        only_here=found.only_here,
+        one_node=report.profile.one_node,
+    )
+
+
+def _lines(report: VoteReport) -> Iterator[str]:
+    semantics = describe(report.profile.repairs)
+    if report.matches is not None:
+        yield f"{report.decision} matches {semantics if report.matches else 'none of the known semantics'}"
+    for name, verdict in report.properties.items():
+        yield f"{name:33}{verdict}" + (f" ({' '.join(findings_of(name))})" if verdict == AS_UPSTREAM else "")
+    for found in report.counterexamples:
+        yield f"{report.decision} {found.title}"
+        yield from (f"    {line}" for line in found.lines)
+    if report.stopped:
+        yield f"stopped: {report.stopped}"
+    outcome = f", {report.differed:,} differ from {semantics}" if report.differed or not report.stopped else ""
+    if report.properties:
+        counts = [list(report.properties.values()).count(verdict) for verdict in VERDICTS]
+        outcome = f"; {counts[0]} properties hold, {counts[1]} {AS_UPSTREAM}, {counts[2]} {ONLY_HERE}"
+    yield f"{report.decision}: {report.cases:,} cases{outcome}"
+
+
+def as_json(examination: Examination, reports: Sequence[VoteReport], kept: Sequence[VoteDivergence]) -> dict[str, Any]:
+    """Return the object that ``--json`` prints, without the status and the command line."""
+    return {
+        "command": "conform",
+        "implementation": [*examination.command],
+        "introduction": msgspec.to_builtins(examination.introduction),
+        "decisions": sum(it.cases for it in reports),
+        "differs": sum(it.differed for it in reports),
+        "parts": {
+            it.decision: {"cases": it.cases, "semantics": describe(it.profile.repairs), "matches": it.matches}
+            for it in reports
+        },
+        "properties": {name: verdict for it in reports for name, verdict in it.properties.items()},
+        "stopped": next((it.stopped for it in reports if it.stopped), None),
+        "divergences": msgspec.to_builtins(kept),
+    }
