@@ -8,18 +8,16 @@ import tempfile
 import time
 from collections.abc import Callable, Coroutine
 from contextlib import closing
-from itertools import count
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import hammer2_cluster
 from bench import ROOT, Figure
 from hammer2_cluster.core.objects import Blockref, ClusterItem
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.memory import MemoryDevice
-from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.deletion import delete
 from hammer2_cluster.store.flush import sync
@@ -27,7 +25,7 @@ from hammer2_cluster.store.insertion import create
 from hammer2_cluster.store.lookup import lookup, stored
 from hammer2_cluster.store.making import format_volume, open_volume
 from hammer2_cluster.store.volume import Volume
-from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Lookup, PfsType, Resolve
+from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Lookup, Resolve
 
 SEED = 20150330
 SIZES = (100, 1_000, 10_000, 100_000)
@@ -143,43 +141,33 @@ class Speed(NamedTuple):
 
 
 def through_the_store(files: Files, directory: Path, nodes: int) -> Speed:
-    """Put and flush all files, then read them from reopened images."""
-    ids = count(1)
-    devices: list[Device] = [FileDevice.make(directory / f"{nodes}.{n}.img", 4 * 2**25) for n in range(nodes)]
-
-    def new_id() -> bytes:
-        return next(ids).to_bytes(16, "big")
-
-    store = Store.make(devices, [PfsType.MASTER] * nodes, new_id)
-    filesystem, started = store.mount(), time.monotonic()
-    for name, content in files.contents.items():
-        store.run(filesystem.put(name.encode(), [content], len(content)))
-    store.run(filesystem.flush())
-    put_seconds = time.monotonic() - started
-    store = Store.open(devices, new_id)
-    filesystem, started = store.mount(), time.monotonic()
-    for name, content in files.contents.items():
-        if store.run(_all_of(filesystem.read(name.encode()))) != content:
-            raise AssertionError(name)
-    get_seconds = time.monotonic() - started
-    freemap = deref(store.volumes[0]).freemap
-    used = 1024 * sum(0 < units < 255 for units in freemap.counts)
-    store.close()
+    """Put each file durably, then read them from the reopened store."""
+    store = directory / f"{nodes} nodes"
+    with hammer2_cluster.create(store, masters=nodes, size=128 * MIB) as cluster:
+        started = time.monotonic()
+        for name, content in files.contents.items():
+            cluster.put(name, content)
+        put_seconds = time.monotonic() - started
+    with hammer2_cluster.open(store) as cluster:
+        started = time.monotonic()
+        for name, content in files.contents.items():
+            if cluster.get(name) != content:
+                raise AssertionError(name)
+        get_seconds = time.monotonic() - started
+    with closing(FileDevice(store / "0.img")) as device:
+        used = 1024 * sum(0 < units < 255 for units in at_once(open_volume(device)).freemap.counts)
     return Speed(put_seconds, get_seconds, used)
 
 
-async def _all_of(pieces: Any) -> bytes:  # noqa: ANN401 - an asynchronous generator
-    return b"".join([piece async for piece in pieces])
-
-
 def through_sqlite(files: Files, directory: Path) -> Speed:
-    """Put and read the files as SQLite blobs, in one transaction."""
+    """Put and read the files as SQLite blobs, with a transaction for each."""
     path = directory / "blobs.sqlite"
     with closing(sqlite3.connect(path)) as database:
         database.execute("create table files (name text primary key, content blob)")
         started = time.monotonic()
-        with database:
-            database.executemany("insert into files values (?, ?)", files.contents.items())
+        for row in files.contents.items():
+            with database:
+                database.execute("insert into files values (?, ?)", row)
         put_seconds = time.monotonic() - started
     with closing(sqlite3.connect(path)) as database:
         started = time.monotonic()

@@ -75,6 +75,7 @@ NEAREST = {
         "cluster/filesystem/test_damage.py",
         "oracle/cli/store/test_command.py",
         "cluster/filesystem/test_crash.py",
+        "cluster/store/test_interrupted_flush.py",
     ),
 }
 """The tests of each part, fastest first."""

@@ -32,6 +32,7 @@ MOVED = {
     "program": "core.program",
     "promises": "store.promises",
     "replacements": "replication.replacements",
+    "replication.buffered": "replication._released_writer",
     "resolve": "decision.resolve",
     "resync": "replication.resync",
     "room": "replication.reclaim",

@@ -1,4 +1,4 @@
-"""All nodes of a store in one thread, with changes buffered until ``Filesystem.flush`` commits them."""
+"""Format and inspect the nodes of a store, in the calling thread."""
 
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import closing, suppress
@@ -12,7 +12,7 @@ from hammer2_cluster.filesystem.directory import FilesystemError, NotFoundError,
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.pfs import Root, create_pfs, find_root, root_chain
 from hammer2_cluster.filesystem.view import View
-from hammer2_cluster.replication.buffered import BufferedWriter
+from hammer2_cluster.replication._released_writer import BufferedWriter
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, recorded
 from hammer2_cluster.replication.restores import Evidence, History, examine
@@ -163,7 +163,10 @@ class Store:
         return self.on.run(operation)
 
     def mount(self, label: bytes = LABEL) -> Filesystem:
-        """Mount a PFS on the nodes that are in sync. Raises NotFoundError, UnavailableError."""
+        """Mount a PFS on the nodes in sync; a flush commits its changes. Raises NotFoundError, UnavailableError.
+
+        This is the interface of 0.1.0. New programs use ``hammer2_cluster.open``.
+        """
         evidence = self.evidence()
         if label != LABEL and self._roots and label not in self.snapshots():  # a lagging node may still hold it
             raise NotFoundError(f"no node has a PFS {shown(label)}")

@@ -18,7 +18,7 @@ from hammer2_proofs.support.status import Status
 _PACKAGE: Final = Path(replication.__file__).parent
 _PROGRAMS: Final = 200
 NOT_CALLED_BY_COMMANDS: Final = (
-    "buffered.",
+    "_released_writer.",
     "soft.",
     "control.Control.forget ",
     "sessions.Session.write ",

@@ -1,4 +1,7 @@
-"""Commit changes that ``Store`` has buffered in the nodes' memory, as one write of a session."""
+"""Commit changes that ``Store`` has buffered in the nodes' memory, as one write of a session.
+
+Only ``Store.mount`` uses this, for released programs. The API and the commands commit through ``Engine``.
+"""
 
 from typing import Final, cast
 

@@ -1,0 +1,61 @@
+"""The buffered interface of 0.1.0, with its partial writes and renames, survives a crash of all nodes."""
+
+import random
+from contextlib import suppress
+
+import pytest
+
+from hammer2_cluster.filesystem.directory import NoSpaceError
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.local import Store
+from tests.support.crash_kit import THOROUGH, SharedJournal, checked
+from tests.support.store_kit import SIZE, Files, make, memory, put, reopen
+
+
+def one_change(store: Store, filesystem: Filesystem, files: Files, chance: random.Random) -> None:
+    """Apply a random change to both the store and ``files``, or to neither if the store is full."""
+    what, name, old = chance.choice("ppwdr"), b"f%d" % chance.randrange(24), chance.choice(sorted(files) or [b""])
+    data = chance.randbytes(chance.choice([0, 40, 512, 513, 3000, 12_000]))
+    with suppress(NoSpaceError):
+        if what == "p" or not files:
+            put(store, filesystem, name, data)
+            files[name] = data
+        elif what == "w":
+            at = chance.randrange(2000)
+            store.run(filesystem.write(old, at, data))
+            files[old] = files[old].ljust(at, b"\0")[:at] + data + files[old][at + len(data) :]
+        elif what == "d":
+            store.run(filesystem.remove(old))
+            del files[old]
+        elif name not in files:
+            store.run(filesystem.rename(old, name))
+            files[name] = files.pop(old)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(nodes: int) -> None:
+    devices = memory(nodes, SIZE)
+    make(devices, radixes=[10, 11, 12][:nodes]).close()
+    journal = SharedJournal(devices)
+    store = reopen(journal.devices)
+    filesystem, chance, files = store.mount(), random.Random(nodes), Files()
+    flushed: list[tuple[int, Files]] = [(0, {})]
+    for _ in range(10):
+        one_change(store, filesystem, files, chance)
+        store.run(filesystem.flush())
+        flushed.append((len(journal.order), dict(files)))
+    for happened in range(0, len(journal.order) + 1, 1 if THOROUGH else 11):
+        done = max(n for n, (at, _) in enumerate(flushed) if at <= happened)
+        images = journal.images(happened, chance)
+        where = f"{nodes} nodes, cut after {happened} of {len(journal.order)}"
+        found = checked(images, [then for _, then in flushed[done : done + 2]], where)
+        for name in (b"again", b"and again", b"and once more"):
+            second = SharedJournal(images)
+            again = reopen(second.devices)
+            mounted = again.mount()
+            put(again, mounted, name, name * 200)
+            again.run(mounted.flush())
+            allowed = [found, found | {name: name * 200}]
+            images = second.images(chance.randrange(len(second.order) + 1), chance)
+            found = checked(images, allowed, f"{where}, and cut again while {name!r} was put")
