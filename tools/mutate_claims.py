@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import click
 
 from hammer2_proofs.mutation.mutants import Mutant
-from hammer2_proofs.mutation.runner import exit_status, print_result, run_mutants
+from hammer2_proofs.mutation.score import MutantResult, measure
 from mutate_store import function_of, judge, unchanged
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
@@ -63,17 +63,14 @@ def main(claims: Sequence[str], file: Path) -> None:
         if failing := judge(unchanged(module), sorted({it.test for it in chosen if it.module == module})):
             raise click.UsageError(f"{failing} fails without any mutant: fix it first")
 
-    def is_killed(removal: Removal) -> bool:
-        killed = judge(chosen[removal], [removal.test]) == removal.check
-        print_result(removal.check if killed else "", chosen[removal].description)
-        return killed
-
-    done = run_mutants(map(is_killed, chosen), len(chosen))
-    survived = [removal.claim for removal, killed in zip(chosen, done, strict=False) if not killed]
-    print(f"{len(tried)} claims taken away: {sum(done)} of {len(chosen)} mutants noticed")
-    if survived:
-        print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(dict.fromkeys(survived))}")
-    sys.exit(exit_status(len(done), len(chosen), passed=not survived))
+    results = (
+        MutantResult.of(mutant, it.check * (judge(mutant, [it.test]) == it.check)) for it, mutant in chosen.items()
+    )
+    score = measure(f"{len(tried)} claims", results, len(chosen))
+    print(score.summary)
+    if survived := dict.fromkeys(it.claim for it, mutant in chosen.items() if mutant.description in score.survivors):
+        print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(survived)}")
+    sys.exit(score.status(len(chosen), 100))
 
 
 if __name__ == "__main__":

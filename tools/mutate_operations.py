@@ -7,13 +7,12 @@ rules on the model with all repairs, including late members. Only mutants and br
 check count towards its score. Every survivor counts against it, even an equivalent one. Contracts are not mutated, and
 the decision has its own run (`hammer2-cluster prove --mutation`).
 
-`--keep` adds the survivors to those that hunt_survivors.py injects into the running store.
+`--keep` adds the survivors to those that hunt_survivors injects into the running store.
 """
 
 import lzma
 import os
 import sys
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import ModuleType
@@ -27,12 +26,12 @@ from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_proofs.mutation.mutants import Mutant
 from hammer2_proofs.mutation.runner import draw_sample, print_result, run_mutants
+from hammer2_proofs.mutation.score import MutantResult, MutationScore, Outcome
 from hammer2_proofs.mutation.survivors import KEPT, keep
 from hammer2_proofs.operations.mutation import (
     Coverage,
     Judge,
-    MutantResult,
-    Outcome,
+    Trial,
     belongs_to,
     code_of,
     coverage_of,
@@ -107,26 +106,23 @@ def is_defined_in(module: ModuleType, name: str) -> bool:
     return getattr(vars(module).get(name), "__module__", "") == module.__name__
 
 
-def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], processes: int) -> list[MutantResult]:
+def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], processes: int) -> list[Trial]:
     """Run the mutants, print the kills, survivors and score, and return the results."""
     results = run_mutants(run_all(judge, coverage, chosen, processes), len(chosen))
+    score = MutationScore(subject=f"the operations ({judge.name}, {describe(judge.semantics)})")
     for result in sorted(results, key=lambda result: result.mutant.description):
+        score.add(MutantResult(result.mutant, result.outcome))
         if judge.semantics == REPAIRED_2 and (check := check_of(result.operation)):
             print_result(check, result.mutant.description)
         elif result.outcome is not Outcome.KILLED:
             mutant = result.mutant
             print(f"  {result.outcome.value}: {mutant.description} ({mutant.function}; {result.tried} cases)")
-    counts = Counter(result.outcome for result in results)
-    share = 100 * counts[Outcome.KILLED] / max(1, len(results))
     begins = 0
     for part, end in judge.parts().items():
         killed = sum(result.case is not None and begins <= result.case < end for result in results)
         print(f"  {killed} killed by {end - begins} {part}{' alone' if begins else ''}")
         begins = end
-    print(
-        f"{judge.name} ({describe(judge.semantics)}): {counts[Outcome.KILLED]} of {len(results)} mutants killed "
-        f"({share:.1f} %), {counts[Outcome.ALIVE]} survived, {counts[Outcome.STOPPED]} stopped for their time"
-    )
+    print(score.summary)
     return results
 
 
@@ -135,7 +131,7 @@ def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], p
 @sample_option(LEAST_MUTANTS)
 @seed_option()
 @click.option("--processes", type=click.IntRange(1), default=os.cpu_count(), show_default=True)
-@click.option("--keep", "is_kept", is_flag=True, help="Add survivors to those that hunt_survivors.py injects.")
+@click.option("--keep", "is_kept", is_flag=True, help="Add survivors to those that hunt_survivors injects.")
 def main(judges: Sequence[str], sample: int | None, seed: int, processes: int, is_kept: bool) -> None:
     """Measure each check's mutation score and branch coverage. Exit with 1 if one is below 95%."""
     good = True

@@ -30,7 +30,7 @@ import pytest
 from hammer2_cluster.store import chain
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.mutation.mutants import Mutant, mutate
-from hammer2_proofs.mutation.runner import exit_status, print_result, run_mutants
+from hammer2_proofs.mutation.score import MutantResult, measure
 from hammer2_proofs.mutation.survivors import KEPT, keep
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 
@@ -275,22 +275,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
         seconds = json.loads(measured.read_text(encoding="utf-8"))
     chosen = sampled(mutants, options.sample, random.Random(options.seed))
 
-    def is_killed(mutant: Mutant) -> bool:
+    def result_of(mutant: Mutant) -> MutantResult:
         test = judge(mutant, tests_for(mutant.module, most), seconds)
         if options.keep and not test:
             keep([mutant], KEPT)
-        print_result(test, mutant.description)
-        return bool(test)
+        return MutantResult.of(mutant, test)
 
-    done = run_mutants(map(is_killed, chosen), len(chosen))
-    killed, judged = sum(done), len(done)
-    share = 100 * killed / max(judged, 1)
-    score = f"{killed} of {judged} mutants noticed ({share:.1f} %)"
-    print(f"{options.of}: {score}; {len(chosen)} of {len(mutants)} were drawn")
+    score = measure(f"the {options.of} code", map(result_of, chosen), len(chosen))
+    print(f"{score.summary}; {len(chosen)} of {len(mutants)} were drawn")
     flags = " --nearest" * options.nearest + f" --of {options.of}" * (options.of in PARTS_OF_THEIR_OWN)
     again = f"--sample {options.sample} --seed {options.seed}{flags}"
     print(f"Reproduce with: .venv/bin/python tools/mutate_store.py {again}")
-    return exit_status(judged, len(chosen), passed=killed >= FLOOR * judged)
+    return score.status(len(chosen), 100 * FLOOR)
 
 
 if __name__ == "__main__":

@@ -1,17 +1,16 @@
 """The mutation score of resolve vectors against the specification."""
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any, Final
+from typing import Final
 
 import hammer2_spec.decision.resolve
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.decision.rules import broken
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.mutation.runner import run_mutants
+from hammer2_proofs.mutation.score import MutantResult, MutationScore, Outcome
 from hammer2_proofs.operations.probes import text_of
 from hammer2_proofs.operations.specialised import Code
 from hammer2_proofs.support.cpu_timer import cpu_limit
@@ -26,41 +25,6 @@ LOOKED_AT: Final = 10
 
 class TimeLimitExceeded(Exception):
     """A mutant exceeded its time limit."""
-
-
-@dataclass
-class MutationScore:
-    """The results of mutation testing."""
-
-    mutants: int = 0
-    killed: int = 0
-    survivors: list[str] = field(default_factory=list)
-    """Their descriptions."""
-    inconclusive: list[str] = field(default_factory=list)
-    """The mutants that timed out."""
-    properties: Counter[str] = field(default_factory=Counter)
-    """The number of mutants that each property kills on these vectors."""
-    functions: Counter[str] = field(default_factory=Counter)
-    """The number of killed mutants in each function."""
-
-    @property
-    def summary(self) -> str:
-        """The one-line summary."""
-        survive = f"{len(self.survivors)} survive, {len(self.inconclusive)} inconclusive"
-        return f"{self.killed} of {self.mutants} mutants of the specification killed, {survive}"
-
-    sentence = summary  # released name
-
-    def as_json(self) -> dict[str, Any]:
-        """Return the results as JSON."""
-        return {
-            "mutants": self.mutants,
-            "killed": self.killed,
-            "survivors": self.survivors,
-            "inconclusive": self.inconclusive,
-            "properties": dict(sorted(self.properties.items())),
-            "functions": dict(sorted(self.functions.items())),
-        }
 
 
 def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) -> MutationScore:
@@ -118,22 +82,16 @@ def limited(seconds: float) -> AbstractContextManager[None]:
 
 def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | None]) -> MutationScore:
     """Run a check on each mutant. It returns the violated properties, or None for a survivor, or times out."""
-    found = MutationScore(len(mutants))
+    found = MutationScore()
 
-    def count(mutant: Mutant) -> None:
+    def result_of(mutant: Mutant) -> MutantResult:
         try:
             violated = check(mutant)
         except TimeLimitExceeded:
-            found.inconclusive.append(mutant.description)
-            return
-        if violated is None:
-            found.survivors.append(mutant.description)
-        else:
-            found.killed += 1
-            found.functions[mutant.function] += 1
-            found.properties.update(violated)
+            return MutantResult(mutant, Outcome.INCONCLUSIVE)
+        return MutantResult(mutant, Outcome.SURVIVED if violated is None else Outcome.KILLED, (*(violated or ()),))
 
-    if len(run_mutants(map(count, mutants), len(mutants))) < len(mutants):
+    if len(run_mutants(map(result_of, mutants), len(mutants), found.add)) < len(mutants):
         raise KeyboardInterrupt  # a partial score would be misleading
     return found
 

@@ -6,11 +6,11 @@ from functools import cache, partial
 from hammer2_oracle.conform.operation.generation import every_case
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.vectors.branches import Replayed
-from hammer2_oracle.vectors.strength import MutationScore, TimeLimitExceeded, score
+from hammer2_oracle.vectors.strength import TimeLimitExceeded, score
 from hammer2_proofs.mutation.mutants import Mutant, load
+from hammer2_proofs.mutation.score import MutationScore, Outcome
 from hammer2_proofs.operations.mutation import (
     CASE_SECONDS,
-    Outcome,
     belongs_to,
     code_of,
     coverage_of,
@@ -83,9 +83,9 @@ def strength(
 
     def check(mutant: Mutant) -> list[str] | None:
         result = results[mutant]
-        if result.outcome is Outcome.STOPPED:
+        if result.outcome is Outcome.INCONCLUSIVE:
             raise TimeLimitExceeded
-        if result.outcome is Outcome.ALIVE:
+        if result.outcome is Outcome.SURVIVED:
             return None
         rule = None if result.case is None else broken(mutant, judge.traces[result.case], semantics)
         return [rule] if rule else []

@@ -8,8 +8,9 @@ from typing import Final
 
 from hammer2_oracle.protocol.following import WIDE_NUMBERS, Index, Rules, follow, steps
 from hammer2_oracle.protocol.record import ProtocolTrace
-from hammer2_oracle.vectors.strength import MutationScore, TimeLimitExceeded, limited, score
+from hammer2_oracle.vectors.strength import TimeLimitExceeded, limited, score
 from hammer2_proofs.mutation.mutants import Mutant, load
+from hammer2_proofs.mutation.score import MutationScore
 from hammer2_proofs.protocol.equivalents import MODULES
 from hammer2_proofs.protocol.mutation import mutants_of
 from hammer2_proofs.support.rebinding import Name

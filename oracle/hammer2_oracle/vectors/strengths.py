@@ -9,7 +9,8 @@ from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.protocol import record as protocol_record
 from hammer2_oracle.vectors import strength_operations, strength_protocol
 from hammer2_oracle.vectors.sets import Part
-from hammer2_oracle.vectors.strength import MutationScore, strength
+from hammer2_oracle.vectors.strength import strength
+from hammer2_proofs.mutation.score import MutationScore
 from hammer2_spec.semantics import Semantics
 
 

@@ -9,7 +9,6 @@ mutants is refuted, they are vacuous, and the exit status is 1.
 
 import ast
 import sys
-from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import cache
 from importlib import import_module
@@ -29,7 +28,8 @@ from hammer2_proofs.contracts.check import (
 )
 from hammer2_proofs.contracts.check import targets_in as targets_of
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.mutation.runner import draw_sample, exit_status, in_workers, print_result, run_mutants
+from hammer2_proofs.mutation.runner import draw_sample, exit_status, in_workers
+from hammer2_proofs.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.support.isolation import Died, in_subprocess
 
 SECONDS = EASY_SECONDS
@@ -74,9 +74,11 @@ def within(seconds: int, work: Callable[[], Finding]) -> Finding:
         return Finding(Verdict.OUT_OF_TIME, died.how, died.cpu_seconds)
 
 
-def _judge(job: tuple[str, Mutant]) -> tuple[str, Mutant, Finding]:
+def _judge(job: tuple[str, Mutant]) -> MutantResult:
     name, mutant = job
-    return name, mutant, within(LIMIT_SECONDS, lambda: judged(mutant))
+    verdict = within(LIMIT_SECONDS, lambda: judged(mutant)).verdict
+    check = name.removeprefix("operations.") if verdict is Verdict.REFUTED else ""
+    return MutantResult.of(mutant, check, Outcome.SURVIVED if verdict is Verdict.CONFIRMED else Outcome.INCONCLUSIVE)
 
 
 @click.command()
@@ -89,23 +91,10 @@ def main(functions: Sequence[str], most: int | None) -> None:
     mutants = [
         (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, 0)
     ]
-    counts: Counter[Verdict] = Counter()
-    silent = {name for name, _ in mutants if found[name].ensures}
-
-    def report(result: tuple[str, Mutant, Finding]) -> None:
-        name, mutant, finding = result
-        counts[finding.verdict] += 1
-        killed_by = name if finding.verdict is Verdict.REFUTED else ""
-        silent.discard(killed_by)
-        print_result(killed_by.removeprefix("operations."), mutant.description, finding.verdict.value)
-
-    done = run_mutants(in_workers(_judge, mutants, None), len(mutants), report)
-    undecided = counts[Verdict.OUT_OF_TIME] + counts[Verdict.NOT_CONFIRMED]
-    print(
-        f"{counts[Verdict.REFUTED]} of {len(mutants)} mutants refuted, {undecided} undecided, "
-        f"{counts[Verdict.CONFIRMED]} still confirmed; promise nothing: {', '.join(sorted(silent)) or 'none'}"
-    )
-    sys.exit(exit_status(len(done), len(mutants), passed=not silent))
+    score = measure("the functions with contracts", in_workers(_judge, mutants, None), len(mutants))
+    vacuous = {it for it, _ in mutants if found[it].ensures and not score.properties[it.removeprefix("operations.")]}
+    print(f"{score.summary}; contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}")
+    sys.exit(exit_status(score.mutants, len(mutants), passed=not vacuous))
 
 
 if __name__ == "__main__":

@@ -35,7 +35,7 @@ FEW_SLOTS: Final = 3
 """The largest size at which z3 searches for a refutation."""
 
 
-class Outcome(Enum):
+class ProofOutcome(Enum):
     """The classification of a mutant."""
 
     REFUTED = "refuted"
@@ -43,11 +43,11 @@ class Outcome(Enum):
     UNDECIDED = "undecided"
 
 
-class MutantResult(NamedTuple):
+class Classification(NamedTuple):
     """The result for one mutant."""
 
     mutant: Mutant
-    outcome: Outcome
+    outcome: ProofOutcome
     obligation: str
     """What refutes it, what was proved, or why it is undecided."""
     kill: Kill | None
@@ -90,26 +90,26 @@ class MutationTester:
     """The prover's results on the sample of refuted mutants."""
     refuted: int = 0
 
-    def judge(self, mutants: Iterable[Mutant]) -> Iterator[MutantResult]:
+    def judge(self, mutants: Iterable[Mutant]) -> Iterator[Classification]:
         """Yield each mutant's result, in order."""
         for mutant in mutants:
             start = time.process_time()
             outcome, obligation, kill = self._classify(mutant)
-            yield MutantResult(mutant, outcome, obligation, kill, broken_by(kill), time.process_time() - start)
+            yield Classification(mutant, outcome, obligation, kill, broken_by(kill), time.process_time() - start)
 
-    def _classify(self, mutant: Mutant) -> tuple[Outcome, str, Kill | None]:
+    def _classify(self, mutant: Mutant) -> tuple[ProofOutcome, str, Kill | None]:
         module = load(mutant)
         kill = self.calls.kill(module.resolve)
         if kill:
             self.refuted += 1
             if self.refuted % SAMPLE == 0 and not self._refutes(module, kill):
-                return Outcome.UNDECIDED, f"a call refutes it ({obligation_of(kill)}), the prover does not", kill
-            return Outcome.REFUTED, obligation_of(kill), kill
+                return ProofOutcome.UNDECIDED, f"a call refutes it ({obligation_of(kill)}), the prover does not", kill
+            return ProofOutcome.REFUTED, obligation_of(kill), kill
         why = f"{mutant.function} is another function, yet no call refutes it"
         found = None
         try:
             if self.prover.equivalent(mutant, module):
-                return Outcome.EQUIVALENT, f"{mutant.function} is the same function", None
+                return ProofOutcome.EQUIVALENT, f"{mutant.function} is the same function", None
         except (Undecided, Refused) as reason:
             why = f"no call refutes it, and: {reason}"
         try:
@@ -117,13 +117,13 @@ class MutationTester:
         except (Undecided, Refused) as reason:
             why = f"no call refutes it, and: {reason}"
         if found is None:
-            return Outcome.UNDECIDED, why, None
+            return ProofOutcome.UNDECIDED, why, None
         call = asked(*found)
         kill = disagreement(module.resolve, call)
         if kill is None:
-            return Outcome.UNDECIDED, f"CPython does not reproduce the counterexample {found}", None
+            return ProofOutcome.UNDECIDED, f"CPython does not reproduce the counterexample {found}", None
         self.calls.calls.append(call)
-        return Outcome.REFUTED, obligation_of(kill), kill
+        return ProofOutcome.REFUTED, obligation_of(kill), kill
 
     def _refutes(self, module: ModuleType, kill: Kill) -> bool:
         """Return whether the prover also refutes a mutant, or cannot lift it, or would need more slots."""
@@ -168,12 +168,12 @@ class Summary:
     """The results of a mutation run."""
 
     mutation: Mutation
-    fates: tuple[MutantResult, ...]
+    fates: tuple[Classification, ...]
     asked_too: Counter[str]
     least: int = LEAST_MUTANTS
 
     @property
-    def counts(self) -> Counter[Outcome]:
+    def counts(self) -> Counter[ProofOutcome]:
         """The number of mutants with each outcome."""
         return Counter(result.outcome for result in self.fates)
 
@@ -182,15 +182,15 @@ class Summary:
         """The number of refuted mutants by obligation, with all mixed semantics in one group."""
         found: Counter[str] = Counter()
         for result in self.fates:
-            if result.outcome is Outcome.REFUTED:
+            if result.outcome is ProofOutcome.REFUTED:
                 semantics, _, component = result.obligation.partition(": ")
                 found[f"{semantics if semantics in ('seed', 'repaired') else 'in between'}: {component}"] += 1
         return found
 
     @property
-    def undecided(self) -> tuple[MutantResult, ...]:
+    def undecided(self) -> tuple[Classification, ...]:
         """The mutants that survived and were not proved equivalent."""
-        return tuple(result for result in self.fates if result.outcome is Outcome.UNDECIDED)
+        return tuple(result for result in self.fates if result.outcome is ProofOutcome.UNDECIDED)
 
     @property
     def complete(self) -> bool:
@@ -207,8 +207,8 @@ class Summary:
         """The result in one line."""
         counts = self.counts
         return (
-            f"{len(self.fates)} mutants: {counts[Outcome.REFUTED]} refuted, "
-            f"{counts[Outcome.EQUIVALENT]} proved equivalent, {counts[Outcome.UNDECIDED]} undecided"
+            f"{len(self.fates)} mutants: {counts[ProofOutcome.REFUTED]} refuted, "
+            f"{counts[ProofOutcome.EQUIVALENT]} proved equivalent, {counts[ProofOutcome.UNDECIDED]} undecided"
         )
 
 
@@ -219,4 +219,6 @@ def mutants_of_resolve() -> Mutation:
 
 # Released names
 Teeth = MutationTester
-Fate = MutantResult
+Fate = Classification
+MutantResult = Classification
+Outcome = ProofOutcome

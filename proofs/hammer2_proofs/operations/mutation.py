@@ -9,12 +9,12 @@ import ast
 import resource
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from enum import Enum
 from functools import cache
 from typing import Final, NamedTuple, Protocol
 
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.mutation.runner import in_workers
+from hammer2_proofs.mutation.score import Outcome
 from hammer2_proofs.operations.probes import (
     STATEMENT_KIND,
     Place,
@@ -59,15 +59,7 @@ class Judge(Protocol):
         """
 
 
-class Outcome(Enum):
-    """The classification of a mutant."""
-
-    KILLED = "killed"
-    ALIVE = "survived"
-    STOPPED = "stopped for its time"
-
-
-class MutantResult(NamedTuple):
+class Trial(NamedTuple):
     """The result for one mutant, and the case that killed it."""
 
     mutant: Mutant
@@ -175,10 +167,10 @@ def cases_for(mutant: Mutant, coverage: Coverage) -> Sequence[int]:
 # ---------------------------------------------------------------- running mutants
 
 
-def run_mutant(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> MutantResult:
+def run_mutant(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Trial:
     """Run the cases in a subprocess in which the mutant replaces the original."""
 
-    def work() -> MutantResult:
+    def work() -> Trial:
         resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
         modules_ = modules()
         replace(modules_[mutant.module.rpartition(".")[2]], vars(load(mutant)), outermost(mutant.function))
@@ -190,25 +182,26 @@ def run_mutant(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> MutantResu
             except (Exception, StoppedError):  # noqa: BLE001 - a mutant may raise anything, or hang
                 operation = ""
             if operation is not None:
-                return MutantResult(mutant, Outcome.KILLED, case, tried, operation)
+                return Trial(mutant, Outcome.KILLED, case, tried, operation)
             if resource.getrusage(resource.RUSAGE_SELF).ru_utime - began > MUTANT_SECONDS:
-                return MutantResult(mutant, Outcome.STOPPED, None, tried)
-        return MutantResult(mutant, Outcome.ALIVE, None, len(cases))
+                return Trial(mutant, Outcome.INCONCLUSIVE, None, tried)
+        return Trial(mutant, Outcome.SURVIVED, None, len(cases))
 
     try:
         return in_subprocess(work)
     except Died:  # out of memory, or a crash
-        return MutantResult(mutant, Outcome.KILLED, None, 0)
+        return Trial(mutant, Outcome.KILLED, None, 0)
 
 
-def run_all(judge: Judge, coverage: Coverage, chosen: Iterable[Mutant], processes: int) -> Iterator[MutantResult]:
+def run_all(judge: Judge, coverage: Coverage, chosen: Iterable[Mutant], processes: int) -> Iterator[Trial]:
     """Yield the result of each mutant, in order."""
     jobs = ((mutant, cases_for(mutant, coverage)) for mutant in chosen)
     return in_workers(lambda job: run_mutant(judge, *job), list(jobs), processes)
 
 
 # Released names
-Fate = MutantResult
+Fate = Trial
 fate_of = run_mutant
 fates_of = run_all
 PATIENCE_SECONDS: Final = MUTANT_SECONDS
+MutantResult = Trial

@@ -28,8 +28,10 @@ from hammer2_proofs.explorer.generate import Kernels
 from hammer2_proofs.explorer.layout import FieldOverflow
 from hammer2_proofs.explorer.progress import failures
 from hammer2_proofs.explorer.search import MEBIBYTE, Found, search
+from hammer2_proofs.mutation import score as scoring
 from hammer2_proofs.mutation.mutants import Mutant, mutate
 from hammer2_proofs.mutation.runner import draw_sample, exit_status, print_result, run_mutants
+from hammer2_proofs.mutation.score import MutationScore, Outcome
 from hammer2_proofs.protocol import equivalents
 from hammer2_proofs.protocol.equivalents import proved_equivalent
 from hammer2_proofs.protocol.folding import called, folded, shape
@@ -128,7 +130,7 @@ EXPLORATIONS: Final = (
 
 
 @dataclass
-class MutantResult:
+class Trial:
     """A mutant, the mutated function, and the verdict so far, which is empty if nothing has detected it."""
 
     mutant: Mutant
@@ -192,7 +194,7 @@ def run_by_actions() -> frozenset[Function]:
     return frozenset(seen)
 
 
-def mutants_of(module: ModuleType) -> Iterator[MutantResult]:
+def mutants_of(module: ModuleType) -> Iterator[Trial]:
     """Yield the mutants of a module that differ from it and from each other, with all mechanisms enabled."""
     text = Text.of(module)
     seen = {name + shape(text.function(name)) for name in text.places}
@@ -202,15 +204,15 @@ def mutants_of(module: ModuleType) -> Iterator[MutantResult]:
         function = getattr(module, mutant.function)
         if same not in seen and function in run_by_actions():
             seen.add(same)
-            yield MutantResult(mutant, function, folded(changed))
+            yield Trial(mutant, function, folded(changed))
 
 
-def everything(models: Sequence[str] = ()) -> list[MutantResult]:
+def everything(models: Sequence[str] = ()) -> list[Trial]:
     """Return all mutants of the named models, or of all models."""
     return [fate for model in models or MODULES for module in MODULES[model] for fate in mutants_of(module)]
 
 
-def kernels_of(model: Model[Any, Any], fates: Sequence[MutantResult]) -> tuple[Kernels, list[MutantResult]]:
+def kernels_of(model: Model[Any, Any], fates: Sequence[Trial]) -> tuple[Kernels, list[Trial]]:
     """Build kernels with these mutants, numbered from 1 in the returned order."""
     try:
         variants: dict[Function, dict[int, ast.FunctionDef]] = {}
@@ -246,7 +248,7 @@ def verdict_on(bounds: Bounds, kernels: Kernels, base: Found) -> str:
     return "" if same == (base.states, base.transitions, base.hash, base.actions) else "counts: they differ"
 
 
-def judge(fates: Sequence[MutantResult]) -> Iterator[MutantResult]:
+def judge(fates: Sequence[Trial]) -> Iterator[Trial]:
     """Run mutants through the explorations in turn, and yield each once its verdict is final."""
     queue = iter(fates)
     while part := list(islice(queue, BATCH)):
@@ -273,28 +275,34 @@ class Tally:
     """The number of mutants per verdict, and those that no property killed."""
 
     verdicts: Counter[str] = field(default_factory=Counter)
-    unnoticed: list[MutantResult] = field(default_factory=list)
+    unnoticed: list[Trial] = field(default_factory=list)
+    score: MutationScore = field(default_factory=lambda: MutationScore(subject="the protocol"))
+    """Of the mutants within the dialect. One that changes only a count or a range is inconclusive."""
 
-    def add(self, fate: MutantResult) -> None:
+    def add(self, fate: Trial) -> None:
         """Count a mutant."""
-        self.verdicts[fate.verdict.partition(":")[0] or SURVIVED] += 1
+        kind = fate.verdict.partition(":")[0] or SURVIVED
+        self.verdicts[kind] += 1
+        if kind != REFUSED:
+            otherwise = {SURVIVED: Outcome.SURVIVED, EQUIVALENT: Outcome.EQUIVALENT}.get(kind, Outcome.INCONCLUSIVE)
+            self.score.add(scoring.MutantResult.of(fate.mutant, fate.noticed_by, otherwise))
         if not fate.noticed_by:
             self.unnoticed.append(fate)
 
     @property
     def judged(self) -> int:
         """The number of mutants within the dialect."""
-        return self.verdicts.total() - self.verdicts[REFUSED]
+        return self.score.mutants
 
     @property
     def noticed(self) -> int:
         """The number of mutants that a property killed."""
-        return sum(self.verdicts[name] for name in STRONG)
+        return self.score.killed
 
     @property
     def percent(self) -> float:
         """The mutation score in percent."""
-        return 100 * self.noticed / self.judged if self.judged else 0.0
+        return self.score.percent
 
 
 @click.command()
@@ -310,7 +318,7 @@ def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: f
     print(f"{len(fates)} mutants, {len(chosen)} run, seed {seed}", flush=True)
     tally = Tally()
 
-    def report(fate: MutantResult) -> None:
+    def report(fate: Trial) -> None:
         tally.add(fate)
         if fate.noticed_by:
             print_result(fate.noticed_by, fate.mutant.description)
@@ -319,17 +327,13 @@ def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: f
     for fate in sorted(tally.unnoticed, key=lambda fate: fate.verdict):
         print(f"  {fate.verdict or SURVIVED} <- {fate.mutant.function}: {fate.mutant.description}")
     print(", ".join(f"{count} {name}" for name, count in tally.verdicts.most_common()))
-    no_other, nothing = tally.verdicts[EQUIVALENT], tally.verdicts[SURVIVED]
-    weaker = tally.judged - tally.noticed - no_other - nothing
-    print(
-        f"{tally.noticed} of {tally.judged} mutants killed by a property ({tally.percent:.0f}%, {least:.0f}% wanted), "
-        f"{weaker} more by a count or a range, {no_other} proved equivalent, {nothing} survived"
-    )
+    print(f"{tally.score.summary}; {tally.percent:.0f}% killed by a property, {least:.0f}% wanted")
     sys.exit(exit_status(len(done), len(chosen), passed=tally.percent >= least))
 
 
 # Released names.
-Fate = MutantResult
+Fate = Trial
+MutantResult = Trial
 
 
 if __name__ == "__main__":

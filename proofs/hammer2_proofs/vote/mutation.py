@@ -1,12 +1,12 @@
 """Mutation testing of check and collect, against the properties and the cases that conform sends to a port."""
 
-from collections import Counter
 from functools import cache, partial
 from typing import Final
 
 from hammer2_cluster.decision import cluster_check, xop
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.mutation.runner import draw_sample, exit_status, print_result, run_mutants
+from hammer2_proofs.mutation.runner import draw_sample
+from hammer2_proofs.mutation.score import MutantResult, measure
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.status import Status
@@ -50,9 +50,7 @@ def killer(mutant: Mutant) -> str:
 def run(sample: int | None, seed: int, least: int) -> Status:
     """Test the mutants, and require that ``least`` percent are killed."""
     mutants = draw_sample([*mutate(cluster_check).mutants, *mutate(xop).mutants], sample, seed)
-    results = run_mutants(((killer(it), it.description) for it in mutants), len(mutants), lambda it: print_result(*it))
-    counts = Counter(check for check, _ in results)
-    killed = len(results) - counts[""]
-    by_property = killed - counts[COMPARISON] - counts[CRASH]
-    print(f"{killed} of {len(mutants)} mutants of the vote killed, {by_property} by a property (seed {seed})")
-    return exit_status(len(results), len(mutants), passed=100 * killed >= least * len(mutants))
+    score = measure("the vote", (MutantResult.of(it, killer(it)) for it in mutants), len(mutants))
+    by_property = score.killed - score.properties[COMPARISON] - score.properties[CRASH]
+    print(f"{score.summary}; {by_property} killed by a property (seed {seed})")
+    return score.status(len(mutants), least)

@@ -12,9 +12,9 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.decision.killers import Kill
 from hammer2_proofs.decision.mutation import (
     LEAST_ASKED,
-    MutantResult,
+    Classification,
     MutationTester,
-    Outcome,
+    ProofOutcome,
     Summary,
     mutants_of_resolve,
 )
@@ -23,7 +23,7 @@ from hammer2_proofs.mutation.runner import run_mutants
 from hammer2_spec.decision.notation import arguments, format_slot
 from hammer2_spec.semantics import describe
 
-STYLES = {Outcome.REFUTED: "", Outcome.EQUIVALENT: "cyan", Outcome.UNDECIDED: "bold red"}
+STYLES = {ProofOutcome.REFUTED: "", ProofOutcome.EQUIVALENT: "cyan", ProofOutcome.UNDECIDED: "bold red"}
 
 
 def run_mutation_testing(
@@ -37,7 +37,7 @@ def run_mutation_testing(
     teeth = teeth or MutationTester()
     screen = Screen()
 
-    def report(fate: MutantResult) -> None:
+    def report(fate: Classification) -> None:
         for line in () if as_json else describe_result(fate):
             screen.line(line, STYLES[fate.outcome])
 
@@ -57,7 +57,7 @@ def status_of(summary: Summary) -> Status:
     return Status.AGREE if summary.passed else Status.DIFFER
 
 
-def describe_result(fate: MutantResult) -> Iterator[str]:
+def describe_result(fate: Classification) -> Iterator[str]:
     """Yield the description of a mutant, its result and the properties that kill it."""
     yield f"{fate.outcome.value:<10} {fate.mutant.description}"
     if fate.kill is None:
@@ -94,7 +94,7 @@ def show(summary: Summary, screen: Screen) -> None:
     screen.line(f"{broken:5} of these also violate a named property with that answer")
     asked = ", ".join(f"{count} {outcome}" for outcome, count in summary.asked_too.most_common()) or "none"
     screen.line(f"{summary.asked_too.total():5} of these also checked by the solver: {asked}")
-    screen.line(f"{counts[Outcome.EQUIVALENT]:5} proved equivalent: 0 to 8 slots, all semantics")
+    screen.line(f"{counts[ProofOutcome.EQUIVALENT]:5} proved equivalent: 0 to 8 slots, all semantics")
     screen.line(f"{mutation.same_code + mutation.same_text:5} mutations left the program unchanged and are not counted")
     screen.line(f"{sum(fate.cpu_seconds for fate in summary.fates):5.0f} CPU-seconds")
     screen.line(summary.sentence, "bold")
@@ -117,7 +117,7 @@ def summary_as_json(summary: Summary) -> dict[str, Any]:
         "command": "prove --teeth",
         "mutants": len(mutation.mutants),
         "least": summary.least,
-        **{outcome.value: counts[outcome] for outcome in Outcome},
+        **{outcome.value: counts[outcome] for outcome in ProofOutcome},
         "refuted_by": dict(summary.by_obligation.most_common()),
         "put_to_the_prover_too": dict(summary.asked_too.most_common()),
         "not_counted": {
@@ -130,7 +130,7 @@ def summary_as_json(summary: Summary) -> dict[str, Any]:
     }
 
 
-def result_as_json(fate: MutantResult) -> dict[str, Any]:
+def result_as_json(fate: Classification) -> dict[str, Any]:
     """Return the result of one mutant as JSON."""
     mutant, kill = fate.mutant, fate.kill
     result: dict[str, Any] = {
