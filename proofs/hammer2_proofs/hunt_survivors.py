@@ -21,7 +21,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_proofs.mutation.mutants import Mutant, load
 from hammer2_proofs.mutation.runner import exit_status, run_mutants
-from hammer2_proofs.mutation.survivors import KEPT, Place, kept, made_again
+from hammer2_proofs.mutation.survivors import KEPT, Place, load_survivors, made_again
 from hammer2_proofs.operations.mutation import outermost
 from hammer2_proofs.operations.probes import replace
 from hammer2_proofs.schedules.scenarios import EVERY, SHORT, STANDARD
@@ -132,7 +132,9 @@ def bad_day(runs: int, first: int) -> tuple[str, int]:
 @click.option("--file", type=click.Path(path_type=Path), default=KEPT, help="Where the survivors are.")
 def main(functions: Sequence[str], seconds: float, runs: int, first: int, file: Path) -> None:
     """Search for all survivors, or for those in the named functions."""
-    survivors = {place: reason for place, reason in kept(file).items() if not functions or place.function in functions}
+    survivors = {
+        place: reason for place, reason in load_survivors(file).items() if not functions or place.function in functions
+    }
     mutants, verdicts = made_again(survivors), Counter[str]()
 
     def check(place: Place, reason: str) -> None:

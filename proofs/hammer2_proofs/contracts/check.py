@@ -317,8 +317,8 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry]) -> int:
     others = counts[Verdict.NOT_CONFIRMED] + counts[Verdict.OUT_OF_TIME]
     print(
         f"{contracts} contracts of {counts[Verdict.CONFIRMED]} functions confirmed over all paths, "
-        f"{counts[Verdict.REFUTED]} functions refuted, {others} not confirmed and checked otherwise; "
-        f"the list is {'wrong' if wrong else 'right'}"
+        f"{counts[Verdict.REFUTED]} functions refuted, {others} left to other checks; "
+        f"contracts.toml is {'out of date' if wrong else 'current'}"
     )
     return next(status for status in (REFUTED, UNDECIDED, HOLDS) if status in statuses)
 

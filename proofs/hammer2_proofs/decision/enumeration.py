@@ -262,7 +262,7 @@ def main(deep: bool) -> None:
         if tally.configurations != campaign.configurations:
             print(f"enumeration: expected {campaign.configurations:,} configurations of {campaign.name}")
             sys.exit(1)
-    print(f"enumeration: {total:,} configurations, each decided alike by decision and reference")
+    print(f"enumeration: {total:,} configurations, on each of which resolve and the naive reference agree")
 
 
 if __name__ == "__main__":

@@ -278,9 +278,9 @@ class Kernels:
 
     def begin(self) -> "Machine":
         """Return the optimised code if it exists, else unoptimised code, which compiles faster."""
-        from hammer2_proofs.explorer.machine import Machine, place  # noqa: PLC0415 - llvmlite is optional
+        from hammer2_proofs.explorer.machine import Machine, cache_path  # noqa: PLC0415 - llvmlite is optional
 
-        if self._machine is not None or place(self.text).exists():
+        if self._machine is not None or cache_path(self.text).exists():
             return self.load()
         self._unoptimised = self._unoptimised or Machine(self.text, level=0)
         return self._unoptimised

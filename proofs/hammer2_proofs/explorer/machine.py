@@ -51,7 +51,7 @@ def _stamp() -> str:
     return f"{llvmlite.__version__} {llvm.llvm_version_info} {llvm.get_host_cpu_name()} {own}"
 
 
-def made(text: str, level: int = SPEED_LEVEL) -> bytes:
+def compile_object(text: str, level: int = SPEED_LEVEL) -> bytes:
     """Compile a source to an object file.
 
     Raises:
@@ -75,20 +75,20 @@ def _split(kept_bytes: bytes) -> tuple[bytes, bytes]:
     return kept_bytes[:size], kept_bytes[size:]
 
 
-def place(text: str, level: int = SPEED_LEVEL) -> Path:
+def cache_path(text: str, level: int = SPEED_LEVEL) -> Path:
     """Return the cache path for a source."""
     return cache_directory() / (hashlib.sha256(f"{_stamp()}{level}{text}".encode()).hexdigest()[:32] + ".o")
 
 
-def kept(text: str, level: int = SPEED_LEVEL) -> bytes:
+def cached_object(text: str, level: int = SPEED_LEVEL) -> bytes:
     """Return the object file of a source, from the cache if possible."""
-    path = place(text, level)
+    path = cache_path(text, level)
     with suppress(OSError):
         checksum, code = _split(path.read_bytes())
         if checksum == hashlib.sha256(code).digest():  # truncated code would crash the process
             os.utime(path)
             return code
-    code = made(text, level)
+    code = compile_object(text, level)
     with suppress(OSError):  # the cache only saves time
         _store(path, code)
     return code
@@ -117,7 +117,7 @@ class Machine(SimpleNamespace):
 
     def __init__(self, text: str, *, keep: bool = True, level: int = SPEED_LEVEL) -> None:
         super().__init__()
-        code = (kept if keep else made)(text, level)
+        code = (cached_object if keep else compile_object)(text, level)
         self._engine = llvm.create_mcjit_compiler(llvm.parse_assembly(""), _fresh_target())
         self._engine.add_object_file(llvm.ObjectFileRef.from_data(code))
         self._engine.finalize_object()
@@ -141,3 +141,9 @@ def _fresh_target() -> Any:  # noqa: ANN401  # llvmlite has no types
     """Return a new target machine, because each engine takes ownership of its own."""
     _target(SPEED_LEVEL)
     return llvm.Target.from_default_triple().create_target_machine(jit=True)
+
+
+# Released names.
+made = compile_object
+kept = cached_object
+place = cache_path

@@ -15,8 +15,8 @@ class Outcome(Enum):
     """The classification of a mutant. The second name of a member is the released one."""
 
     KILLED = "killed"
-    SURVIVED = ALIVE = "alive"
-    INCONCLUSIVE = STOPPED = "stopped"
+    SURVIVED = ALIVE = "survived"
+    INCONCLUSIVE = STOPPED = "stopped for its time"
     """It ran out of time, or differs in a way that no check names."""
     EQUIVALENT = "equivalent"
 

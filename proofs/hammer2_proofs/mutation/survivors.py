@@ -63,7 +63,7 @@ def _alike(one: Sequence[str], other: Sequence[str]) -> int:
     return sum(1 for _ in takewhile(lambda lines: lines[0] == lines[1], zip(one, other, strict=False)))
 
 
-def kept(file: Path) -> dict[Place, str]:
+def load_survivors(file: Path) -> dict[Place, str]:
     """Return the stored survivors, each with the reason why it is unobservable, if known."""
     entries = json.loads(file.read_text(encoding="utf-8")) if file.exists() else []
     return {Place(*(entry[name] for name in Place._fields)): entry["reason"] for entry in entries}
@@ -71,7 +71,7 @@ def kept(file: Path) -> dict[Place, str]:
 
 def keep(mutants: Iterable[Mutant], file: Path) -> None:
     """Add mutants to the stored survivors."""
-    every = dict.fromkeys(map(place_of, mutants), "") | kept(file)
+    every = dict.fromkeys(map(place_of, mutants), "") | load_survivors(file)
     entries = [{**place._asdict(), "reason": reason} for place, reason in sorted(every.items())]
     file.write_text(json.dumps(entries, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
 
@@ -82,3 +82,7 @@ def made_again(places: Collection[Place]) -> Mapping[Place, Mutant]:
     functions = {place.function for place in places}
     mutants = {place_of(it): it for module in modules for it in mutate(module).mutants if it.function in functions}
     return {place: mutants[place] for place in places if place in mutants}
+
+
+# Released names.
+kept = load_survivors

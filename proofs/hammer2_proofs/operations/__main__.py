@@ -121,12 +121,11 @@ def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
     never = set(complete.never_given()) & set(bounded.never_given())
     for question, answer in sorted(never):
         print(f"never answered: {question}: {answer}")
+    print(f"The last fault is injected in one of {share} cases. A variation of another case gets at most 1.")
     print(
-        f"operations, repaired-2: {len(PROGRAMS)} programs; all {complete.runs} runs on one node and on some pairs, "
-        f"{bounded.runs} with up to {most_bad} bad answers (variants: 1) on the others, "
-        f"{late.runs} with a member that is late (on {len(LATE_AND_BAD)} of the worlds with 1 bad answer, too); "
-        f"the last bad answer in one of {share} cases; {len(broken)} broken; "
-        f"{time.process_time() - began:.0f} CPU-seconds"
+        f"operations, repaired-2: {len(PROGRAMS)} programs, {len(broken)} violations in "
+        f"{complete.runs:,} runs that exhaust small clusters, {bounded.runs:,} with up to {most_bad} injected faults, "
+        f"and {late.runs:,} with a late node; {time.process_time() - began:.0f} CPU-seconds"
     )
     return 1 if broken or never or not complete.complete else 0
 

@@ -70,7 +70,7 @@ class OperationsMachine(RuleBasedStateMachine):
 
     @precondition(lambda self: self.parent is None)
     @rule()
-    def open_as_it_was_when_there_was_a_node_less(self) -> None:
+    def open_with_one_node_fewer(self) -> None:
         if not self._child_is(locked=True, sound=True):
             self._let_child_go()
         self.shared = False
@@ -80,6 +80,10 @@ class OperationsMachine(RuleBasedStateMachine):
             same, self.after = self.client.lookup(self.parent, key, key)
             if same is not None:
                 self.client.unlock(same)
+
+    def open_as_it_was_when_there_was_a_node_less(self) -> None:
+        """The released name. A plain alias would be a second rule."""
+        self.open_with_one_node_fewer()
 
     @precondition(lambda self: self.parent is not None and self.held < 2)
     @rule()

@@ -40,7 +40,7 @@ QUIET: Final = frozenset(
     }
 )
 """Functions and methods known to have no side effects. Others are inferred."""
-UNHEEDED: Final = frozenset({"until", "fills"})
+IGNORED_KEYWORDS: Final = frozenset({"until", "fills"})
 """Keywords of ask and tell that the sequential runner ignores."""
 WAITS: Final = frozenset({"known", "decided"})
 """Runner calls that concern late members. The sequential runner has none: `late()` is empty and `owes` is 0."""
@@ -226,7 +226,7 @@ class _Specialiser(ast.NodeTransformer):
         if isinstance(node.func, ast.Attribute) and node.func.attr == "late":
             return ast.copy_location(ast.Tuple([], ast.Load()), node)
         if isinstance(node.func, ast.Attribute) and node.func.attr in ("ask", "tell"):
-            node.keywords = [keyword for keyword in node.keywords if keyword.arg not in UNHEEDED]
+            node.keywords = [keyword for keyword in node.keywords if keyword.arg not in IGNORED_KEYWORDS]
         return self.generic_visit(node)
 
     def visit_FunctionDef(self, node: ast.FunctionDef) -> ast.AST:
@@ -684,3 +684,7 @@ def branch_points(function: ast.AST) -> Sequence[tuple[ast.AST, str]]:
                 points.append((body[0], "case"))
                 points += [(guard, "condition")] if guard else []
     return points
+
+
+# Released names.
+UNHEEDED = IGNORED_KEYWORDS

@@ -16,7 +16,7 @@ import click
 from hammer2_proofs.schedules import soundness
 from hammer2_proofs.schedules.abstraction import Visited, never_done, never_taken, visited
 from hammer2_proofs.schedules.counterexample import as_object, first_impossible, run, shortened, told
-from hammer2_proofs.schedules.injected_bugs import PLANTS, Plant
+from hammer2_proofs.schedules.injected_bugs import PLANTS, InjectedBug
 from hammer2_proofs.schedules.judge import SENTENCES
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, STANDARD
 from hammer2_proofs.schedules.search import INTERRUPTED, OUT_OF_TIME, Counterexample, Found, search, search_all
@@ -62,7 +62,7 @@ def trial(*, deep: bool) -> Iterator[str]:
     began = time.process_time()
     broken = []
     for plant in PLANTS.values():
-        with plant.planted():
+        with plant.apply():
             wrong = search(plant.scenario).counterexample
         if wrong is None:
             yield f"not found: {plant.why}"
@@ -163,7 +163,7 @@ def as_json(found: Found, beside: Visited | str, plant: str) -> dict[str, object
     }
 
 
-def _scenarios(names: Sequence[str], plant: Plant | None, *, deep: bool) -> list[Scenario]:
+def _scenarios(names: Sequence[str], plant: InjectedBug | None, *, deep: bool) -> list[Scenario]:
     known = EVERY | {it.scenario.name: it.scenario for it in PLANTS.values()}
     for name in names:
         if name not in known:
@@ -226,7 +226,7 @@ def main(  # noqa: PLR0913 - one for each option
     if list_only:
         print("\n".join(f"{scenario.name}: {scenario.bounds}" for scenario in scenarios))
         return
-    with planted.planted() if planted else nullcontext():
+    with planted.apply() if planted else nullcontext():
         if steps is not None:
             sys.exit(again(scenarios[0], steps, plant or ""))
         everything = not names and plant is None

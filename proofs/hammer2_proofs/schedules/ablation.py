@@ -192,7 +192,7 @@ def bite_operations(repair: str) -> Tooth:
 def canaries(seconds: float, seed: int) -> Iterator[str]:
     """Test the search methods themselves, and yield each problem."""
     canary = PLANTS["early-acknowledgement"]
-    with canary.planted():
+    with canary.apply():
         for kind, found in (
             ("exploration", search(canary.scenario, seconds=seconds).counterexample),
             ("walks", _Ablation("", seconds, seed).walked()),

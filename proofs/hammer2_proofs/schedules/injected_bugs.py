@@ -28,7 +28,7 @@ COMES_BACK: Final = Scenario("back", (("write",),), faults=1, kinds=("gone",), w
 
 
 @dataclass(frozen=True)
-class Plant:
+class InjectedBug:
     """An injected bug: text replacements in one function."""
 
     why: str
@@ -39,10 +39,12 @@ class Plant:
     shows: str = ""
     """Text that the violation must contain."""
 
-    def planted(self) -> AbstractContextManager[None]:
+    def apply(self) -> AbstractContextManager[None]:
         """Inject the bug for the duration of a ``with`` block."""
         images(self.scenario.masters, self.scenario.slaves)  # cached, and made without the bug
         return edited(self.owner, self.method, self.changes)
+
+    planted = apply  # released name
 
 
 @contextmanager
@@ -72,14 +74,14 @@ def edited(owner: object, name: str, changes: tuple[tuple[str, str], ...]) -> It
 
 HALVES: Final = {
     "check_predecessor": (
-        Plant(
+        InjectedBug(
             "a node joins a write regardless of its version",
             Session,
             "_begin",
             ((" and tids[state.nodes[i].volatile_tid] == prior", ""),),
             TWO_WRITES,
         ),
-        Plant(
+        InjectedBug(
             "a node counts for a write regardless of its digest",
             Session,
             "_commit",
@@ -88,7 +90,7 @@ HALVES: Final = {
         ),
     ),
     "refuse_lower_epochs": (
-        Plant(
+        InjectedBug(
             "a write continues on a node that a later session has stamped",
             Session,
             "_takes_part",
@@ -105,12 +107,12 @@ def without_halves(repair: str) -> Iterator[None]:
     """Disable the code's duplicate checks for a mechanism, for the duration of a ``with`` block."""
     with ExitStack() as planted:
         for half in HALVES.get(repair, ()):
-            planted.enter_context(half.planted())
+            planted.enter_context(half.apply())
         yield
 
 
-PLANTS: Final[dict[str, Plant]] = {
-    "dirty-read": Plant(
+PLANTS: Final[dict[str, InjectedBug]] = {
+    "dirty-read": InjectedBug(
         "a read returns an abandoned, unflushed write",
         Session,
         "_is_safe",
@@ -118,7 +120,7 @@ PLANTS: Final[dict[str, Plant]] = {
         Scenario("read", (("write",), ("read",)), faults=1, kinds=("cancel",), masters=2, pausing=True),
         "the data on nodes 0, 1 lacks write 0, which was acknowledged or read",
     ),
-    "stale-read": Plant(
+    "stale-read": InjectedBug(
         "a read returns the initial content",
         Filesystem,
         "read",
@@ -126,7 +128,7 @@ PLANTS: Final[dict[str, Plant]] = {
         Scenario("read-what-was-written", (("write", "read"),), masters=2),
         "the read lacks write 0, which was acknowledged or read",
     ),
-    "early-acknowledgement": Plant(
+    "early-acknowledgement": InjectedBug(
         "a write is acknowledged when one node has flushed it",
         Session,
         "_commit",
@@ -137,7 +139,7 @@ PLANTS: Final[dict[str, Plant]] = {
         ONE_WRITE,
         "the data on nodes 1, 2 lacks write 0, which was acknowledged or read",
     ),
-    "reused-tid": Plant(
+    "reused-tid": InjectedBug(
         "a write reuses the previous tid",
         Control,
         "_assign_media_numbers",
@@ -145,7 +147,7 @@ PLANTS: Final[dict[str, Plant]] = {
         ONE_WRITE,
         "tid 1.0 is write 0, and on node 1 it is no write",
     ),
-    "vote-before-resynchronization": Plant(
+    "vote-before-resynchronization": InjectedBug(
         "a returning node votes as soon as its resync begins",
         Resync,
         "_snapshot",
@@ -153,7 +155,7 @@ PLANTS: Final[dict[str, Plant]] = {
         COMES_BACK,
         "on its medium, but the control state says",
     ),
-    "copies-nothing": Plant(
+    "copies-nothing": InjectedBug(
         "a resync copies nothing",
         Resync,
         "_copy_below",
@@ -161,7 +163,7 @@ PLANTS: Final[dict[str, Plant]] = {
         COMES_BACK,
         "tid 1.1 is no write, and on node 1 it is write 0",
     ),
-    "left-behind": Plant(
+    "left-behind": InjectedBug(
         "a node that is out of sync is never resynchronized",
         SynchronizationThread,
         "_has_work",
@@ -169,7 +171,7 @@ PLANTS: Final[dict[str, Plant]] = {
         COMES_BACK,
         "stays out of sync",
     ),
-    "copies-without-blocks": Plant(
+    "copies-without-blocks": InjectedBug(
         "a resync copies an inode without its blocks",
         Resync,
         "_update",
@@ -177,7 +179,7 @@ PLANTS: Final[dict[str, Plant]] = {
         EVERY["a-replaced-file-is-copied"],
         "tid 1.1 is no write, and corrupt bytes, and on node 1 it is write 0",
     ),
-    "loses-the-end-of-a-file": Plant(
+    "loses-the-end-of-a-file": InjectedBug(
         "a write stores only its first byte",
         Filesystem,
         "write",
@@ -185,7 +187,7 @@ PLANTS: Final[dict[str, Plant]] = {
         EVERY["a-file-is-replaced"],
         "and corrupt bytes",
     ),
-    "flush-on-a-write-disabled-node": Plant(
+    "flush-on-a-write-disabled-node": InjectedBug(
         "a node writes its header after being disabled",
         Session,
         "_sync",
@@ -198,7 +200,7 @@ PLANTS: Final[dict[str, Plant]] = {
         FLUSH_FAILS,
         "is write-disabled but writes to its medium",
     ),
-    "failed-flush-counts": Plant(
+    "failed-flush-counts": InjectedBug(
         "a failed flush counts as a success",
         Failures,
         "flush_failed",
@@ -206,7 +208,7 @@ PLANTS: Final[dict[str, Plant]] = {
         FLUSH_FAILS,
         "node 2 is write-disabled but eligible in the control state",
     ),
-    "half-a-flush-counts": Plant(
+    "half-a-flush-counts": InjectedBug(
         "a failed flush counts once it has built its header",
         Session,
         "_sync",
@@ -214,7 +216,7 @@ PLANTS: Final[dict[str, Plant]] = {
         EVERY["every-call-fails"],
         "on its medium, but the control state says",
     ),
-    "locked-from-below": Plant(
+    "locked-from-below": InjectedBug(
         "a flush locks the root before its parent",
         Session,
         "_write_out",
@@ -222,7 +224,7 @@ PLANTS: Final[dict[str, Plant]] = {
         ONE_WRITE,
         "OutOfOrder: client 0 holds node 0: inode",
     ),
-    "never-gives-up": Plant(
+    "never-gives-up": InjectedBug(
         "a waiting client ignores its timeout",
         FrontEnd,
         "wait",
@@ -230,7 +232,7 @@ PLANTS: Final[dict[str, Plant]] = {
         Scenario("one-of-two-nodes-goes-away", (("write",),), faults=1, kinds=("gone",), masters=2),
         "stuck: client 0 waits for a resynchronization",
     ),
-    "keeps-a-snapshot": Plant(
+    "keeps-a-snapshot": InjectedBug(
         "a resync never releases its snapshot",
         Resync,
         "_pass",
@@ -238,7 +240,7 @@ PLANTS: Final[dict[str, Plant]] = {
         COMES_BACK,
         "keeps a pinned snapshot without an owner",
     ),
-    "flush-without-a-sync": Plant(
+    "flush-without-a-sync": InjectedBug(
         "a flush counts without writing anything",
         Session,
         "_sync",
@@ -246,7 +248,7 @@ PLANTS: Final[dict[str, Plant]] = {
         ONE_WRITE,
         "node 0 has tid 0.1 with no write on its medium, but the control state says 1.0 with no write",
     ),
-    "header-stays-in-the-cache": Plant(
+    "header-stays-in-the-cache": InjectedBug(
         "a write is acknowledged before the device has synced its header",
         flush,
         "confirm",
@@ -254,7 +256,7 @@ PLANTS: Final[dict[str, Plant]] = {
         ONE_WRITE,
         "after a power loss lacks write 0",
     ),
-    "promise-stays-in-the-cache": Plant(
+    "promise-stays-in-the-cache": InjectedBug(
         "a promise is given before the device has synced it",
         promises,
         "write_promise",
@@ -262,7 +264,7 @@ PLANTS: Final[dict[str, Plant]] = {
         EVERY["power-loss-and-restart"],
         "is used again after a restart",
     ),
-    "believes-in-its-write": Plant(
+    "believes-in-its-write": InjectedBug(
         "a lost write is acknowledged when the quorum returns",
         Session,
         "writing",
@@ -270,7 +272,7 @@ PLANTS: Final[dict[str, Plant]] = {
         EVERY["a-write-is-made-again"],
         "the data on nodes 0, 1 lacks write 0, which was acknowledged or read",
     ),
-    "another-writer": Plant(
+    "another-writer": InjectedBug(
         "a session changes the control state directly",
         Session,
         "_begin",
@@ -284,3 +286,7 @@ PLANTS: Final[dict[str, Plant]] = {
         "the control state changed without a protocol action",
     ),
 }
+
+
+# Released names.
+Plant = InjectedBug

@@ -527,14 +527,14 @@ def one() -> int:
 def compiled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str]]:
     """Record the sources that are compiled instead of loaded from the cache."""
     texts: list[str] = []
-    make = machine.made
+    make = machine.compile_object
 
     def made(text: str, level: int) -> bytes:
         texts.append(text)
         return make(text, level)
 
     monkeypatch.setenv("HAMMER2_CACHE", str(tmp_path / "cache"))
-    monkeypatch.setattr(machine, "made", made)
+    monkeypatch.setattr(machine, "compile_object", made)
     machine._stamp.cache_clear()  # noqa: SLF001 - simulates a new process
     yield texts
     monkeypatch.undo()
@@ -545,7 +545,7 @@ def recompiles(compiled: list[str]) -> bool:
     """Return whether a new start recompiles cached code."""
     before = len(compiled)
     machine._stamp.cache_clear()  # noqa: SLF001 - simulates a new process
-    machine.kept(TEXT)
+    machine.cached_object(TEXT)
     return len(compiled) > before
 
 

@@ -105,8 +105,8 @@ def test_second_start_compiles_nothing(tmp_path: Path) -> None:
     program = """
 from hammer2_proofs.explorer import calibration, machine
 from hammer2_proofs.explorer.search import search
-made, compiled = machine.made, []
-machine.made = lambda *given: compiled.append(given) or made(*given)
+made, compiled = machine.compile_object, []
+machine.compile_object = lambda *given: compiled.append(given) or made(*given)
 print(search(calibration.model(2, 1, 1)).states, len(compiled))
 """
     command = [sys.executable, "-c", program]
@@ -121,11 +121,11 @@ print(search(calibration.model(2, 1, 1)).states, len(compiled))
 def test_corrupt_cached_machine_code_is_rebuilt(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, damage: int) -> None:
     monkeypatch.setenv("HAMMER2_CACHE", str(tmp_path))
     text = "def entry_three() -> int:\n    return 3\n"
-    code = machine.kept(text)
+    code = machine.cached_object(text)
     [file] = (tmp_path / "explorer").iterdir()
     whole = file.read_bytes()
     file.write_bytes(whole[:damage])
-    assert machine.kept(text) == code
+    assert machine.cached_object(text) == code
     assert file.read_bytes() == whole
 
 

@@ -11,7 +11,7 @@ import mutate_store
 from hammer2_cluster.replication import replacements
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.mutation.mutants import Mutant, mutate
-from hammer2_proofs.mutation.survivors import keep, kept, made_again, place_of
+from hammer2_proofs.mutation.survivors import keep, load_survivors, made_again, place_of
 from hammer2_proofs.schedules.scenarios import EVERY
 
 
@@ -44,7 +44,7 @@ def test_mutants_have_unique_locations_and_keep_their_stored_reasons(mutants: tu
     assert made_again(places) == places
     change(file, reason="unobservable")
     keep(mutants[:2], file)
-    assert sorted(kept(file).values()) == ["", "", "unobservable"]
+    assert sorted(load_survivors(file).values()) == ["", "", "unobservable"]
 
 
 def test_survivor_is_recognized_after_its_comments_change(tmp_path, monkeypatch):
@@ -67,7 +67,7 @@ def test_survivors_are_stored_only_with_the_keep_flag(tmp_path: Path, monkeypatc
     mutate_store.main([replacements.__name__])
     assert not (tmp_path / "kept").exists()
     mutate_store.main([replacements.__name__, "--keep"])
-    assert {mutant.line % 2 for mutant in made_again([*kept(tmp_path / "kept")]).values()} == {1}
+    assert {mutant.line % 2 for mutant in made_again([*load_survivors(tmp_path / "kept")]).values()} == {1}
 
 
 def test_survivor_is_killed_on_rerun_or_reported_gone_if_its_source_changed(

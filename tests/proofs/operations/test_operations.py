@@ -249,7 +249,7 @@ def test_state_machine_rules_cover_every_operation() -> None:
     machine.scan(by_key=False, nolock=True)
     machine.create(key=40)
     machine.close()
-    machine.open_as_it_was_when_there_was_a_node_less()
+    machine.open_with_one_node_fewer()
     machine.close()
     machine.use_a_copy(noref=True)
     machine.edit_or_freeze_the_root(snapshot=False)

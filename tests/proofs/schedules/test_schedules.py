@@ -42,7 +42,7 @@ TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), mas
 @pytest.mark.parametrize("name", PLANTS)
 def test_search_finds_and_names_an_injected_bug(name: str) -> None:
     plant = PLANTS[name]
-    with plant.planted():
+    with plant.apply():
         found = search(plant.scenario, seconds=60)
     assert found.counterexample is not None
     assert plant.shows
@@ -51,14 +51,14 @@ def test_search_finds_and_names_an_injected_bug(name: str) -> None:
 
 def test_block_copy_bug_needs_a_replaced_file() -> None:
     plant = PLANTS["copies-without-blocks"]
-    with plant.planted():
+    with plant.apply():
         assert search(replace(plant.scenario, programs=(("write",),))).counterexample is None
 
 
 @pytest.mark.parametrize("changes", [{"told_apart": 0}, {"programs": (("replace",),)}])
 def test_every_kind_of_write_is_checked_alike(changes: dict[str, Any]) -> None:
     plant = PLANTS["early-acknowledgement"]
-    with plant.planted():
+    with plant.apply():
         found = search(replace(plant.scenario, **changes)).counterexample
     assert found is not None
     assert found.what == plant.shows
@@ -73,7 +73,7 @@ def test_search_finds_nothing_without_the_injected_bug() -> None:
 @pytest.mark.slow
 def test_shrinking_drops_irrelevant_steps() -> None:
     plant = PLANTS["copies-nothing"]
-    with plant.planted():
+    with plant.apply():
         found = search(plant.scenario).counterexample
         assert found is not None
         assert len(shortened(plant.scenario, found).moves) < len(found.moves)
@@ -81,7 +81,7 @@ def test_shrinking_drops_irrelevant_steps() -> None:
 
 def test_shrunk_counterexample_is_locally_minimal() -> None:
     plant = PLANTS["failed-flush-counts"]
-    with plant.planted():
+    with plant.apply():
         found = search(plant.scenario).counterexample
         assert found is not None
         short = shortened(plant.scenario, found)
@@ -332,7 +332,7 @@ def test_skipping_faults_without_effect_loses_no_state(monkeypatch: pytest.Monke
 
 def test_every_call_finds_a_bug_in_a_later_device_call() -> None:
     plant = PLANTS["half-a-flush-counts"]
-    with plant.planted():
+    with plant.apply():
         assert search(replace(plant.scenario, every_call=False)).counterexample is None
         found = search(plant.scenario).counterexample
         assert found is not None

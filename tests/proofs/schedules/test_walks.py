@@ -30,7 +30,7 @@ def test_random_walk_finds_no_violation(scenario: Scenario, turns: list[Turn]) -
 
 def test_walk_finds_an_injected_bug_and_its_steps_replay() -> None:
     plant = PLANTS["early-acknowledgement"]
-    with plant.planted():
+    with plant.apply():
         found = ((scenario, walk(scenario, drawn(random.Random(seed)))) for seed in range(20) for scenario in WALKS)
         scenario, wrong = next((scenario, wrong) for scenario, wrong in found if wrong is not None)
         again = run(scenario, [Move.read(str(move)) for move in wrong.moves])

@@ -39,12 +39,8 @@ class Bounded(click.Option):
         """Return the option's line of help."""
         from hammer2_proofs.protocol.models import MODELS
 
-        models_by_help: dict[str, list[str]] = {}
-        for model, entry in MODELS.items():
-            if self.name in entry.bounds:
-                bound = entry.bounds[self.name]
-                models_by_help.setdefault(f"{bound.meaning}: {bound.values}", []).append(model)
-        self.help = "; ".join(f"{text} ({', '.join(models)})" for text, models in models_by_help.items())
+        bound = next(it.bounds[self.name] for it in MODELS.values() if self.name in it.bounds)
+        self.help = f"{bound.meaning.capitalize()}: {bound.values}."
         return super().get_help_record(ctx)
 
 
@@ -83,6 +79,8 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
 @click.option("--list", "listing", is_flag=True, help="List the models, their bounds and switches.")
 def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own dictionary
     """Explore every reachable state of MODEL, breadth first, up to its bounds.
+
+    The ranges and defaults below are those of the first model that has the bound. --list shows them for each model.
 
     The exit status is 0 if everything holds, 1 on a violation or an action that never occurs, 2 on bad usage, and 3 if
     a limit was reached.

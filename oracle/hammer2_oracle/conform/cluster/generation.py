@@ -183,7 +183,7 @@ def fitted(nodes: Nodes, episodes: Sequence[Episode]) -> Program:
         steps.append(step)
 
     for it in episodes:
-        there = [n for n, presence in enumerate(ghost.presence) if presence is Presence.THERE]
+        there = [n for n, presence in enumerate(ghost.presence) if presence is Presence.UP]
         for n in _chosen(there, it.leaving):
             take((Crash if it.crashing else Fail)(n, LATER[it.at]))
         losable = [n for n in range(len(nodes)) if ghost.can_lose(n)] if it.replaced else []
@@ -192,7 +192,7 @@ def fitted(nodes: Nodes, episodes: Sequence[Episode]) -> Program:
         if it.change:
             other = it.clients & 1
             take(put(NAMES[it.name], len(steps), other) if it.change == "put" else Remove(NAMES[it.name], other))
-        gone = [n for n, presence in enumerate(ghost.presence) if presence is not Presence.THERE]
+        gone = [n for n, presence in enumerate(ghost.presence) if presence is not Presence.UP]
         for n in _chosen(gone, it.returning):
             take(Reconnect(n))
         if it.resync:

@@ -31,10 +31,10 @@ from hammer2_oracle.conform.port.messages import (
 class Presence(Enum):
     """The reachability of a node."""
 
-    THERE = "up"
-    LEAVING = "failing"
+    UP = THERE = "up"
+    FAILING = LEAVING = "failing"
     """It will fail, or has failed, during a flush or resync."""
-    AWAY = "down"
+    DOWN = AWAY = "down"
 
 
 class Violation(NamedTuple):
@@ -73,7 +73,7 @@ class ScenarioChecker:
         count = len(scenario.nodes)
         self._masters: Final = range(scenario.masters)
         self._majority: Final = scenario.pfs_nmasters // 2 + 1
-        self.presence: Final = [Presence.THERE] * count
+        self.presence: Final = [Presence.UP] * count
         self._in_sync: Final = [True] * count
         """Nodes that have had no fault since they were last in sync."""
         self._missed: Final = [False] * count
@@ -98,20 +98,20 @@ class ScenarioChecker:
     @property
     def may_serve(self) -> bool:
         """Whether a majority of the masters may be up and have data."""
-        there = (self.presence[n] is not Presence.AWAY and not self._empty[n] for n in self._masters)
+        there = (self.presence[n] is not Presence.DOWN and not self._empty[n] for n in self._masters)
         return sum(there) >= self._majority
 
     @property
     def must_serve(self) -> bool:
         """Whether a majority of the masters is certainly up and in sync."""
-        there = (self.presence[n] is Presence.THERE and self._in_sync[n] for n in self._masters)
+        there = (self.presence[n] is Presence.UP and self._in_sync[n] for n in self._masters)
         return sum(there) >= self._majority
 
     @property
     def may_recover(self) -> bool:
         """Whether a majority of the masters is up and intact, with no fault pending."""
-        there = sum(self.presence[n] is Presence.THERE and self._intact[n] for n in self._masters)
-        return there >= self._majority and Presence.LEAVING not in self.presence
+        there = sum(self.presence[n] is Presence.UP and self._intact[n] for n in self._masters)
+        return there >= self._majority and Presence.FAILING not in self.presence
 
     def can_lose(self, node: int) -> bool:
         """Return whether a majority stays intact if a node's media are replaced."""
@@ -146,20 +146,20 @@ class ScenarioChecker:
             case Fail(node, at) | Crash(node, at):
                 self._leave(node, now=at == "now", crashes=isinstance(step, Crash))
             case Reconnect(node):
-                self.presence[node] = Presence.THERE
+                self.presence[node] = Presence.UP
                 self._missed[node] = False  # it may now catch up at any time
             case Replace(node):
                 self._leave(node, now=True, crashes=True)
                 self._lost |= not self.can_lose(node)
-                self.presence[node] = Presence.THERE
+                self.presence[node] = Presence.UP
                 self._missed[node] = self._intact[node] = False
                 self._empty[node] = True
-        there = (self.presence[n] is not Presence.AWAY and self._intact[n] for n in self._masters)
+        there = (self.presence[n] is not Presence.DOWN and self._intact[n] for n in self._masters)
         if sum(there) >= self._majority:
             self._empty[:] = [False] * len(self._empty)
 
     def _leave(self, node: int, *, now: bool, crashes: bool) -> None:
-        self.presence[node] = Presence.AWAY if now or self.presence[node] is Presence.AWAY else Presence.LEAVING
+        self.presence[node] = Presence.DOWN if now or self.presence[node] is Presence.DOWN else Presence.FAILING
         self._in_sync[node] = self._reported_in_sync[node] = False
         self._settled = [False] * len(self.presence)
         self._crashed |= crashes
@@ -171,7 +171,7 @@ class ScenarioChecker:
             if not self.may_serve:
                 return Violation((rules.QUORUM,), "not acknowledged: no majority of the masters is up", ended)
             if self._contents.change(change, acknowledged=True):
-                self._missed[:] = [it is Presence.AWAY for it in self.presence]
+                self._missed[:] = [it is Presence.DOWN for it in self.presence]
             return None
         if ended == "unknown":
             self._contents.change(change, acknowledged=False)
@@ -226,9 +226,9 @@ class ScenarioChecker:
     def _resync(self, ended: str) -> Violation | None:
         if ended == "done" and self.may_recover:
             for n, presence in enumerate(self.presence):
-                self._in_sync[n] |= presence is Presence.THERE
-                self._intact[n] |= presence is Presence.THERE
-                self._settled[n] = presence is Presence.THERE
+                self._in_sync[n] |= presence is Presence.UP
+                self._intact[n] |= presence is Presence.UP
+                self._settled[n] = presence is Presence.UP
         if ended == "refused" and self.may_recover:
             return Violation((rules.ENDS_WELL,), "done: a majority of the masters is up", ended)
         return None
@@ -247,7 +247,7 @@ class ScenarioChecker:
                 return Violation(
                     (rules.ENDS_WELL,), f"node {n} synchronized: it has just been resynchronized", reported, n
                 )
-            if reported == "synchronized" and presence is Presence.THERE and not self._in_sync[n]:
+            if reported == "synchronized" and presence is Presence.UP and not self._in_sync[n]:
                 self._in_sync[n] = self._reported_in_sync[n] = self._intact[n] = True
         return None
 

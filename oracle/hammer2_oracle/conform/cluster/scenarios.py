@@ -220,7 +220,7 @@ def rows(program: Program, replies: Sequence[Reply]) -> Iterator[Row]:
             breach = ghost.judge(step, reply)
             cells += [] if isinstance(reply.nodes, UnsetType) else reply.nodes
         for was, now in zip(before, ghost.presence, strict=True) if not cells else ():
-            cells.append("" if was is now is Presence.THERE else now.value)
+            cells.append("" if was is now is Presence.UP else now.value)
         if isinstance(step, Replace):
             cells[step.node] = "emptied"
         yield Row(step_in_words(step), cells, came_in_words(reply), breach.node if breach else None)

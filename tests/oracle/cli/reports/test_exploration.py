@@ -214,11 +214,8 @@ def test_symmetry_without_interchangeable_nodes_prints_a_note() -> None:
 
 def test_help_gives_the_meaning_range_and_default_of_each_bound() -> None:
     output = re.sub(r"\s+", " ", run_explore("--help").stdout)
-    for name, entry in MODELS.items():
-        for key, bound in entry.bounds.items():
-            line = output.partition(f"--{key.replace('_', '-')} ")[2].partition(" --")[0]
-            assert f"{bound.meaning}: {bound.values}" in line
-            assert name in line
+    for key, bound in {key: it for entry in reversed(MODELS.values()) for key, it in entry.bounds.items()}.items():
+        assert f"--{key.replace('_', '-')} INTEGER {bound.meaning.capitalize()}: {bound.values}. --" in output
     assert "elections: 0 to 15 (no bound), default 2 (protocol)" in output
     assert "the interpreter, some 100 MiB, comes on top" in output
 
