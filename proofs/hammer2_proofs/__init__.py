@@ -4,9 +4,9 @@ The public modules are ``proving`` (all proof obligations), ``smt`` (the lifter 
 model checker). They are not imported here, because they are slow to load.
 """
 
-from hammer2_proofs._aliases import MOVED
+from hammer2_proofs._aliases import MOVED, RENAMED
 from hammer2_spec._compat import install_aliases
 
-install_aliases(__name__, MOVED)
+install_aliases(__name__, MOVED, RENAMED)
 
 __all__ = ["explorer", "proving", "smt"]

@@ -1,50 +1,48 @@
-"""Released module paths and their present locations, relative to this package unless they name another."""
+"""Released names and their present locations. hammer2_spec/_compat.py describes the notation."""
 
-MOVED = {
-    "apart": "support.isolation",
-    "bulk": "decision.enumeration",
-    "comparisons": "decision.comparisons",
-    "compiled": "decision.compiled",
-    "completeness": "decision.completeness",
-    "counting": "decision.counting",
-    "equivalence": "decision.equivalence",
-    "examples": "decision.examples",
-    "exchange": "decision.symmetry",
-    "explorer.equivalents": "protocol.equivalents",
-    "explorer.folding": "protocol.folding",
-    "explorer.models": "protocol.models",
-    "explorer.teeth": "protocol.mutation",
-    "explorer.verification": "protocol.verification",
-    "expressions": "smt.expressions",
-    "induction": "decision.induction",
-    "induction.instance": "decision.induction.instance",
-    "induction.invariants": "decision.induction.invariants",
-    "induction.rule": "decision.induction.rule",
-    "induction.slots": "decision.induction.slots",
-    "induction.specification": "decision.induction.specification",
-    "inputs": "decision.inputs",
-    "kernel": "decision.kernel",
-    "killers": "decision.killers",
-    "lift": "smt.lift",
-    "matrix": "decision.matrix",
-    "mutant_proof": "decision.mutant_proof",
-    "mutants": "mutation.mutants",
-    "mutation_operators": "mutation.operators",
-    "obligations": "smt.obligations",
-    "operations.teeth": "operations.mutation",
-    "property_proofs": "decision.property_proofs",
-    "protocol_ablations": "protocol.ablations",
-    "protocol_decisions": "protocol.decisions",
-    "protocol_findings": "protocol.findings",
-    "protocol_induction": "protocol.induction",
-    "rebinding": "support.rebinding",
-    "schedules.planted": "schedules.injected_bugs",
-    "schedules.teeth": "schedules.ablation",
-    "sizes": "decision.sizes",
-    "source": "smt.source",
-    "stored_matrix": "decision.stored_matrix",
-    "survivors": "mutation.survivors",
-    "teeth": "decision.mutation",
-    "twin": "decision.naive",
-    "values": "smt.values",
+from hammer2_spec._compat import moves
+
+MOVED = moves({
+    "decision": "bulk=enumeration comparisons compiled completeness counting equivalence examples exchange=symmetry "
+    "induction inputs kernel killers matrix mutant_proof property_proofs sizes stored_matrix teeth=mutation "
+    "twin=naive",
+    "mutation": "mutants mutation_operators=operators survivors",
+    "operations": "operations.teeth=mutation",
+    "protocol": "explorer.equivalents explorer.folding explorer.models explorer.teeth=mutation explorer.verification "
+    "protocol_ablations=ablations protocol_decisions=decisions protocol_findings=findings "
+    "protocol_induction=induction",
+    "schedules": "schedules.planted=injected_bugs schedules.teeth=ablation",
+    "smt": "expressions lift obligations source values",
+    "support": "apart=isolation rebinding",
+})  # fmt: skip
+
+RENAMED = {
+    "decision.examples": "Judged=Evaluation",
+    "decision.matrix": "of_the_seed=check_original sentence=summary_line",
+    "decision.mutation": "Teeth=MutationTester Fate=Classification MutantResult=Classification Outcome=ProofOutcome",
+    "decision.naive": "spokesmen=deciding_masters champion=best_member",
+    "decision.property_proofs": "Standing=PropertyStatus",
+    "explorer.machine": "made=compile_object kept=cached_object place=cache_path",
+    "explorer.trace": "TwinsDisagree=ReplayMismatch",
+    "mutation.survivors": "kept=load_survivors",
+    "operations.judge": "Nobody=NullObserver Heard=LoggingRunner",
+    "operations.mutation": "Fate=Trial fate_of=run_mutant fates_of=run_all PATIENCE_SECONDS=MUTANT_SECONDS "
+    "MutantResult=Trial",
+    "operations.properties": "TellingRun=CoveringRun telling_runs=covering_runs",
+    "operations.specialised": "UNHEEDED=IGNORED_KEYWORDS",
+    "protocol.ablations": "SEED_STEPS=ORIGINAL_DEPTH take_away=ablate seed_rows=original_rows",
+    "protocol.decisions": "a_quorum_answers_a_read_as_the_decision_says=hard_reads_agree_with_resolve "
+    "so_it_is_in_the_seed=hard_reads_agree_with_the_original_resolve "
+    "what_the_decision_lets_be_read_has_everything_acknowledged=the_read_focus_has_all_acknowledged_writes "
+    "a_write_may_begin_where_the_decision_allows_it=write_access_agrees_with_resolve "
+    "the_focus_is_the_one_that_is_decided=the_focus_agrees_with_resolve "
+    "msynced_and_ssynced_are_those_that_are_decided=synced_flags_agree_with_resolve "
+    "like_the_seed=with_original_defects SENTENCES=PROPERTIES LETS=ALLOWS SEED_DENIES=ORIGINAL_DENIES "
+    "SEED_ALLOWS=ORIGINAL_ALLOWS SEED_LACKS=ORIGINAL_LACKS",
+    "protocol.findings": "objections=problems_of complaints=all_problems alone=single_ablations "
+    "asked=describe_ablation told=format_row",
+    "protocol.models": "INGREDIENTS_OF=MECHANISMS_OF",
+    "protocol.mutation": "Fate=Trial MutantResult=Trial",
+    "schedules.injected_bugs": "Plant=InjectedBug",
+    "support.isolation": "apart=in_subprocess",
 }

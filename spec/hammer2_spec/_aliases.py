@@ -1,9 +1,7 @@
-"""Released module paths and their present locations, relative to this package unless they name another."""
+"""Released names and their present locations. hammer2_spec/_compat.py describes the notation."""
 
-MOVED = {
-    "configuration": "decision.configuration",
-    "master_count": "decision.master_count",
-    "notation": "decision.notation",
-    "properties": "decision.properties",
-    "resolve": "decision.resolve",
-}
+from hammer2_spec._compat import moves
+
+MOVED = moves({
+    "decision": "configuration master_count notation properties resolve",
+})  # fmt: skip

@@ -241,7 +241,3 @@ def described(semantics: Semantics) -> str:
     own = {name: getattr(semantics, name) for name in DECISION_REPAIRS}
     alike = [base._replace(**own) for base in BASES.values()]
     return min(map(describe, alike), key=len)
-
-
-# Released name.
-Standing = CaseResult

@@ -132,7 +132,3 @@ def _describe(judgement: AnyJudgement) -> str:
     if isinstance(judgement, ScenarioJudgement):
         return judgement.breach.rules[0].name if judgement.breach else judgement.standing.value
     return ", ".join(name for name, _, _ in judgement.fields) or judgement.standing.value
-
-
-# Released name.
-Fate = ReplayOutcome

@@ -284,7 +284,3 @@ def _results_differ(one: AnyJudgement, other: AnyJudgement) -> bool:
     if isinstance(one.reply, Answer) or isinstance(other.reply, Answer):
         return one.reply != other.reply
     return one.standing is not other.standing
-
-
-# Released name.
-examine = run_conformance

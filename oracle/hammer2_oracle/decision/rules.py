@@ -55,7 +55,3 @@ def broken(configuration: Configuration, expected: Verdict, got: Verdict | None)
         and not prop.holds(configuration, got)
         and not (prop.given(configuration, expected) and not prop.holds(configuration, expected))
     ]
-
-
-# Released name.
-SENTENCES = SINGLE_CALL_PROPERTIES

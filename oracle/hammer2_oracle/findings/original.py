@@ -269,6 +269,3 @@ def _staleness() -> str:
 
 
 KIND: Final = Kind("the 2015 code", ("resolve",), _entries, _matrix, _everything, _staleness)
-
-# Released name.
-broken_in_the_seed = broken_in_the_original

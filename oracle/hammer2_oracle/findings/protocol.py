@@ -15,7 +15,6 @@ from hammer2_proofs.protocol import findings as protocol_findings
 from hammer2_proofs.protocol.ablations import ORIGINAL_DEPTH
 from hammer2_proofs.protocol.findings import HOLDS
 from hammer2_proofs.protocol.models import MECHANISMS_OF
-from hammer2_spec._compat import forward_released_names
 from hammer2_spec.findings import Finding
 from hammer2_spec.literal_findings import LITERAL_FINDINGS, NUMBERED, LiteralFinding
 from hammer2_spec.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
@@ -270,8 +269,3 @@ KIND: Final = Kind(
     _staleness,
     protocol_findings.is_current,
 )
-
-forward_released_names(__name__, "hammer2_oracle.cli.reports._released")
-# Released names.
-the_seed_has = mechanisms_of_the_original
-ingredients = mechanisms

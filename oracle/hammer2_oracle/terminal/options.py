@@ -149,7 +149,3 @@ def complain(message: str) -> None:
     """Print one line on stderr, ignoring write errors."""
     with suppress(OSError):
         click.echo(f"{NAME}: {escaped(shortened(' '.join(message.split())))}", err=True)
-
-
-# Released name.
-silence_option = timeout_option

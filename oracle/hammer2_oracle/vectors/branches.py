@@ -154,7 +154,3 @@ def described(where: Place, way: bool) -> str:
     """Describe a branch."""
     outcome = "" if where.kind == "case" else f": {'true' if way else 'false'}"
     return f"{where.module}.py:{where.line}:{where.column + 1} {where.kind}{outcome}"
-
-
-# Released name.
-NOBODY_IS_LATE = NO_LATE_NODE

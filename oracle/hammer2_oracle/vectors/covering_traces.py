@@ -205,9 +205,3 @@ class _Watch:
         self._known |= new
         self.forget()
         return bool(new)
-
-
-# Released names.
-telling_runs = covering_runs
-telling_records = covering_recordings
-telling_performances = covering_operations

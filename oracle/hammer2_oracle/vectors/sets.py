@@ -278,7 +278,3 @@ EDITS: Final[dict[str, Callable[[records.AnyStep], records.AnyStep | None]]] = {
     "nothing changed": _state,
 }
 """The edits that make a step invalid."""
-
-
-# Released name.
-BAD_DAYS = RUNS_WITH_FAULTS

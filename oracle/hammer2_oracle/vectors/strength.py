@@ -94,8 +94,3 @@ def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | N
     if len(run_mutants(map(result_of, mutants), len(mutants), found.add)) < len(mutants):
         raise KeyboardInterrupt  # a partial score would be misleading
     return found
-
-
-# Released names.
-Strength = MutationScore
-Late = TimeLimitExceeded

@@ -78,7 +78,3 @@ def told(configuration: Configuration, verdicts: Sequence[Verdict]) -> Iterator[
 def _drawn(configuration: Configuration, verdict: Verdict, semantics: Semantics) -> Iterator[str]:
     yield from told(configuration, [verdict])
     yield f"$ {pasted('resolve', '--semantics', describe(semantics), *arguments(configuration))}"
-
-
-# Released names.
-Judged = Evaluation

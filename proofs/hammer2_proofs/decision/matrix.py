@@ -269,10 +269,5 @@ def main(*, write: bool, renew: bool) -> None:
     _finish(wrong, started)
 
 
-# Released names.
-of_the_seed = check_original
-sentence = summary_line
-
-
 if __name__ == "__main__":
     main()

@@ -215,10 +215,3 @@ class Summary:
 def mutants_of_resolve() -> Mutation:
     """Return the mutants of the resolve module."""
     return mutate(original)
-
-
-# Released names
-Teeth = MutationTester
-Fate = Classification
-MutantResult = Classification
-Outcome = ProofOutcome

@@ -170,8 +170,3 @@ def decide(
     if believed & slaves == slaves:
         flags |= ClusterFlag.SSYNCED
     return Verdict(Outcome.OK, focus, error, flags)
-
-
-# Released names.
-spokesmen = deciding_masters
-champion = best_member

@@ -320,7 +320,3 @@ def judgement(prop: AnyProperty, semantics: Semantics) -> Judgement:
         return held
     example = search.smallest()
     return Judgement(PropertyStatus.REFUTED, example) if example and not search.undecided else held
-
-
-# Released names.
-Standing = PropertyStatus

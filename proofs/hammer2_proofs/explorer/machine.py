@@ -141,9 +141,3 @@ def _fresh_target() -> Any:  # noqa: ANN401  # llvmlite has no types
     """Return a new target machine, because each engine takes ownership of its own."""
     _target(SPEED_LEVEL)
     return llvm.Target.from_default_triple().create_target_machine(jit=True)
-
-
-# Released names.
-made = compile_object
-kept = cached_object
-place = cache_path

@@ -164,7 +164,3 @@ def shown(model: Model[Any, Any], path: str, value: object) -> str:
         return "yes" if value else "no"
     name = getattr(value, "name", None)
     return name.lower() if isinstance(name, str) else str(value)
-
-
-# Released names.
-TwinsDisagree = ReplayMismatch

@@ -82,7 +82,3 @@ def made_again(places: Collection[Place]) -> Mapping[Place, Mutant]:
     functions = {place.function for place in places}
     mutants = {place_of(it): it for module in modules for it in mutate(module).mutants if it.function in functions}
     return {place: mutants[place] for place in places if place in mutants}
-
-
-# Released names.
-kept = load_survivors

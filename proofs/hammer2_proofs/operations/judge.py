@@ -469,8 +469,3 @@ class Judge:
     judge_usable = check_usable
     judge_new = check_derived
     judge_refused = check_refused
-
-
-# Released names.
-Nobody = NullObserver
-Heard = LoggingRunner

@@ -197,11 +197,3 @@ def run_all(judge: Judge, coverage: Coverage, chosen: Iterable[Mutant], processe
     """Yield the result of each mutant, in order."""
     jobs = ((mutant, cases_for(mutant, coverage)) for mutant in chosen)
     return in_workers(lambda job: run_mutant(judge, *job), list(jobs), processes)
-
-
-# Released names
-Fate = Trial
-fate_of = run_mutant
-fates_of = run_all
-PATIENCE_SECONDS: Final = MUTANT_SECONDS
-MutantResult = Trial

@@ -98,8 +98,3 @@ class Properties:
     def wrong_in(self, case: int) -> str | None:
         """Return the operation that violates a rule or fails to report a misuse, if any."""
         return self._cases[case].wrong_in()
-
-
-# Released names.
-TellingRun = CoveringRun
-telling_runs = covering_runs

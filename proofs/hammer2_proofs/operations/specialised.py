@@ -684,7 +684,3 @@ def branch_points(function: ast.AST) -> Sequence[tuple[ast.AST, str]]:
                 points.append((body[0], "case"))
                 points += [(guard, "condition")] if guard else []
     return points
-
-
-# Released names.
-UNHEEDED = IGNORED_KEYWORDS

@@ -296,11 +296,5 @@ def main(*, again: bool, write: bool) -> None:
     raise SystemExit(1 if wrong else 0)
 
 
-# Released names.
-SEED_STEPS: Final = ORIGINAL_DEPTH
-take_away = ablate
-seed_rows = original_rows
-
-
 if __name__ == "__main__":
     main()

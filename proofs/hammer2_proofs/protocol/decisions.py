@@ -249,20 +249,5 @@ def main() -> None:
     sys.exit(1 if result.problems else 0)
 
 
-# Released names.
-a_quorum_answers_a_read_as_the_decision_says = hard_reads_agree_with_resolve
-so_it_is_in_the_seed = hard_reads_agree_with_the_original_resolve
-what_the_decision_lets_be_read_has_everything_acknowledged = the_read_focus_has_all_acknowledged_writes
-a_write_may_begin_where_the_decision_allows_it = write_access_agrees_with_resolve
-the_focus_is_the_one_that_is_decided = the_focus_agrees_with_resolve
-msynced_and_ssynced_are_those_that_are_decided = synced_flags_agree_with_resolve
-like_the_seed = with_original_defects
-SENTENCES: Final = PROPERTIES
-LETS: Final = ALLOWS
-SEED_DENIES: Final = ORIGINAL_DENIES
-SEED_ALLOWS: Final = ORIGINAL_ALLOWS
-SEED_LACKS: Final = ORIGINAL_LACKS
-
-
 if __name__ == "__main__":
     main()

@@ -209,11 +209,3 @@ def all_problems(found: Sequence[dict[str, Any]]) -> Iterator[str]:
     needed = {row["without"][0] for row in single_ablations(found) if row["standing"] != HOLDS}
     for name in sorted(needed - {finding.repair for finding in PROTOCOL_FINDINGS.values()}):
         yield f"{name} is needed, and no finding says so"
-
-
-# Released names.
-objections = problems_of
-complaints = all_problems
-alone = single_ablations
-asked = describe_ablation
-told = format_row

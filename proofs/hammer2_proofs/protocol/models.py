@@ -230,7 +230,3 @@ def _none_such(entry: Entry, switch: str) -> str:
         return f"no mechanism {named!r}: expected one of {', '.join(known) or 'none'}"
     known = [name for name in entry.switches if not name.startswith(WITHOUT)]
     return f"no switch {switch!r}: expected one of {', '.join(known) or 'none'}"
-
-
-# Released names.
-INGREDIENTS_OF = MECHANISMS_OF

@@ -331,10 +331,5 @@ def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: f
     sys.exit(exit_status(len(done), len(chosen), passed=tally.percent >= least))
 
 
-# Released names.
-Fate = Trial
-MutantResult = Trial
-
-
 if __name__ == "__main__":
     main()

@@ -286,7 +286,3 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         "the control state changed without a protocol action",
     ),
 }
-
-
-# Released names.
-Plant = InjectedBug

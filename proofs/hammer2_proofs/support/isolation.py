@@ -94,7 +94,3 @@ def _taken(pipe: IO[bytes]) -> list[Any]:
         raise some
     taken: list[Any] = some
     return taken
-
-
-# Released names.
-apart = in_subprocess

@@ -205,7 +205,7 @@ def test_injected_bug_is_found_in_machine_code_and_confirmed_by_cpython() -> Non
 
 def test_command_prints_counts_and_fails_on_a_mismatch(monkeypatch: pytest.MonkeyPatch) -> None:
     count = sum(configurations(nslots, 1) for nslots in range(2))
-    for expected, status, said in ((count, 0, "each decided alike"), (count + 1, 1, f"expected {count + 1} ")):
+    for expected, status, said in ((count, 0, "naive reference agree"), (count + 1, 1, f"expected {count + 1} ")):
         monkeypatch.setattr(enumeration, "CAMPAIGNS", (Campaign("tiny", 1, (0,), (SEED,), expected),))
         result = CliRunner().invoke(enumeration.main)
         assert result.exit_code == status

@@ -234,8 +234,3 @@ def _as_json(it: ClaimStatus) -> dict[str, Any]:
             for check, outcome in it.checks
         ],
     }
-
-
-# Released names.
-Standing = ClaimStatus
-standings = claim_statuses

@@ -99,7 +99,3 @@ def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | 
             died = isinstance(error.reply, ProtocolError) and error.reply.kind is ProtocolErrorKind.DIED
             case = port.smallest(error.case, port.crashes) if died else error.case
             report.counterexamples.append(port.unanswered(case, error))
-
-
-# Released name.
-CASES_PER_LIFE = CASES_PER_EXAMPLE

@@ -13,7 +13,6 @@ from hammer2_oracle.findings.entry import Kind
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
-from hammer2_spec._compat import forward_released_names
 from hammer2_spec.transition_system import for_display
 
 
@@ -78,6 +77,3 @@ def report(number: str, decision: Decision | Vote, as_json: bool) -> Status:
     screen.line(f"{number} is reproduced: {found.size}, after searching {found.seen}", "bold")
     screen.line(f"violated: {for_display(found.breaks)}")
     return Status.AGREE
-
-
-forward_released_names(__name__, "hammer2_oracle.cli.reports._released", "hammer2_oracle.findings.original")

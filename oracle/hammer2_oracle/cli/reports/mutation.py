@@ -151,9 +151,3 @@ def result_as_json(fate: Classification) -> dict[str, Any]:
         result["got"] = kill.got._asdict() if hasattr(kill.got, "_asdict") else kill.got
         result["raised"] = kill.raised or None
     return result
-
-
-# Released names.
-prove_teeth = run_mutation_testing
-told = describe_result
-fate_as_json = result_as_json

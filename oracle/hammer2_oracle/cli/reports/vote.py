@@ -13,7 +13,6 @@ from hammer2_oracle.terminal.status import Status
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
 from hammer2_proofs.vote.evaluation import PROPERTIES, Case
 from hammer2_proofs.vote.exploration import BOUNDS, explore
-from hammer2_spec._compat import forward_released_names
 from hammer2_spec.vote.repairs import Repairs, describe
 
 
@@ -68,6 +67,3 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
     }
     _print([*lines, f"Reproduce with: {again}"] if found else lines, summary, as_json)
     return status
-
-
-forward_released_names(__name__, "hammer2_oracle.cli.reports._released_vote")

@@ -24,7 +24,6 @@ from hammer2_cluster.store.images import OLD, unique_id
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_oracle.terminal.options import complain
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec._compat import forward_released_names
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 
 __all__ = ["StoreError", "images", "members_in", "sync_directory", "unique_id"]  # released from here
@@ -148,6 +147,3 @@ def byte_progress(what: str, total: int | None) -> Iterator[Counter]:
 def name_of(argument: str) -> bytes:
     """Return the bytes of a command-line argument."""
     return os.fsencode(argument)
-
-
-forward_released_names(__name__, "hammer2_oracle.cli.store._released")

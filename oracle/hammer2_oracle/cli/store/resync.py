@@ -6,7 +6,6 @@ from hammer2_cluster.api.repair import NodeReport
 from hammer2_oracle.cli.store.directory import cluster_in
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec._compat import forward_released_names
 
 Node = NodeReport
 
@@ -41,6 +40,3 @@ def show(nodes: list[Node]) -> None:
     screen = Screen()
     for node in nodes:
         screen.line(_in_words(node), "" if node.in_step else "bold")
-
-
-forward_released_names(__name__, "hammer2_oracle.cli.store._released")

@@ -9,8 +9,6 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.cluster import rules
 from hammer2_oracle.conform.cluster.contents import Change, Linearizable, NestedVersions
-from hammer2_oracle.conform.cluster.contents import Files as Files  # noqa: PLC0414 - released here
-from hammer2_oracle.conform.cluster.contents import Possible as Possible  # noqa: PLC0414 - released here
 from hammer2_oracle.conform.cluster.rules import Rule
 from hammer2_oracle.conform.port.messages import (
     Crash,
@@ -254,8 +252,3 @@ class ScenarioChecker:
 
 def _quoted(content: str | None) -> str:
     return "no file" if content is None else f"'{content}'"
-
-
-# Released names.
-Ghost = ScenarioChecker
-Breach = Violation

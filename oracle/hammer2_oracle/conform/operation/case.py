@@ -42,7 +42,3 @@ NOTHING: Final[dict[type[records.AnyCall], dict[str, Any]]] = {
 """The replies to unexpected calls that need a return value."""
 MOST_LOST: Final = 100
 """The number of calls that are still answered after the first unexpected one."""
-
-
-# Released name.
-Performance = OperationCase

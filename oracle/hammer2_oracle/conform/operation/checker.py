@@ -12,9 +12,7 @@ from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.case import (
     MOST_LOST,
     NOTHING,
-    OK,  # noqa: F401 - released under this name
     OperationCase,
-    world_of,  # noqa: F401 - released under this name
 )
 from hammer2_oracle.conform.operation.hypotheses import like, normalized_reply
 from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
@@ -202,10 +200,3 @@ def _compare(performance: OperationCase, done: Done, below: Below) -> None:
 
 def _plain(value: object) -> Any:  # noqa: ANN401 - any JSON
     return None if value is UNSET else msgspec.to_builtins(value)
-
-
-Performance = OperationCase  # released under this name
-
-
-# Released name.
-spoken = wire_format

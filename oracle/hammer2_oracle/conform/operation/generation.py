@@ -99,8 +99,3 @@ def search(
     runs = st.tuples(st.sampled_from(every_case()), answers)
     found: OperationJudgement | None = smallest_bad(runs, faulty_run, examples, seed_number)
     return found
-
-
-# Released names.
-good_days = fault_free_cases
-Day = Run

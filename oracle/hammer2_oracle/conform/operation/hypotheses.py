@@ -135,9 +135,3 @@ def _performed(semantics: Semantics, performance: OperationCase) -> tuple[Listen
         return layer, None
     written = UNSET if result is UNSET else msgspec.to_builtins(result)
     return layer, Done(outcome, written, replay.changes())
-
-
-# Released names.
-said_by = predicted_reply
-as_said = normalized_reply
-Said = Transcript

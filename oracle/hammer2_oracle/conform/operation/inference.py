@@ -224,7 +224,3 @@ def _toggled(fit: Fit, name: str, scorer: _Scorer) -> Fit:
     """Return the fit with one repair toggled."""
     other = fit.semantics._replace(**{name: not getattr(fit.semantics, name)})
     return Fit(other, [scorer.look(other, n) if name in look.read else look for n, look in enumerate(fit.looks)])
-
-
-# Released name.
-Heard = Observation

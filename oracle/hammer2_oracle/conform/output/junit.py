@@ -6,7 +6,6 @@ from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from hammer2_oracle.conform.output.results import Results, Row, Verdict
 from hammer2_oracle.terminal.words import escaped
-from hammer2_spec._compat import forward_released_names
 
 
 def xml(results: Results) -> bytes:
@@ -39,6 +38,3 @@ def _test_case(row: Row) -> TestCase:
 def printable(text: str) -> str:
     """Escape the characters that XML does not allow, keeping line ends."""
     return "\n".join(map(escaped, text.split("\n")))
-
-
-forward_released_names(__name__, "hammer2_oracle.conform.output._released")

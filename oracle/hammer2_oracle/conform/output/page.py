@@ -9,7 +9,6 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.output.pictures import Picture, picture
 from hammer2_oracle.conform.output.results import Results, Row
-from hammer2_spec._compat import forward_released_names
 
 ENVIRONMENT: Final = Environment(
     loader=FileSystemLoader(Path(__file__).parent),
@@ -35,6 +34,3 @@ def _picture(row: Row) -> Picture | None:
         commands = [pasted("replay", from_here(row.file))] if row.file else []
         return Picture(row.group, Path(row.file).name, row.message, [], [], [], [], [], commands, row.lines)
     return None if row.divergence is None else picture(row.divergence, row.file)
-
-
-forward_released_names(__name__, "hammer2_oracle.conform.output.pictures", "hammer2_oracle.conform.output._released")

@@ -268,8 +268,3 @@ class Implementation:
 def shown(line: bytes) -> str:
     """Return the escaped start of an unexpected line."""
     return repr(line[:SHOWN])[1:] + ("..." if len(line) > SHOWN else "")
-
-
-# Released names.
-Misbehaved = ProtocolError
-Misbehaviour = ProtocolErrorKind

@@ -456,7 +456,3 @@ def question(configuration: Configuration) -> Question:
 def answer(verdict: Verdict) -> Answer:
     """Convert a verdict to wire format."""
     return Answer(verdict.outcome.text, focus_written(verdict.focus), verdict.error, verdict.flags)
-
-
-# Released name.
-Came = StepResult

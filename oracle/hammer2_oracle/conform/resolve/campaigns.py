@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from itertools import product
 from typing import Final
 
-from hammer2_oracle.conform.judging import size as size  # noqa: PLC0414 - released from here
+from hammer2_oracle.conform.judging import size
 from hammer2_proofs.decision import stored_matrix
 from hammer2_spec.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, NMASTERS_MAX, ClusterFlag, PfsType

@@ -60,7 +60,3 @@ def search(
     lives = st.lists(st.tuples(configurations(), st.booleans()), min_size=1, max_size=LIFE)
     found: Judgement | None = smallest_bad(lives, lambda calls: run_call_sequence(calls, ask), examples, seed_number)
     return found
-
-
-# Released name.
-life = run_call_sequence

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.source_hash import Syntax, module_name, source_hash, syntax_of
-from hammer2_spec._compat import ALIASES
+from hammer2_spec._compat import present_name
 
 ROOT: Final = paths.ROOT
 HOMES: Final = ("spec", "impl", "proofs", "oracle", "tools")
@@ -132,7 +132,7 @@ def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax
         seen.add(name)
         if name == "pytest":
             return None
-        waiting |= {name.rpartition(".")[0], ALIASES.get(name, name)}
+        waiting |= {name.rpartition(".")[0], present_name(name)}
         if name not in modules:
             continue
         syntax = found[modules[name]] = syntax_of(modules[name].read_bytes())

@@ -4,7 +4,6 @@ import sys
 
 from hammer2_oracle.findings.catalogue import KINDS, entries, ranges
 from hammer2_oracle.terminal.status import Status
-from hammer2_spec._compat import forward_released_names
 
 
 def main() -> Status:
@@ -23,8 +22,6 @@ def main() -> Status:
     print(f"not reproduced: {', '.join(wrong)}" if wrong else summary)
     return Status.DIFFER if wrong else Status.AGREE
 
-
-forward_released_names(__name__, "hammer2_oracle.findings.original")
 
 if __name__ == "__main__":
     sys.exit(main())

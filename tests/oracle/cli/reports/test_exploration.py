@@ -216,7 +216,7 @@ def test_help_gives_the_meaning_range_and_default_of_each_bound() -> None:
     output = re.sub(r"\s+", " ", run_explore("--help").stdout)
     for key, bound in {key: it for entry in reversed(MODELS.values()) for key, it in entry.bounds.items()}.items():
         assert f"--{key.replace('_', '-')} INTEGER {bound.meaning.capitalize()}: {bound.values}. --" in output
-    assert "elections: 0 to 15 (no bound), default 2 (protocol)" in output
+    assert "Elections: 0 to 15 (no bound), default 2." in output
     assert "the interpreter, some 100 MiB, comes on top" in output
 
 
