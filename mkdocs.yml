@@ -28,7 +28,7 @@ plugins:
   - mkdocstrings:
       handlers:
         python:
-          paths: [spec, impl, oracle]
+          paths: [spec, impl, proofs, oracle]
           options:
             heading_level: 3
             inherited_members: true

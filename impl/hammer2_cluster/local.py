@@ -30,6 +30,8 @@ from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
+__all__ = ["LABEL", "NodeStatus", "Store"]
+
 Result = TypeVar("Result")
 Ids = Callable[[], bytes]
 """Returns 16 unique bytes."""

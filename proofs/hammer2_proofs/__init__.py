@@ -1,7 +1,6 @@
 """Verification: the lifter, the proofs, the model checkers and mutation testing.
 
-The public modules are ``proving`` (all proof obligations), ``smt`` (the lifter and the solvers) and ``explorer`` (the
-model checker). They are not imported here, because they are slow to load.
+The public module is ``proving``, with all proof obligations. It is not imported here, because it is slow to load.
 """
 
 from hammer2_proofs._aliases import MOVED, RENAMED
@@ -9,4 +8,4 @@ from hammer2_spec._compat import install_aliases
 
 install_aliases(__name__, MOVED, RENAMED)
 
-__all__ = ["explorer", "proving", "smt"]
+__all__ = ["proving"]

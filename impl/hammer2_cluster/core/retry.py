@@ -2,6 +2,8 @@
 
 from typing import Final, NamedTuple
 
+__all__ = ["FAIL", "WAIT", "Cancelled", "RetryPolicy", "fail_after"]
+
 
 class Cancelled(Exception):
     """Raised when an operation is cancelled. Its resources have been released."""

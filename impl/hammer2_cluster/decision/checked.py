@@ -9,6 +9,8 @@ from hammer2_spec.decision.configuration import Configuration, Outcome, Verdict,
 from hammer2_spec.decision.properties import served
 from hammer2_spec.semantics import REPAIRED, Semantics, is_repaired
 
+__all__ = ["decide", "resolve"]
+
 
 def the_configuration_is_valid(configuration: Configuration) -> bool:
     """Return True, or raise a ValueError that names the field, its value and the valid range."""

@@ -2,6 +2,8 @@
 
 from hammer2_cluster.device.device import check_block, check_size
 
+__all__ = ["MemoryDevice"]
+
 
 class MemoryDevice:
     """A device that never fails or waits. It starts with zeros or with the given content."""

@@ -1,0 +1,37 @@
+"""The API reference lists exactly the public names, and the manual teaches no others."""
+
+import re
+from importlib import import_module
+
+import pytest
+
+from tests.support.paths import ROOT
+
+PAGE = (ROOT / "docs/reference/api.md").read_text()
+LISTED = {
+    module: re.findall(r"\w+", names)
+    for module, names in re.findall(r"::: (\S+)\n(?: +options:\n +members: \[([^]]*)\])?", PAGE)
+}
+
+
+@pytest.mark.parametrize("name", LISTED)
+def test_a_public_module_exports_what_the_reference_lists(name):
+    module = import_module(name)
+    assert sorted(module.__all__) == sorted(LISTED[name])
+    assert all(hasattr(module, it) for it in LISTED[name])
+
+
+@pytest.mark.parametrize("package", ["hammer2_proofs", "hammer2_oracle"])
+def test_a_package_names_its_public_modules(package):
+    assert {*import_module(package).__all__} == {it.split(".")[1] for it in LISTED if it.startswith(f"{package}.")}
+
+
+def test_the_reference_opens_with_create():
+    assert next(iter(LISTED.values()))[:2] == ["create", "open"]
+
+
+def test_the_manual_imports_only_public_names():
+    text = "\n".join(page.read_text() for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")))
+    imports = re.findall(r"from (hammer2_(?:spec|cluster|proofs|oracle)[\w.]*) import ([\w, ]+)", text)
+    assert imports
+    assert [(it, name) for it, names in imports for name in names.split(", ") if name not in LISTED.get(it, ())] == []
