@@ -17,7 +17,7 @@ import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.optional import OPTIONAL
 
 COMMANDS: Final = {
@@ -72,7 +72,7 @@ class CommandLine(click.Group):
     def invoke(self, ctx: click.Context) -> None:
         """Run the command, flush its output and exit with its status."""
         with _exceptions_as_exit_status(), _signals_as_interrupts():
-            ctx.exit(super().invoke(ctx) or Status.AGREE)
+            ctx.exit(super().invoke(ctx) or ExitStatus.AGREE)
 
 
 @contextmanager
@@ -107,31 +107,31 @@ def _exceptions_as_exit_status() -> Iterator[None]:
     except click.UsageError as error:
         command = error.ctx.command_path.split()[1:] if error.ctx else []
         place = f" (see {pasted(*command, '--help')})" if error.ctx else ""
-        raise Ending(Status.BAD_INPUT, error.format_message() + place) from None
+        raise Ending(ExitStatus.BAD_INPUT, error.format_message() + place) from None
     except (Ending, click.exceptions.Exit):
         raise
     except click.ClickException as error:
-        raise Ending(Status.BAD_INPUT, error.format_message()) from None
+        raise Ending(ExitStatus.BAD_INPUT, error.format_message()) from None
     except OSError as error:
         _discard_output()
         if isinstance(error, BrokenPipeError) and error.filename is None:  # the reader, such as head, has exited
-            raise click.exceptions.Exit(Status.BAD_INPUT) from None
-        raise Ending(Status.BAD_INPUT, f"{error.filename or 'cannot write the output'}: {error.strerror}") from None
+            raise click.exceptions.Exit(ExitStatus.BAD_INPUT) from None
+        raise Ending(ExitStatus.BAD_INPUT, f"{error.filename or 'cannot write the output'}: {error.strerror}") from None
     except (KeyboardInterrupt, click.Abort) as stop:
-        raise Ending(Status.UNDECIDED, ": ".join(["stopped", *map(str, stop.args)])) from None
+        raise Ending(ExitStatus.UNDECIDED, ": ".join(["stopped", *map(str, stop.args)])) from None
     except MemoryError:
-        raise Ending(Status.UNDECIDED, "out of memory") from None
+        raise Ending(ExitStatus.UNDECIDED, "out of memory") from None
     except Exception as error:  # noqa: BLE001 - a defect must not end with the status that means "differ"
         missing = (error.name or "").partition(".")[0] if isinstance(error, ImportError) else ""
         if missing in OPTIONAL:
-            raise Ending(Status.BAD_INPUT, f"this command needs {missing}, which is not installed") from None
+            raise Ending(ExitStatus.BAD_INPUT, f"this command needs {missing}, which is not installed") from None
         traceback.print_exc()
-        raise Ending(Status.INTERNAL_ERROR, f"internal error, please report it: {error!r}") from None
+        raise Ending(ExitStatus.INTERNAL_ERROR, f"internal error, please report it: {error!r}") from None
 
 
 def _flush() -> None:
     if sys.stdout is None:
-        raise Ending(Status.BAD_INPUT, "cannot write the output: standard output is closed")
+        raise Ending(ExitStatus.BAD_INPUT, "cannot write the output: standard output is closed")
     sys.stdout.flush()
 
 

@@ -22,7 +22,7 @@ from hammer2_oracle.conform.output.report import AnyJudgement
 from hammer2_oracle.conform.port.examination import Examination, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.vote.evaluation import decision_of
 from hammer2_spec.vote import repairs
@@ -40,12 +40,12 @@ class ReplayOutcome(Enum):
     """The case is now skipped, or an intermittent failure did not recur."""
 
     @property
-    def status(self) -> Status:
+    def status(self) -> ExitStatus:
         """The exit status."""
         return {
-            ReplayOutcome.FIXED: Status.AGREE,
-            ReplayOutcome.FAILS: Status.DIFFER,
-            ReplayOutcome.OPEN: Status.UNDECIDED,
+            ReplayOutcome.FIXED: ExitStatus.AGREE,
+            ReplayOutcome.FAILS: ExitStatus.DIFFER,
+            ReplayOutcome.OPEN: ExitStatus.UNDECIDED,
         }[self]
 
 

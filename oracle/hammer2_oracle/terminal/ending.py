@@ -5,13 +5,13 @@ from typing import IO, Any
 import click
 
 from hammer2_oracle.terminal.options import complain
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
 class Ending(click.ClickException):
     """Ends a command early with a message and an exit status."""
 
-    def __init__(self, status: Status, message: str) -> None:
+    def __init__(self, status: ExitStatus, message: str) -> None:
         super().__init__(message)
         self.status = status
 

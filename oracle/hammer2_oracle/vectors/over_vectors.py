@@ -22,7 +22,7 @@ from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.terminal.options import complain
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vectors.manifest import FILE, Entry, Executed, Manifest, Receipt, text_as_named
 from hammer2_oracle.vectors.receipt import handed_over
 from hammer2_spec.decision.configuration import Outcome, Verdict
@@ -34,7 +34,7 @@ EXAMPLES: Final = 5
 """The number of failing records to show for each file."""
 
 
-def run(command: Sequence[str], directory: Path, receipt_file: Path, timeout: float) -> Status:
+def run(command: Sequence[str], directory: Path, receipt_file: Path, timeout: float) -> ExitStatus:
     """Run all vectors, then write and print the receipt.
 
     Raise click.ClickException if the implementation does not start or a file does not match the manifest.

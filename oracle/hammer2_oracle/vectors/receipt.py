@@ -6,11 +6,11 @@ import msgspec
 
 from hammer2_cluster.core.program import from_here
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vectors.manifest import Receipt, differences
 
 
-def handed_over(receipt: Receipt, file: Path, again: str) -> Status:
+def handed_over(receipt: Receipt, file: Path, again: str) -> ExitStatus:
     """Write and print a receipt. ``again`` is the command that repeats the run."""
     file.write_bytes(msgspec.json.encode(receipt) + b"\n")
     screen = Screen()
@@ -25,4 +25,4 @@ def handed_over(receipt: Receipt, file: Path, again: str) -> Status:
     screen.line(f"{from_here(str(file))}: the receipt", "bold red" if found else "bold green")
     if found:
         screen.line(f"Reproduce with: {again}")
-    return Status.DIFFER if found else Status.AGREE
+    return ExitStatus.DIFFER if found else ExitStatus.AGREE

@@ -38,7 +38,7 @@ from hammer2_proofs.contracts.symbolic_clusters import with_words
 from hammer2_proofs.mutation.runner import in_workers
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 
 LIST: Final = RESULTS / "contracts.toml"
 PACKAGE: Final = "hammer2_cluster"
@@ -50,7 +50,7 @@ EASY_SECONDS: Final = 4
 SEARCH_SECONDS: Final = 1
 """CPU seconds spent searching for a counterexample to an unconfirmed condition."""
 
-HOLDS, REFUTED, BAD_USAGE, UNDECIDED = Status.AGREE, Status.DIFFER, Status.BAD_INPUT, Status.UNDECIDED
+HOLDS, REFUTED, BAD_USAGE, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.BAD_INPUT, ExitStatus.UNDECIDED
 
 
 class Verdict(Enum):
@@ -278,7 +278,7 @@ def disagreements(found: Mapping[str, Target], listed: Mapping[str, Entry]) -> I
                 yield f"{name}: CrossHair does not confirm it, and nobody checks it instead"
 
 
-def judged(name: str, confirmed: bool, finding: Finding) -> tuple[Status, str]:
+def judged(name: str, confirmed: bool, finding: Finding) -> tuple[ExitStatus, str]:
     """Return the exit status and message for a function, given whether it is listed as confirmed."""
     if finding.verdict is Verdict.REFUTED:
         return REFUTED, f"{name}: refuted: {finding.message}"

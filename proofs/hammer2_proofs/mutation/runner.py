@@ -12,7 +12,7 @@ from multiprocessing import get_context
 from typing import Any, TypeVar
 
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -62,8 +62,8 @@ def print_result(check: str, description: str, otherwise: str = "survives") -> N
     print(f"{f'noticed by {check}' if check else otherwise}: {description}", flush=True)
 
 
-def exit_status(done: int, total: int, *, passed: bool) -> Status:
+def exit_status(done: int, total: int, *, passed: bool) -> ExitStatus:
     """Return the status of a run. An incomplete run is undecided."""
     if done < total:
-        return Status.UNDECIDED
-    return Status.AGREE if passed else Status.DIFFER
+        return ExitStatus.UNDECIDED
+    return ExitStatus.AGREE if passed else ExitStatus.DIFFER

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from hammer2_proofs.mutation.mutants import Mutant
 from hammer2_proofs.mutation.runner import exit_status, print_result, run_mutants
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 
 
 class Outcome(Enum):
@@ -76,7 +76,7 @@ class MutationScore:
 
     sentence = summary  # released name
 
-    def status(self, total: int, least: float) -> Status:
+    def status(self, total: int, least: float) -> ExitStatus:
         """Return the exit status of a run of ``total`` mutants, of which ``least`` percent must be killed."""
         return exit_status(self.mutants, total, passed=100 * self.killed >= least * self.mutants)
 

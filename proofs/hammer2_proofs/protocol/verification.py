@@ -22,11 +22,11 @@ from hammer2_proofs.explorer.search import MEBIBYTE, search
 from hammer2_proofs.protocol.models import MODELS, build, parameters
 from hammer2_proofs.support.options import report_option
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import for_display, stable_name
 
-HOLDS, REFUTED, UNDECIDED = Status.AGREE, Status.DIFFER, Status.UNDECIDED
+HOLDS, REFUTED, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.UNDECIDED
 MEMORY = 4 * 1024 * MEBIBYTE
 DEEP_MEMORY = 12 * 1024 * MEBIBYTE
 RECORD = RESULTS / "exploration.json"

@@ -24,9 +24,9 @@ from hammer2_proofs.schedules.shortest import Shortest, shortest
 from hammer2_proofs.schedules.world import Move, Scenario
 from hammer2_proofs.support.options import report_option
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 
-HOLDS, REFUTED, UNDECIDED = Status.AGREE, Status.DIFFER, Status.UNDECIDED
+HOLDS, REFUTED, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.UNDECIDED
 MOST_ELECTIONS, MOST_FAULTS = 4, 6
 """The largest bounds at which the visited states are compared with the protocol model."""
 

@@ -3,7 +3,7 @@
 from enum import IntEnum
 
 
-class Status(IntEnum):
+class ExitStatus(IntEnum):
     """The exit status of hammer2-cluster."""
 
     AGREE = 0
@@ -18,9 +18,18 @@ class Status(IntEnum):
     """A bug in this project (EX_SOFTWARE)."""
 
 
-WORST_FIRST = (Status.INTERNAL_ERROR, Status.BAD_INPUT, Status.DIFFER, Status.UNDECIDED, Status.AGREE)
+WORST_FIRST = (
+    ExitStatus.INTERNAL_ERROR,
+    ExitStatus.BAD_INPUT,
+    ExitStatus.DIFFER,
+    ExitStatus.UNDECIDED,
+    ExitStatus.AGREE,
+)
 
 
-def worst(*statuses: Status) -> Status:
+def worst(*statuses: ExitStatus) -> ExitStatus:
     """Return the most severe status."""
-    return min(statuses, key=WORST_FIRST.index, default=Status.AGREE)
+    return min(statuses, key=WORST_FIRST.index, default=ExitStatus.AGREE)
+
+
+Status = ExitStatus  # released name

@@ -9,7 +9,7 @@ import click
 
 from hammer2_proofs.support.options import sample_option, seed_option
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.vote.evaluation import PROPERTIES, decision_of, violated
 from hammer2_proofs.vote.exploration import BOUNDS, explore
 from hammer2_spec.vote.findings import FINDINGS, findings_of
@@ -25,15 +25,15 @@ class Steps(click.Group):
         try:
             super().invoke(ctx)
         except KeyboardInterrupt:
-            finish(["interrupted"], "", Status.UNDECIDED)
+            finish(["interrupted"], "", ExitStatus.UNDECIDED)
 
 
-def finish(problems: list[str], summary: str, status: Status = Status.DIFFER) -> NoReturn:
+def finish(problems: list[str], summary: str, status: ExitStatus = ExitStatus.DIFFER) -> NoReturn:
     """Print the summary, or the problems, and exit."""
     if problems:
         print("Reproduce with:", shlex.join([sys.executable, "-m", "hammer2_proofs.vote", *sys.argv[1:]]))
     print("\n".join(problems) or summary)
-    sys.exit(status if problems else Status.AGREE)
+    sys.exit(status if problems else ExitStatus.AGREE)
 
 
 def table_errors(decision: str, refuted: Collection[str]) -> Iterator[str]:
@@ -75,7 +75,9 @@ def prove() -> None:
                     refuted.add(name)
                     print(line)
                 else:
-                    finish([line], "", Status.UNDECIDED if result.status is smt.Status.UNDECIDED else Status.DIFFER)
+                    finish(
+                        [line], "", ExitStatus.UNDECIDED if result.status is smt.Status.UNDECIDED else ExitStatus.DIFFER
+                    )
     summary = f"check: {len(refuted)} of {len(PROPERTIES['check'])} properties refuted upstream, none when repaired"
     finish([*table_errors("check", refuted)], f"{summary}; {proved} proofs for 0 to 8 slots")
 

@@ -9,7 +9,7 @@ from hammer2_proofs.mutation.runner import draw_sample
 from hammer2_proofs.mutation.score import MutantResult, measure
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.vote.cases import cases
 from hammer2_proofs.vote.evaluation import Answers, Case, answer, violated_by
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
@@ -47,7 +47,7 @@ def killer(mutant: Mutant) -> str:
         return CRASH
 
 
-def run(sample: int | None, seed: int, least: int) -> Status:
+def run(sample: int | None, seed: int, least: int) -> ExitStatus:
     """Test the mutants, and require that ``least`` percent are killed."""
     mutants = draw_sample([*mutate(cluster_check).mutants, *mutate(xop).mutants], sample, seed)
     score = measure("the vote", (MutantResult.of(it, killer(it)) for it in mutants), len(mutants))

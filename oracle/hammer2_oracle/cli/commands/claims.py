@@ -3,13 +3,13 @@
 import click
 
 from hammer2_oracle.terminal.options import json_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
 @click.command("claims")
 @click.argument("number", required=False, metavar="[C36]")
 @json_option
-def claims(number: str | None, as_json: bool) -> Status:
+def claims(number: str | None, as_json: bool) -> ExitStatus:
     """Show the status of each claim of the 2015 original, or all checks of one claim.
 
     This command runs no check: it shows the results of the last runs of `verify` and the tests. A result is stale if

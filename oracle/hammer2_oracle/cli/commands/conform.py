@@ -18,7 +18,7 @@ from hammer2_oracle.terminal.options import (
     reject_options,
     timeout_option,
 )
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.options import seed_option
 from hammer2_spec.semantics import parse
 
@@ -152,7 +152,7 @@ def conform(  # noqa: PLR0913 - one for each option
     clients: int = 8,
     fault_rounds: int = 7,
     concurrent_only: bool = False,
-) -> Status:
+) -> ExitStatus:
     """Test the implementation that COMMAND starts, and shrink each failure.
 
     COMMAND exchanges JSON Lines on stdin and stdout; `hammer2-cluster harness` writes that code for you. Its stderr

@@ -13,7 +13,7 @@ from hammer2_cluster.core.program import pasted
 from hammer2_oracle.cli.reports import exploration as exploration_report
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.options import complain, json_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.dask_cluster import DaskCluster, WorkerLost, connected
 from hammer2_proofs.support.options import scheduler_option, worker_count
 from hammer2_proofs.support.progress import progress_display
@@ -94,11 +94,11 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
         with connected(options["scheduler"]) as cluster:
             status = _explore(model, options, cluster)
     except WorkerLost as error:
-        raise Ending(Status.UNDECIDED, f"undecided: {error}") from None
+        raise Ending(ExitStatus.UNDECIDED, f"undecided: {error}") from None
     sys.exit(status)
 
 
-def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -> Status:
+def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -> ExitStatus:
     from hammer2_proofs.explorer.dask_workers import DaskWorkers
     from hammer2_proofs.explorer.report import as_object, traces
     from hammer2_proofs.explorer.search import search
@@ -161,10 +161,10 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
     return _status(broken, result)
 
 
-def _status(broken: dict[str, "Trace"], result: dict[str, Any]) -> Status:
+def _status(broken: dict[str, "Trace"], result: dict[str, Any]) -> ExitStatus:
     if broken or result["never"] or result["progress"]:
-        return Status.DIFFER
-    return Status.AGREE if result["complete"] else Status.UNDECIDED
+        return ExitStatus.DIFFER
+    return ExitStatus.AGREE if result["complete"] else ExitStatus.UNDECIDED
 
 
 def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":

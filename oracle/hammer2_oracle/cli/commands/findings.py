@@ -6,7 +6,7 @@ import click
 
 from hammer2_cluster.decision.registry import Decision, Vote
 from hammer2_oracle.terminal.options import decision_option, json_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
 @click.command("findings")
@@ -23,7 +23,7 @@ from hammer2_oracle.terminal.status import Status
 @json_option
 def findings(
     number: str | None, again: bool, decision: Decision | Vote, as_json: bool, matrices: bool = False
-) -> Status:
+) -> ExitStatus:
     """List the defects that were found and their repairs, or show one in full.
 
     Q findings concern current HAMMER2; --decision check or collect lists only them, with that function's properties.

@@ -5,7 +5,7 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 FILES: Final = {
     "c": "hammer2_conform.h",
@@ -21,7 +21,7 @@ DIRECTORY: Final = Path(__file__).parents[2] / "harnesses"
 @click.command("harness")
 @click.argument("language", type=click.Choice(list(FILES)))
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True), default=".")
-def harness(language: str, directory: Path) -> Status:
+def harness(language: str, directory: Path) -> ExitStatus:
     """Write the harness that connects a port to `conform` into DIRECTORY (default: the current one).
 
     c-vote is for check and collect of current HAMMER2, and needs only libc; c-vote-example is a port that uses it. c is
@@ -33,4 +33,4 @@ def harness(language: str, directory: Path) -> Status:
         raise click.ClickException(f"{file} exists with different content; remove it first")
     file.write_text(text)
     click.echo(f"wrote {file}; its opening comment explains how to use it")
-    return Status.AGREE
+    return ExitStatus.AGREE

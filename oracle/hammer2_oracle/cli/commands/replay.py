@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from hammer2_oracle.terminal.options import json_option, timeout_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
 @click.command("replay", context_settings={"ignore_unknown_options": True})
@@ -13,7 +13,7 @@ from hammer2_oracle.terminal.status import Status
 @click.argument("command", metavar="[-- COMMAND...]", nargs=-1, type=click.UNPROCESSED)
 @timeout_option
 @json_option
-def replay(place: Path, command: tuple[str, ...], timeout: float, as_json: bool) -> Status:
+def replay(place: Path, command: tuple[str, ...], timeout: float, as_json: bool) -> ExitStatus:
     """Rerun the divergences that `conform` saved in FILE or DIR, to test a fix.
 
     COMMAND defaults to the implementation in which each divergence was found. For the history of a concurrent test,

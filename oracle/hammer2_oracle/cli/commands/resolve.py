@@ -13,7 +13,7 @@ from hammer2_oracle.terminal.options import (
     reject_options,
     semantics_option,
 )
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.decision.configuration import FOREIGN, Configuration, validate
 from hammer2_spec.decision.notation import parse_slot, read_integer
 from hammer2_spec.semantics import Semantics
@@ -59,7 +59,7 @@ def resolve(
     semantics: Semantics | Repairs,
     decision: Decision | Vote,
     as_json: bool,
-) -> Status:
+) -> ExitStatus:
     """Run one quorum decision, and explain which members count and why.
 
     A SLOT is TYPE:TID or TYPE:TID/ERROR, like master:6 or slave:5/1, or - for an empty slot. TYPE is a PFS type's
@@ -76,7 +76,7 @@ def resolve(
         raise click.UsageError("expected either --nmasters N or --no-pfs")
     if isinstance(decision, Vote) or isinstance(semantics, Repairs):
         _explain_vote(decision.name, words, pfs_nmasters, flags, cast("Repairs", semantics), as_json)
-        return Status.AGREE
+        return ExitStatus.AGREE
     from hammer2_oracle.cli.reports.resolve import report
 
     try:
@@ -84,7 +84,7 @@ def resolve(
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     report(configuration, decision, semantics, as_json)
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 def _explain_vote(

@@ -17,7 +17,7 @@ from hammer2_oracle.terminal.options import (
     reject_options,
     semantics_option,
 )
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.options import seed_option
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vote.repairs import Repairs
@@ -70,7 +70,7 @@ def vectors(  # noqa: PLR0913 - one for each option
     as_json: bool,
     decision: Decision | Vote = DECISIONS[SEED_DECISION],
     profile: str = "cluster",
-) -> Status:
+) -> ExitStatus:
     """Write test vectors and traces: valid ones to accept, and invalid ones to reject.
 
     With --decision check or collect, write a file of records and the same vectors as a C table.
@@ -84,7 +84,7 @@ def vectors(  # noqa: PLR0913 - one for each option
         _write_files(
             out, files(decision.name, Profile(semantics, profile == "one-node"), size == "full", seed), as_json
         )
-        return Status.AGREE
+        return ExitStatus.AGREE
     reject_options(decision.name, "profile")
     from hammer2_oracle.vectors.manifest import FILE, manifest, text_of
     from hammer2_oracle.vectors.sets import parts
@@ -114,7 +114,7 @@ def vectors(  # noqa: PLR0913 - one for each option
     click.echo(
         text.decode() if as_json else f"{out / FILE}: the files, their coverage and their hashes", nl=not as_json
     )
-    return Status.DIFFER if weak else Status.AGREE
+    return ExitStatus.DIFFER if weak else ExitStatus.AGREE
 
 
 def _write_files(directory: Path, files: dict[str, bytes], as_json: bool) -> None:

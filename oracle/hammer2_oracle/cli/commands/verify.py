@@ -10,7 +10,7 @@ from hammer2_oracle.selfcheck.verify.step import Step
 from hammer2_oracle.selfcheck.verify.steps import level, present_name, selected
 from hammer2_oracle.terminal.files import require_writable, write_whole
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.dask_cluster import connected
 from hammer2_proofs.support.options import scheduler_option
@@ -51,7 +51,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
     html: Path | None,
     keep: bool,
     scheduler: str | None,
-) -> Status:
+) -> ExitStatus:
     """Run the proofs and model checkers, or only the named steps, and summarize the results.
 
     The exit status is the worst of the steps. Known defects of the C code are expected, and do not fail the run.
@@ -67,7 +67,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
     if listing:
         for step in steps:
             click.echo(f"{step.name:26} {step.cpu_budget:>5} CPU-s  {step.obstacle or step.shown}")
-        return Status.AGREE
+        return ExitStatus.AGREE
 
     from hammer2_oracle.selfcheck.verify import outputs, runner, summary
 

@@ -11,7 +11,7 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.selfcheck.claims.ledger import Check, Evidence, Means, Outcome, checks, findings_of
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.claims import CLAIMS, GAPS, Claim
 from hammer2_spec.transition_system import for_display
@@ -119,7 +119,7 @@ def claim_statuses() -> list[ClaimStatus]:
     ]
 
 
-def show(number: str | None, as_json: bool) -> Status:
+def show(number: str | None, as_json: bool) -> ExitStatus:
     """Print the status of all claims, or one claim in full."""
     known = claim_statuses()
     if number is not None:
@@ -136,11 +136,11 @@ def show(number: str | None, as_json: bool) -> Status:
     return status
 
 
-def status_of(known: Sequence[ClaimStatus]) -> Status:
+def status_of(known: Sequence[ClaimStatus]) -> ExitStatus:
     """Return DIFFER if a check failed or a claim has none, UNDECIDED if a result is missing, else AGREE."""
     if any(it.outcome is Outcome.FAILED or not it.is_checked for it in known):
-        return Status.DIFFER
-    return Status.UNDECIDED if any(it.outcome is not Outcome.PASSED for it in known) else Status.AGREE
+        return ExitStatus.DIFFER
+    return ExitStatus.UNDECIDED if any(it.outcome is not Outcome.PASSED for it in known) else ExitStatus.AGREE
 
 
 def _print_all(known: Sequence[ClaimStatus]) -> None:

@@ -22,7 +22,7 @@ from hammer2_oracle.conform.run import Plan, run_conformance
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.semantics import describe
 
@@ -47,7 +47,7 @@ def start(command: Sequence[str], timeout: float) -> Examination:
 
 def run(
     command: Sequence[str], plan: Plan, outputs: Outputs, as_json: bool, started: Examination | None = None
-) -> Status:
+) -> ExitStatus:
     """Test an implementation, then save and print the results. Raise click.ClickException if it cannot start.
 
     ``started`` is the implementation, if it is running already.
@@ -75,11 +75,11 @@ def deliver(
     divergences: Sequence[Stored],
     results_of: Callable[[Sequence[Path]], Results],
     summary: Callable[[], dict[str, Any]] | None,
-    status: Status,
+    status: ExitStatus,
     reproduce: str,
     outputs: Outputs,
     writers: Sequence[Callable[[], None]],
-) -> Status:
+) -> ExitStatus:
     """Write the files and print the results, for any kind of port. A failed write loses nothing else.
 
     Args:
@@ -120,7 +120,7 @@ def deliver(
         _show(results, [f"Reproduce with: {reproduce}"] if status else [])
     for message in errors:
         complain(message)
-    return worst(status, Status.BAD_INPUT if errors else Status.AGREE)
+    return worst(status, ExitStatus.BAD_INPUT if errors else ExitStatus.AGREE)
 
 
 def _show(results: Results, last: Sequence[str]) -> None:

@@ -23,7 +23,7 @@ from hammer2_oracle.conform.vote.checker import (
     VoteReport,
 )
 from hammer2_oracle.records.reading import Unreadable
-from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.vote.evaluation import assumed
@@ -44,7 +44,7 @@ class VoteOptions(NamedTuple):
     reproduce: str
 
 
-def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Outputs, as_json: bool) -> Status:
+def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Outputs, as_json: bool) -> ExitStatus:
     """Test each function, print the results, and write the requested files."""
     claimed = options.semantics in ("claimed", "auto")
     try:
@@ -57,7 +57,7 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         allowed = dict.fromkeys(baseline.NAMES, ONLY_HERE if options.update_baseline else AS_UPSTREAM)
     reports = [VoteReport(decision, profile) for decision in options.decisions]
     kept: list[VoteDivergence] = []
-    status = Status.AGREE
+    status = ExitStatus.AGREE
     try:
         for report in reports:
             _test(Port(examination, profile), report, plan, allowed if options.properties_only else None)
@@ -66,7 +66,7 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         examination.stop()
     except (KeyboardInterrupt, GivenUp, ProtocolError) as error:
         reports[-1].stopped = str(error) or "interrupted"
-        status = Status.DIFFER if isinstance(error, ProtocolError) else Status.UNDECIDED
+        status = ExitStatus.DIFFER if isinstance(error, ProtocolError) else ExitStatus.UNDECIDED
     status = worst(status, *map(vote_report.status_of, reports))
 
     writers = []

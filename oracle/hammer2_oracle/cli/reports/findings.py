@@ -12,7 +12,7 @@ from hammer2_oracle.findings.catalogue import KINDS, entries
 from hammer2_oracle.findings.entry import Kind
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.transition_system import for_display
 
 
@@ -27,12 +27,12 @@ def warn_if_out_of_date() -> None:
         complain(warning)
 
 
-def _print_json(members: dict[str, Any]) -> Status:
+def _print_json(members: dict[str, Any]) -> ExitStatus:
     click.echo(json.dumps({"command": "findings", **members}))
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
-def overview(decision: Decision | Vote, as_json: bool) -> Status:
+def overview(decision: Decision | Vote, as_json: bool) -> ExitStatus:
     """Print the id, title and repair of each finding."""
     if as_json:
         parts = [kind.as_json(decision.name) for kind in KINDS if decision.name in kind.decisions]
@@ -44,7 +44,7 @@ def overview(decision: Decision | Vote, as_json: bool) -> Status:
         screen.line(f"Findings in {kind.subject}", "bold")
         for entry in kind.entries():
             screen.line(f"{entry.number}  {entry.title}{entry.repair and f' (+{entry.repair})'}")
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 def matrices(decision: Decision | Vote, number: str | None) -> None:
@@ -57,7 +57,7 @@ def matrices(decision: Decision | Vote, number: str | None) -> None:
                     screen.line(line)
 
 
-def one(number: str, decision: Decision | Vote, as_json: bool) -> Status:
+def one(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
     """Print one finding in full."""
     entry, screen = entries(*kinds_of(decision))[number], Screen()
     if as_json:
@@ -65,10 +65,10 @@ def one(number: str, decision: Decision | Vote, as_json: bool) -> Status:
     screen.line(f"{number}  {entry.title}", "bold")
     for line in rendering.text(entry):
         screen.line(line)
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
-def report(number: str, decision: Decision | Vote, as_json: bool) -> Status:
+def report(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
     """Repeat the search for a finding, and print the result."""
     entry, screen = entries(*kinds_of(decision))[number], Screen()
     found = entry.search()
@@ -76,4 +76,4 @@ def report(number: str, decision: Decision | Vote, as_json: bool) -> Status:
         return _print_json({"decision": entry.decision, "again": {"number": number, **found._asdict()}})
     screen.line(f"{number} is reproduced: {found.size}, after searching {found.seen}", "bold")
     screen.line(f"violated: {for_display(found.breaks)}")
-    return Status.AGREE
+    return ExitStatus.AGREE

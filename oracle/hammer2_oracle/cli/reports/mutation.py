@@ -8,7 +8,7 @@ import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.decision.killers import Kill
 from hammer2_proofs.decision.mutation import (
     LEAST_ASKED,
@@ -28,7 +28,7 @@ STYLES = {ProofOutcome.REFUTED: "", ProofOutcome.EQUIVALENT: "cyan", ProofOutcom
 
 def run_mutation_testing(
     as_json: bool, mutation: Mutation | None = None, teeth: MutationTester | None = None
-) -> Status:
+) -> ExitStatus:
     """Check the mutants, printing each result. After Ctrl-C, summarize the results so far.
 
     Return AGREE if all are refuted or proved equivalent, DIFFER if there are too few, else UNDECIDED.
@@ -50,11 +50,11 @@ def run_mutation_testing(
     return status_of(summary)
 
 
-def status_of(summary: Summary) -> Status:
+def status_of(summary: Summary) -> ExitStatus:
     """Return the exit status."""
     if summary.undecided or len(summary.fates) < len(summary.mutation.mutants):
-        return Status.UNDECIDED
-    return Status.AGREE if summary.passed else Status.DIFFER
+        return ExitStatus.UNDECIDED
+    return ExitStatus.AGREE if summary.passed else ExitStatus.DIFFER
 
 
 def describe_result(fate: Classification) -> Iterator[str]:

@@ -21,19 +21,19 @@ from hammer2_oracle.conform.replaying import Replayed, ReplayOutcome, replay
 from hammer2_oracle.conform.vote.checker import Counterexample
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_oracle.vote.records import output_of
 
 
-def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> Status:
+def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> ExitStatus:
     """Replay divergences and print the results. Raise click.ClickException if they cannot be read or run."""
     try:
         if history := saved_history.find(place):
             # Not a ClickException, whose message would be shortened.
             click.echo(escaped(f"{NAME}: {saved_history.advice(history, command)}"), err=True)
             if not (place.is_dir() and any(place.glob(f"*{ENDING}"))):
-                return Status.BAD_INPUT
+                return ExitStatus.BAD_INPUT
         found = list(read(place))
         replayed = list(replay(iter(found), command, timeout))
     except Unreadable as unreadable:
@@ -50,7 +50,7 @@ def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> S
     return status
 
 
-def _show(replayed: Sequence[Replayed], status: Status, reproduce: str) -> None:
+def _show(replayed: Sequence[Replayed], status: ExitStatus, reproduce: str) -> None:
     screen = Screen()
     for path, divergence, outcome, judgement, why in replayed:
         style = {ReplayOutcome.FIXED: "green", ReplayOutcome.FAILS: "red", ReplayOutcome.OPEN: "yellow"}[outcome]
@@ -66,7 +66,9 @@ def _show(replayed: Sequence[Replayed], status: Status, reproduce: str) -> None:
         screen.line(f"Reproduce with: {reproduce}")
 
 
-def _as_json(replayed: Sequence[Replayed], command: Sequence[str], status: Status, reproduce: str) -> dict[str, object]:
+def _as_json(
+    replayed: Sequence[Replayed], command: Sequence[str], status: ExitStatus, reproduce: str
+) -> dict[str, object]:
     counts = Counter(it.fate for it in replayed)
     return {
         "command": "replay",

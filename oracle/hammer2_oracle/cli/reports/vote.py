@@ -9,7 +9,7 @@ import click
 from hammer2_cluster.decision.registry import Vote
 from hammer2_oracle.terminal.options import reproduce
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
 from hammer2_proofs.vote.evaluation import PROPERTIES, Case
 from hammer2_proofs.vote.exploration import BOUNDS, explore
@@ -34,7 +34,7 @@ def explanation(case: Case, repairs: Repairs, as_json: bool) -> None:
     _print(explain(case, repairs), {"command": "resolve", **case_as_json(case, repairs)}, as_json)
 
 
-def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing: bool, as_json: bool) -> Status:
+def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing: bool, as_json: bool) -> ExitStatus:
     """Explore the properties of collect whose names contain one of ``names``, or all."""
     for text in names:
         if not any(text in name for name in PROPERTIES["collect"]):
@@ -42,7 +42,7 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
     wanted = [name for name in PROPERTIES["collect"] if not names or any(text in name for text in names)]
     if listing:
         _print(wanted, {"obligations": [{"name": name, "solvers": []} for name in wanted]}, as_json)
-        return Status.AGREE
+        return ExitStatus.AGREE
     found: dict[str, Case] = {}
     states = {}
     for bounds in BOUNDS:
@@ -54,7 +54,7 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
     for name in wanted:
         lines += [f"refuted   {name}", *_indented(found[name], repairs)] if name in found else [f"explored  {name}"]
     lines.append(f"{len(wanted) - len(found)} of {len(wanted)} properties hold within these bounds")
-    status, again = Status.DIFFER if found else Status.AGREE, reproduce("prove", decision, repairs, names)
+    status, again = ExitStatus.DIFFER if found else ExitStatus.AGREE, reproduce("prove", decision, repairs, names)
     summary = {
         "command": "prove",
         "decision": decision.name,

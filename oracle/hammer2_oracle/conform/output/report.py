@@ -33,7 +33,7 @@ from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.operations.picture import draw as draw_world
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.decision.notation import arguments, draw, format_flags, format_nmasters
 from hammer2_spec.semantics import Semantics, describe
@@ -81,11 +81,11 @@ class Report:
         return self.cluster.guarantees if self.cluster else STRICT
 
     @property
-    def status(self) -> Status:
+    def status(self) -> ExitStatus:
         """The exit status."""
         if self.tally.bad or FAILED in self.verdicts.values():
-            return Status.DIFFER
-        return Status.UNDECIDED if self.stopped or not self.tally.counts[CaseResult.AGREES] else Status.AGREE
+            return ExitStatus.DIFFER
+        return ExitStatus.UNDECIDED if self.stopped or not self.tally.counts[CaseResult.AGREES] else ExitStatus.AGREE
 
     @property
     def matches(self) -> bool | None:

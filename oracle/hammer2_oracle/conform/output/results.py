@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from hammer2_oracle.conform.output.divergence import Stored
 from hammer2_oracle.conform.port.messages import Introduction
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
 class Verdict(Enum):
@@ -40,7 +40,7 @@ class Part(NamedTuple):
 
     lines: Sequence[str]
     summary: str
-    status: Status
+    status: ExitStatus
 
 
 class Results(NamedTuple):

@@ -22,7 +22,7 @@ from hammer2_oracle.conform.vote.checker import (
     Port,
     VoteReport,
 )
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote.records import input_of, output_of
 from hammer2_spec.vote.findings import findings_of
 from hammer2_spec.vote.repairs import describe
@@ -63,11 +63,11 @@ def _row(report: VoteReport, name: str | None) -> Row:
     return Row(report.decision, "answers", Verdict.PASSED, f"{report.cases:,} cases of {report.decision}")
 
 
-def status_of(report: VoteReport) -> Status:
+def status_of(report: VoteReport) -> ExitStatus:
     """Return the exit status for one function."""
     if report.counterexamples or report.differed:
-        return Status.DIFFER
-    return Status.UNDECIDED if report.stopped or not report.cases else Status.AGREE
+        return ExitStatus.DIFFER
+    return ExitStatus.UNDECIDED if report.stopped or not report.cases else ExitStatus.AGREE
 
 
 def record(found: Counterexample, report: VoteReport, examination: Examination, reproduce: str) -> VoteDivergence:

@@ -3,10 +3,10 @@
 import sys
 
 from hammer2_oracle.findings.catalogue import KINDS, entries, ranges
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
-def main() -> Status:
+def main() -> ExitStatus:
     """Print one line per finding, and a summary."""
     wrong, summaries = [], []
     for kind in KINDS:
@@ -20,7 +20,7 @@ def main() -> Status:
         summaries.append(f"{len(entries(kind))} in {kind.subject} ({ranges(kind)})")
     summary = f"{', '.join(summaries)}; `hammer2-cluster findings` explains each"
     print(f"not reproduced: {', '.join(wrong)}" if wrong else summary)
-    return Status.DIFFER if wrong else Status.AGREE
+    return ExitStatus.DIFFER if wrong else ExitStatus.AGREE
 
 
 if __name__ == "__main__":

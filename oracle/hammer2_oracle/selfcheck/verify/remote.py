@@ -6,7 +6,7 @@ from functools import partial
 
 from hammer2_oracle.selfcheck.verify import process
 from hammer2_oracle.selfcheck.verify.step import Result, Step
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.dask_cluster import POLL_SECONDS, DaskCluster, WorkerLost
 
 
@@ -15,7 +15,7 @@ def run_on(cluster: DaskCluster, step: Step, stopper: process.Stopper, say: Call
     try:
         result: Result = cluster.call(partial(_on_worker, step), cancelled=lambda: stopper.interrupted)
     except WorkerLost as error:
-        return Result(step, Status.UNDECIDED, str(error), "", 0, 0, 0, {})
+        return Result(step, ExitStatus.UNDECIDED, str(error), "", 0, 0, 0, {})
     for line in result.output.splitlines(keepends=True):
         say(line)
     return result
@@ -25,7 +25,7 @@ def _on_worker(step: Step) -> Result:
     from distributed import get_worker
 
     if step.obstacle:
-        return Result(step, Status.UNDECIDED, f"on the Dask worker: {step.obstacle}", "", 0, 0, 0, {})
+        return Result(step, ExitStatus.UNDECIDED, f"on the Dask worker: {step.obstacle}", "", 0, 0, 0, {})
     worker, stopper, finished = get_worker(), process.Stopper(), threading.Event()
     task = worker.state.tasks[worker.get_current_task()]
 

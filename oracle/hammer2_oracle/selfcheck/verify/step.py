@@ -7,15 +7,15 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.program import NAME, from_here, pasted, python, quoted
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.optional import missing
 
 WORDS: Final = {
-    Status.AGREE: "passed",
-    Status.DIFFER: "failed",
-    Status.BAD_INPUT: "broken",
-    Status.UNDECIDED: "undecided",
+    ExitStatus.AGREE: "passed",
+    ExitStatus.DIFFER: "failed",
+    ExitStatus.BAD_INPUT: "broken",
+    ExitStatus.UNDECIDED: "undecided",
 }
 NEEDS_CHECKOUT: Final = "needs a checkout of the project"
 
@@ -31,7 +31,7 @@ class Kind(Enum):
 
 
 class Step(NamedTuple):
-    """A command that exits with a Status and sums up its result in its last line of output."""
+    """A command that exits with an ExitStatus and sums up its result in its last line of output."""
 
     name: str
     command: tuple[str, ...]
@@ -87,7 +87,7 @@ class Result:
     """The result of one step."""
 
     step: Step
-    status: Status
+    status: ExitStatus
     summary: str
     output: str
     seconds: float

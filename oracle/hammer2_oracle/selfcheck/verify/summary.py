@@ -9,11 +9,11 @@ from typing import Final
 from hammer2_oracle.selfcheck.verify.results import property_tables
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import WORDS, Kind, Result
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 WIDTH: Final = 120
 INDENT: Final = " " * 4
-STYLES: Final = {Status.AGREE: "", Status.UNDECIDED: "yellow"}
+STYLES: Final = {ExitStatus.AGREE: "", ExitStatus.UNDECIDED: "yellow"}
 FAILURE_LINES: Final = 20
 """Lines of output that are shown of the first step that did not pass."""
 
