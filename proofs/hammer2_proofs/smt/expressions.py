@@ -137,13 +137,13 @@ class Expressions:
             case ast.Tuple(elts=elements):
                 return self._tuple(elements, here)
             case ast.Set(elts=elements):
-                return _members([(True, self.value(element, here)) for element in elements])
+                return self._set([self.value(element, here) for element in elements])
             case ast.SetComp():
                 return _members(list(self.elements(node, here, self.value)))
             case ast.Subscript(value=sequence, slice=ast.Slice(lower=lower, upper=upper, step=None)):
                 return _cut(self.value(sequence, here), *(self._bound(bound, here) for bound in (lower, upper)))
             case ast.Subscript(value=sequence, slice=index):
-                return _subscript(self.value(sequence, here), self.value(index, here), demand)
+                return self._element(self.value(sequence, here), self.value(index, here), demand)
             case ast.UnaryOp(op=ast.Not(), operand=operand):
                 return negation(self.truth(operand, here))
             case ast.UnaryOp(op=ast.USub(), operand=operand):
@@ -173,7 +173,8 @@ class Expressions:
         if node.id in here.source.locals:
             self.demand(node, here)(False, f"{node.id!r} is not bound")
             raise Undefined
-        return here.source.constant(node)
+        constant = here.source.constant(node)
+        return constant if callable(constant) else values.lifted_constant(constant)
 
     def _attribute(self, node: ast.Attribute, here: Here) -> Value:
         if isinstance(node.value, ast.Name):
@@ -182,7 +183,10 @@ class Expressions:
                 if node.attr not in thing.__members__:
                     raise Unliftable(f"{thing.__name__} has no member {node.attr!r}")
                 return int(thing.__members__[node.attr])
-        record = values.optional(self.value(node.value, here))
+        return self._field(self.value(node.value, here), node, here)
+
+    def _field(self, owner: Value, node: ast.Attribute, here: Here) -> Value:
+        record = values.optional(owner)
         self.demand(node, here)(negation(record.none), "an attribute of None")
         if record.none is True:
             raise Undefined
@@ -190,6 +194,12 @@ class Expressions:
             raise Unliftable(f"attribute {node.attr!r} of {values.kind(record.value)}")
         field: Value = getattr(record.value, node.attr)
         return field
+
+    def _set(self, elements: list[Value]) -> Value:
+        return _members([(True, x) for x in elements])
+
+    def _element(self, sequence: Value, index: Value, demand: values.Demand) -> Value:
+        return _subscript(sequence, index, demand)
 
     def _tuple(self, elements: list[ast.expr], here: Here) -> Value:
         """Evaluate a tuple display, unpacking starred elements."""
@@ -363,7 +373,8 @@ class Expressions:
             return self._call_of(function, self._arguments(node, code.co_varnames[: code.co_argcount], here), here)
         if isinstance(function, type) and hasattr(function, "_fields") and hasattr(function, "_field_defaults"):
             defaults = [name for name, default in function._field_defaults.items() if is_constant(default)]
-            record: Value = function(**self._arguments(node, function._fields, here, defaults))
+            absent = {name: values.lifted_constant(function._field_defaults[name]) for name in defaults}
+            record: Value = function(**{**absent, **self._arguments(node, function._fields, here, defaults)})
             return record
         if function is max or function is min:
             return self._extreme(function is max, node, here)
@@ -407,6 +418,8 @@ class Expressions:
             return conjunction(*(disjunction(negation(there), x) for there, x in self._conditions(argument, here)))
         if function is bool:
             return self.truth(argument, here)
+        if function is frozenset and isinstance(argument, ast.Set | ast.SetComp):
+            return self.value(argument, here)
         if function is len:
             return _length(self.value(argument, here))
         if function is sum:
@@ -435,7 +448,7 @@ class Expressions:
         some: Truth = False
         best: Value = None
         for there, item in items:
-            x = values.number(item, self.demand(node, here.under(there)))
+            x = item if isinstance(item, values.Bits) else values.number(item, self.demand(node, here.under(there)))
             if some is not False:
                 better = values.less(best, x, demand) if is_max else values.less(x, best, demand)
                 x = choose(conjunction(there, disjunction(negation(some), better)), x, best)
@@ -460,9 +473,14 @@ def _members(items: list[tuple[Truth, Value]]) -> Members:
     """Build a set from conditionally present elements."""
     holds: dict[int, Truth] = {}
     for there, x in items:
-        if not isinstance(x, int) or isinstance(x, bool):
+        if isinstance(x, values.Bits) and x.sign is False and max(x.bit, default=0) <= values.MOST_SHIFT_BIT:
+            candidates: Sequence[int] = range(2 << max(x.bit, default=0))
+        elif isinstance(x, int) and not isinstance(x, bool):
+            candidates = [x]
+        else:
             raise Unliftable(f"{values.kind(x)} that is no constant number, as the element of a set")
-        holds[x] = disjunction(holds.get(x, False), there)
+        for k in candidates:
+            holds[k] = disjunction(holds.get(k, False), conjunction(there, values.equal(x, k)))
     return Members(holds)
 
 

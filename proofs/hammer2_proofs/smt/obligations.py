@@ -21,6 +21,7 @@ from typing import Any, Final, Literal, TypeAlias, get_args
 
 import z3
 
+from hammer2_proofs.smt.fragment import outside_fragment
 from hammer2_proofs.smt.values import Truth, Value, concrete, negation
 
 Solver: TypeAlias = Literal["z3", "cvc5"]
@@ -81,6 +82,8 @@ class Obligation:
     """Instantiates a quantified hypothesis on a small example. None if the hypotheses have no quantifiers."""
     refinement: tuple[Truth, ...] = ()
     """Definitions that the hypotheses abstract from. They are added only if the abstract query has a model."""
+    stratified: bool = False
+    """Whether the query is claimed to be in the decidable fragment of ``fragment``. ``discharge`` checks that."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
@@ -124,6 +127,8 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
     def result(status: Status, detail: str = "") -> Result:
         return Result(obligation.name, solver, status, time.process_time() - started, detail)
 
+    if obligation.stratified and (reason := outside_fragment([*obligation.hypotheses, negation(obligation.goal)])):
+        return result(Status.UNDECIDED, f"outside the decidable fragment: {reason}")
     if obligation.instance is None:
         possible = _possible(tuple(map(_term, obligation.hypotheses)), solver, timeout)
     else:  # a small instance suffices to show satisfiability, and z3 can find a model for it
@@ -159,6 +164,11 @@ def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprR
             if z3.is_const(term) and term.decl().kind() == z3.Z3_OP_UNINTERPRETED and term.sort_kind() in SCALARS:
                 constants[str(term)] = term
     return ", ".join(f"{name} = {model(term)}" for name, term in sorted(constants.items()))
+
+
+def find_model(conditions: Sequence[Truth], timeout: float = TIMEOUT_SECONDS) -> "Found":
+    """Ask z3 for a model of the conditions."""
+    return _ask("z3", conditions, timeout)
 
 
 @cache
@@ -222,6 +232,8 @@ def _ask_cvc5(conditions: Sequence[Truth], timeout: float) -> Found:
     text = script(conditions)
     if "(forall " not in text and "(exists " not in text:
         solver.setOption("decision", "internal")  # cvc5's own default for quantifier-free logics
+    elif "(declare-sort " in text and " Int" not in text:
+        solver.setOption("finite-model-find", "true")  # complete for the stratified fragment
     parser = cvc5.InputParser(solver)
     parser.setStringInput(cvc5.InputLanguage.SMT_LIB_2_6, text, "obligation")
     answer = None

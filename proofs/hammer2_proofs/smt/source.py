@@ -113,7 +113,9 @@ def _plain(thing: type) -> bool:
 
 
 def is_constant(thing: object) -> bool:
-    """Return whether this is None, a bool, an int, or a tuple of such values."""
+    """Return whether this is None, a bool, an int, an empty frozenset, or a tuple of such values."""
+    if isinstance(thing, frozenset):
+        return not thing
     return thing is None or isinstance(thing, int) or (isinstance(thing, tuple) and all(map(is_constant, thing)))
 
 

@@ -5,9 +5,10 @@ folds concrete operands, is exact on symbolic ones, and otherwise raises ``Unlif
 Python. Flag words are held bit by bit.
 """
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import z3
 
@@ -46,7 +47,19 @@ class Members:
         return self.holds.get(k, False)
 
 
-Value: TypeAlias = Truth | Number | Bits | Optional | Members | tuple["Value", ...] | None
+class Unbounded(ABC):
+    """A value over a domain of unknown size, defined in ``unbounded``. The operators of this module defer to it."""
+
+    @abstractmethod
+    def operate(self, operator: str, x: "Value", y: "Value") -> "Value":
+        """Return ``x operator y``, where this value is one of the operands."""
+
+    @abstractmethod
+    def choose(self, condition: Truth, x: "Value", y: "Value") -> "Value":
+        """Return ``x if condition else y``, where this value is x or y."""
+
+
+Value: TypeAlias = Truth | Number | Bits | Optional | Members | Unbounded | tuple["Value", ...] | None
 
 MOST_SHIFT_BIT: Final = 6
 """The highest bit of a symbolic shift count, which allows shifts up to 127."""
@@ -148,6 +161,20 @@ def kind(x: Value) -> str:
     return f"{x!r}"
 
 
+def lifted_constant(x: object) -> Value:
+    """Return the value of a global or a default that ``is_constant`` accepts."""
+    if isinstance(x, frozenset):
+        return Members(dict.fromkeys(x, True))
+    if isinstance(x, tuple):
+        parts = [lifted_constant(y) for y in x]
+        return x if all(a is b for a, b in zip(x, parts, strict=True)) else rebuilt(x, parts)
+    return x
+
+
+def _unbounded(x: Value, y: Value) -> Unbounded | None:
+    return x if isinstance(x, Unbounded) else y if isinstance(y, Unbounded) else None
+
+
 def number(x: Value, demand: Demand) -> Number:
     """Convert x to a number, and require that it is not None."""
     if x is None:
@@ -186,6 +213,8 @@ def truth(x: Value) -> Truth:
         return disjunction(*x.bit.values(), x.sign)
     if isinstance(x, Members):
         return disjunction(*x.holds.values())
+    if isinstance(x, Unbounded):
+        return negation(x.operate("<=", x, Members({})))
     if is_number(x):
         return bool(x) if isinstance(x, int) else x != 0
     raise Unliftable(f"{kind(x)} used as a condition (compare it explicitly: 0 and None are different things)")
@@ -213,6 +242,8 @@ def choose(condition: Truth, x: Value, y: Value) -> Value:
         a, b = optional(x), optional(y)
         value = b.value if a.none is True else a.value if b.none is True else choose(condition, a.value, b.value)
         return Optional(choose_truth(condition, a.none, b.none), value)
+    if either := _unbounded(x, y):
+        return either.choose(condition, x, y)
     if is_truth(x) and is_truth(y):
         return choose_truth(condition, x, y)
     if isinstance(x, Members) and isinstance(y, Members):
@@ -255,6 +286,8 @@ def equal(x: Value, y: Value) -> Truth:
         if a.none is True or b.none is True:
             return both
         return disjunction(both, conjunction(negation(a.none), negation(b.none), equal(a.value, b.value)))
+    if either := _unbounded(x, y):
+        return either.operate("==", x, y)
     if is_truth(x) and is_truth(y):
         return same_truth(x, y)
     if isinstance(x, Members) and isinstance(y, Members):
@@ -356,6 +389,8 @@ def _shifted_by_bits(shift: Callable[[Value, Value, Demand], Value], x: Value, y
 
 def bit_and(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x & y`` for flag words, constants or sets, or for any number and a constant."""
+    if either := _unbounded(x, y):
+        return either.operate("&", x, y)
     if isinstance(x, Members) and isinstance(y, Members):
         return Members({k: conjunction(c, y.has(k)) for k, c in x.holds.items()})
     if not _constants(x, y) and (a := bits(x)) and (b := bits(y)):
@@ -369,6 +404,8 @@ def _constants(x: Value, y: Value) -> bool:
 
 def bit_or(x: Value, y: Value, demand: Demand) -> Value:
     """Return ``x | y`` for flag words, constants or sets, or for any number and a constant."""
+    if either := _unbounded(x, y):
+        return either.operate("|", x, y)
     if isinstance(x, Members) and isinstance(y, Members):
         return Members({k: disjunction(x.has(k), y.has(k)) for k in {*x.holds, *y.holds}})
     if not _constants(x, y) and (a := bits(x)) and (b := bits(y)):
@@ -418,12 +455,32 @@ def _masked(x: Number, y: Number) -> Number:
 
 
 def less(x: Value, y: Value, demand: Demand) -> Truth:
-    """Return ``x < y`` for numbers."""
+    """Return ``x < y`` for numbers, or for records of numbers in lexicographic order."""
+    if either := _unbounded(x, y):
+        return either.operate("<", x, y)
+    if _are_records(x, y):
+        return _lexicographic(x, y, False, demand)
     return number(x, demand) < number(y, demand)
 
 
+def _are_records(x: Value, y: Value) -> bool:
+    return hasattr(x, "_fields") and type(x) is type(y)
+
+
+def _lexicographic(x: Any, y: Any, if_equal: Truth, demand: Demand) -> Truth:  # noqa: ANN401 - records of one class
+    if not all(map(is_number, (*x, *y))):
+        raise Unliftable(f"the order of {kind(x)} whose fields are not all numbers")
+    for p, q in reversed(list(zip(x, y, strict=True))):
+        if_equal = disjunction(less(p, q, demand), conjunction(equal(p, q), if_equal))
+    return if_equal
+
+
 def less_or_equal(x: Value, y: Value, demand: Demand) -> Truth:
-    """Return ``x <= y`` for numbers, or the subset relation for sets."""
+    """Return ``x <= y`` for numbers or records of numbers, or the subset relation for sets."""
+    if either := _unbounded(x, y):
+        return either.operate("<=", x, y)
+    if _are_records(x, y):
+        return _lexicographic(x, y, True, demand)
     if isinstance(x, Members) and isinstance(y, Members):
         return conjunction(*(disjunction(negation(c), y.has(k)) for k, c in sorted(x.holds.items())))
     return number(x, demand) <= number(y, demand)
@@ -431,6 +488,8 @@ def less_or_equal(x: Value, y: Value, demand: Demand) -> Truth:
 
 def contains(container: Value, x: Value) -> Truth:
     """Return ``x in container`` for a set or a tuple."""
+    if isinstance(container, Unbounded):
+        return container.operate("in", x, container)
     if isinstance(container, Members):
         return disjunction(*(conjunction(c, equal(x, k)) for k, c in sorted(container.holds.items())))
     if isinstance(container, tuple):

@@ -122,6 +122,18 @@ def shifts(n):
     return (n << 3, n >> 1, n >> 2, n << 0, n >> 0, 5 >> 1, 5 << 1)
 
 
+@case(N, M)
+def order_of_records(n, m):
+    a, b = Point(n, m), Point(m, 1)
+    return (a < b, a <= b, a > b, a >= b, a <= Point(n, m), a < Point(n, m))
+
+
+@case(MORE, FLAGS)
+def sets_and_extremes_of_a_few_bits(k, f):
+    some = frozenset({k, 2})
+    return (len(some), f in some, 1 << max(k, f), 1 << min(k, 3), ~(~0 << k))
+
+
 @case(MORE, FLAGS, N)
 def shifts_by_a_few_bits(k, f, n):
     return (1 << k, f >> k & 1, f << k, n >> k, (f >> k) + 1, f & ~(1 << k))
