@@ -112,6 +112,7 @@ EXPLORED = [
     "two clients, a partition",
     "two clients, a read in parts",
     "a soft master, the quorum lost and regained",
+    "two clients, two losses",
     "below the root",
     "progress, faults unlimited",
     "progress, two clients in a partition",

@@ -1,7 +1,8 @@
 """Prove invariants of the protocol by induction, on the same source that the explorer runs.
 
 The model has two clients, three masters, a soft master, and arbitrary partitions, tids, promises and epochs; no media
-are lost. ``INDUCTIVE`` holds initially, is preserved by each action, and implies ``CONSEQUENCES``.
+are lost. ``INDUCTIVE`` holds initially, is preserved by each action, and implies ``CONSEQUENCES``, which say that the
+reported status of nodes is accurate. That acknowledged writes survive is proved in ``hammer2_proofs.survival``.
 """
 
 from collections.abc import Callable, Iterator
@@ -61,10 +62,16 @@ CHECKED: Final[tuple[Callable[..., bool], ...]] = (
     *model.NONATOMIC_READS,
     *(s.holds for s in (*model.STEP_INVARIANTS, *model.STEPS_OF_NONATOMIC_READS, *model.STEPS_OF_SOFT_MASTERS)),
 )
+PROVED_BY_SURVIVAL: Final = (
+    invariants.every_intact_majority_has_all_acknowledged_writes,
+    invariants.hard_reads_return_all_acknowledged_writes,
+    invariants.acknowledged_versions_are_nested,
+)
+"""These follow from the theorem of ``hammer2_spec.survival`` and its link to the protocol."""
 ONLY_EXPLORED: Final = (
-    *(stable_name(predicate) for predicate in CHECKED if predicate not in PROVED),
+    *(stable_name(predicate) for predicate in CHECKED if predicate not in (*PROVED, *PROVED_BY_SURVIVAL)),
     "progress",
-    "and all of it where media is lost",
+    "and the status of nodes where media is lost",
 )
 """The parts of the protocol that are only explored within bounds, not proved."""
 CONTENT_BITS: Final = WRITES + 2
@@ -80,7 +87,7 @@ def _any(owner: str, name: str, kind: object) -> Any:  # noqa: ANN401  # symboli
     """Return a symbolic value for a field of a node or client. Fields that these bounds do not use are fixed."""
     path = f"{owner}.{name}"
     match name:
-        case "media_lost" | "pass_epoch":
+        case "media_lost" | "pass_epoch" | "earlier_records":
             return 0
         case "full":
             return False

@@ -81,6 +81,7 @@ STANDARD = (
     ),
     protocol("two clients, a read in parts", (3, 0, 2), (1, 2, 1), "reader"),
     protocol("a soft master, the quorum lost and regained", (3, 0, 1), (1, 2, 2), "history", soft_masters=1),
+    protocol("two clients, two losses", (3, 0, 2), (1, 2, 1), losses=2),
     Run("below the root", "tree", {"tids": 3}, symmetry=False, live=True),
     progress("progress, faults unlimited", (3, 0, 1), UNLIMITED, fault_epochs=2),
     # No losses: a new medium needs a majority of the other nodes, which no client has in a partition.

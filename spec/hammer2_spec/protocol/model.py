@@ -1,4 +1,7 @@
-"""The protocol as a model: actions, invariants, bounds and symmetries."""
+"""The protocol as a model: actions, invariants, bounds and symmetries.
+
+Read ``hammer2_spec.survival`` first. It has the part that safety depends on, without switches or bounds.
+"""
 
 from collections.abc import Callable
 
@@ -291,6 +294,7 @@ def protocol(
         "nodes.owner": len(clients) - 1,
         "nodes.replies": (1 << len(clients)) - 1,
         "nodes.media_lost": setup.losses,
+        "nodes.earlier_records": content if setup.losses > 1 else 0,
         "nodes.cut": (1 << len(clients)) - 1 if setup.partitions else 0,
         "nodes.full": int(setup.space),
         "nodes.pass_epoch": epochs if setup.late_finish else 0,

@@ -39,6 +39,7 @@ SHOWN: Mapping[str, Callable[[Setup, int], str]] = {
     **dict.fromkeys(("clients.tid", "clients.prior_tid", "read_tid"), tid),
     **dict.fromkeys(("nodes.durable_content", "nodes.volatile_content", "nodes.snapshot_content"), writes),
     **dict.fromkeys(("clients.content", "clients.prior_content", "known", "read_content", "read_since"), writes),
+    "nodes.earlier_records": writes,
     "nodes.replies": to_clients,
     "nodes.cut": from_clients,
 }

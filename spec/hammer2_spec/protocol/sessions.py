@@ -18,7 +18,7 @@ from hammer2_spec.protocol.state import (
     majority,
     needed,
     reached,
-    replacement,
+    records_of,
     replies,
     syncing,
     usable,
@@ -148,14 +148,15 @@ def promise(m: Setup, s: State, c: int, i: int) -> State | None:
 
 
 def valid_promises(m: Setup, s: State, c: int) -> int:
-    """Count the promises, except those from lost media whose replacement the evidence records."""
+    """Count the promises, except those from lost media whose replacement the evidence records.
+
+    Any replacement of the master counts, because it may have lost another disk since the one that promised.
+    """
     client = s.clients[c]
     votes = replies(m, s, c)
     if not client.stale_promise or not m.record_replacement:
         return votes
-    return votes - sum(
-        1 for node in s.nodes if holds_reply(node, c) and client.content & replacement(m, node.media_lost) != 0
-    )
+    return votes - sum(1 for node in s.nodes if holds_reply(node, c) and client.content & records_of(m, node) != 0)
 
 
 def _counted_if_flushed(node: Node, c: int, tid: int) -> Node:

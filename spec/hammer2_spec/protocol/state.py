@@ -56,6 +56,7 @@ class Node(NamedTuple):
         cut: the clients (one bit each) that a partition separates from it.
         full: it has run out of space, and accepts no data until some is freed.
         pass_epoch: the epoch of the session that began its pass; only where a pass may outlive its session.
+        earlier_records: the writes that record this master's replacements before the last one.
     """
 
     promised: int = 0
@@ -77,6 +78,7 @@ class Node(NamedTuple):
     cut: int = 0
     full: bool = False
     pass_epoch: int = 0
+    earlier_records: int = 0
 
 
 class Soft(NamedTuple):
@@ -252,9 +254,12 @@ def first_of(epoch: int) -> int:
 
 def replacement(m: Setup, loss: int) -> int:
     """Return the bit of the write that records the replacement after this media loss, or 0 for no loss."""
-    if loss == 0:
-        return 0
-    return 1 << m.writes + loss - 1
+    return 1 << loss >> 1 << m.writes
+
+
+def records_of(m: Setup, node: Node) -> int:
+    """Return the writes that record all of a master's replacements."""
+    return node.earlier_records | replacement(m, node.media_lost)
 
 
 def mixture(m: Setup) -> int:

@@ -54,7 +54,7 @@ def replacements_unrecorded(m: Setup, s: State, c: int) -> int:
     """Return the bit set of media replacements that the session's version does not record."""
     if not m.record_replacement:
         return 0
-    happened = sum(replacement(m, loss) for loss in range(1, losses_so_far(s) + 1))
+    happened = ~(~0 << losses_so_far(s)) << m.writes
     return happened & ~s.clients[c].content
 
 

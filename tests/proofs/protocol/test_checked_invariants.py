@@ -130,6 +130,7 @@ CHECKED = {
     "a soft master, the quorum lost and regained": one_client(
         REPLACED, STALLED, OUTAGE, REGAINED, DIVERGED, steps=frozenset({SOFT})
     ),
+    "two clients, two losses": two_clients(REPLACED, REPLACED_TWICE, STALLED),
     "below the root": Properties(
         {
             "an unmarked root shows one whole version",

@@ -17,7 +17,7 @@ from hammer2_spec.protocol.tree import MECHANISMS as TREE_MECHANISMS
 from tests.support.paths import ROOT
 
 ROWS = load()
-PAGE = ROOT / "docs" / "explanation" / "protocol.md"
+PAGE = ROOT / "docs" / "reference" / "protocol-results.md"
 NAMED = {*MECHANISMS, *ALTERNATIVES}
 NOT_NEEDED = {
     "disable_on_disconnect",

@@ -41,14 +41,11 @@ def test_inductive_invariants_hold_in_every_reachable_state_of_a_small_cluster()
 
 def test_unproved_invariants_are_listed() -> None:
     assert ONLY_EXPLORED == (
-        "every majority of intact media yields what was acknowledged",
-        "a hard read returns everything acknowledged",
         "a read in parts returns what was acknowledged before it began",
-        "acknowledged versions are nested",
         "a read in parts is judged by what was known when it began",
         "what a read in parts returned is known",
         "progress",
-        "and all of it where media is lost",
+        "and the status of nodes where media is lost",
     )
 
 

@@ -319,7 +319,7 @@ def actions_in(module: ModuleType) -> Iterator[Action[Any, Any]]:
 
 
 def test_protocol_page_lists_every_action() -> None:
-    page = ROOT.joinpath("docs", "explanation", "protocol.md").read_text(encoding="utf-8")
+    page = ROOT.joinpath("docs", "reference", "protocol-results.md").read_text(encoding="utf-8")
     section = page.partition("## Steps by their usual names")[2].partition("\n## ")[0]
     table = "\n".join(line for line in section.splitlines() if line.startswith("|"))
     assert {*re.findall(r"`(\w+)`", table)} == {
@@ -330,7 +330,7 @@ def test_protocol_page_lists_every_action() -> None:
 
 
 def test_protocol_page_explains_every_unfair_action() -> None:
-    page = ROOT.joinpath("docs", "explanation", "protocol.md").read_text(encoding="utf-8")
+    page = ROOT.joinpath("docs", "reference", "protocol-results.md").read_text(encoding="utf-8")
     table = page.partition("| action | need not happen because |")[2].partition("\n\n")[0]
     every = {*actions_in(protocol_model), *actions_in(tree_model)}
     assert {*re.findall(r"`(\w+)`", table)} == {action.name for action in every if not action.fair}

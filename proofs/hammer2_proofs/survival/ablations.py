@@ -1,0 +1,110 @@
+"""Evidence that the proof is not vacuous: a run that takes every action, and variants for which the proof must fail."""
+
+import ast
+import copy
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final
+
+from hammer2_proofs.smt.source import load, source_of
+from hammer2_spec import survival as page
+from hammer2_spec.survival import Tid
+
+Function = Callable[..., Any]
+
+EDITS: Final = (
+    (page.promise, "reports its disk, not its memory", "master.memory", "master.disk"),
+    (page.promise, "is given twice for one epoch", "epoch <= master.promised", "epoch < master.promised"),
+    (page.promise, "is not stored", "promised=client.epoch", "promised=master.promised"),
+    (page.win, "counts void promises", "voters(s, client)", "client.votes"),
+    (page.win, "keeps the adopted version's tid", "Version(tid, client.prior.writes)", "client.prior"),
+    (page.confirm, "looks at the memory, not the disk", "master.disk", "master.memory"),
+    (page.lose_disk, "forgets earlier replacements", "s.masters[n].records | new", "new"),
+    (page.resync, "sends an uncommitted version", "incoming=committed", "incoming=client.version"),
+)
+"""Mechanisms of the page that are no guard: the action, the fault, and the text with its replacement."""
+
+MECHANISMS: Final[Mapping[str, str]] = {
+    "promise": "Promise",
+    "restamp": "Win",
+    "refuse_lower_epochs": "SyncFinish",
+    "never_lower": "SyncFinish",
+    "flush_before_ack": "Deliver",
+    "read_flushed": "Read",
+    "unique_tids": "Abort",
+    "epoch_in_tid": "Win",
+    "check_predecessor": "Deliver",
+    "blank_is_no_evidence": "Promise",
+    "record_replacement": "SyncBegin",
+    "volatile_is_evidence": "Promise",
+    "fixed_majority": "Acknowledge",
+    "keep_old_version": "SyncBegin",
+    "sound_votes": "Read",
+    "stamp_last": "SyncBegin",
+    "spare_kept_version": "FreeSpace",
+}
+"""The protocol's safety mechanisms, each with an action that the page does not match without it."""
+
+
+def edited(function: Function, old: str, new: str) -> Function:
+    """Return a dialect function with a change to its source, as ``ast.unparse`` writes that."""
+    text = ast.unparse(source_of(function).tree)
+    if old not in text:
+        raise ValueError(f"{function.__name__} does not contain {old!r}")
+    return _loaded(function, text.replace(old, new), f"{old} -> {new}")
+
+
+def _loaded(function: Function, text: str, change: str) -> Function:
+    used = {node.id for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Name)} & function.__globals__.keys()
+    imports = f"from {function.__module__} import {', '.join(sorted(used))}\n"
+    variant: Any = load(imports + text, f"<{function.__name__}: {change}>")[function.__name__]
+    return variant  # type: ignore[no-any-return]  # the function that the text defines
+
+
+def _without_each_guard(action: Function) -> Iterator[tuple[str, Function]]:
+    """Yield the action without each of the conditions under which it returns None."""
+    tree = copy.deepcopy(source_of(action).tree)
+    for statement in tree.body:
+        match statement:
+            case ast.If(test=test, body=[ast.Return(value=ast.Constant(value=None))]):
+                reasons = test.values if isinstance(test, ast.BoolOp) and isinstance(test.op, ast.Or) else [test]
+                for reason in reasons:
+                    others = [other for other in reasons if other is not reason]
+                    statement.test = ast.BoolOp(ast.Or(), [*others, ast.Constant(value=False)])
+                    change = f"is taken although {ast.unparse(reason)}"
+                    yield change, _loaded(action, ast.unparse(tree), change)
+                statement.test = test
+
+
+def variants() -> Iterator[tuple[str, Function]]:
+    """Yield each action of the page without one guard or other mechanism, and a description."""
+    for action in page.ACTIONS:
+        for change, variant in _without_each_guard(action):
+            yield f"{action.__name__} {change}", variant
+    for action, fault, old, new in EDITS:
+        yield f"{action.__name__} {fault}", edited(action, old, new)
+
+
+def _commit(c: int, *masters: int) -> Iterator[tuple[Any, ...]]:
+    for n in masters:
+        yield from ((page.send, c, n), (page.accept, n), (page.flush, n), (page.confirm, c, n))
+    yield page.commit, c
+
+
+def tour() -> Iterator[tuple[Function, page.State | None]]:
+    """Run the page in CPython: write 0, replace master 0's disk, and read through it. Stop at a disabled step."""
+    epoch = page.Epoch(1)
+    steps: list[tuple[Any, ...]] = [
+        *((page.elect, 0, epoch), (page.promise, 0, 0), (page.promise, 0, 1), (page.win, 0, Tid(epoch, 0))),
+        *_commit(0, 0, 1),
+        *((page.begin, 0, Tid(epoch, 1), frozenset({0})), *_commit(0, 0, 1)),
+        *((page.crash, 1), (page.lose_disk, 0, 1)),
+        *((page.begin, 0, Tid(epoch, 2), frozenset({1})), *_commit(0, 1, 2)),
+        *((page.resync, 0, 0), (page.refill, 0)),
+        *((page.read, 1, 0), (page.confirm, 1, 0), (page.confirm, 1, 2), (page.commit, 1)),
+    ]
+    state = page.State((page.Master(),) * 3, (page.Client(),) * 2)
+    for action, *arguments in steps:
+        state = action(state, *arguments)
+        yield action, state
+        if state is None:
+            return

@@ -1,0 +1,320 @@
+"""The proof that the protocol which the store runs takes only steps of the page.
+
+For each action of the store's ``Control``, ``_plan`` names the steps of the page that it stands for. z3 proves that in
+related states these steps are enabled and lead to related states. A wrong plan can only make the proof fail.
+"""
+
+from collections.abc import Callable, Iterator
+from copy import copy
+from functools import cached_property
+from itertools import combinations, product
+from typing import Any, Final, NamedTuple
+
+import z3
+
+from hammer2_cluster.replication.control import STEPS, Control
+from hammer2_proofs.smt import unbounded, values
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import NotReproduced, Obligation, Read
+from hammer2_proofs.smt.values import Bits, Members, Truth, choose, conjunction, disjunction, equal, negation
+from hammer2_proofs.survival.invariants import equal_tids_have_equal_writes
+from hammer2_proofs.survival.relation import RELATION, writes_in
+from hammer2_spec import survival as page
+from hammer2_spec.protocol import model
+from hammer2_spec.protocol.reading import has_new_write
+from hammer2_spec.protocol.state import Client, Node, Phase, State, Sync, epoch_of, holds_reply, sequence_of
+from hammer2_spec.transition_system import Action, replaced
+
+MOST_MASTERS: Final = 8
+"""HAMMER2's limit."""
+SLAVES, CLIENTS, WRITES, LOSSES = 1, 2, 2, 3
+"""The other sizes. Tids and epochs are any integers, and writes without content of their own are unlimited."""
+READER: Final = CLIENTS
+"""The page's client for hard reads."""
+ACTIONS: Final = {
+    action.name: action
+    for action in (*model.ACTIONS, model.BEGIN_AGAIN, model.LOSE_MEDIA, *model.SPACE)
+    if STEPS.get(action.name) is action.step
+}
+Function = Callable[..., Any]
+
+
+class PageStep(NamedTuple):
+    """An action of the page with its arguments, and the condition under which it is taken."""
+
+    when: Truth
+    action: Function
+    arguments: tuple[Any, ...]
+
+
+def _bits(name: str, highest: int) -> Bits:
+    return Bits({k: z3.Bool(f"{name}.{k}") for k in range(highest.bit_length())})
+
+
+def _any_record(name: str, kind: Any) -> Any:  # noqa: ANN401 - Node or Client, with symbolic fields
+    contents, clients = (1 << WRITES + LOSSES) - 1, (1 << CLIENTS) - 1
+    highest = {"replies": clients, "cut": clients, "owner": CLIENTS - 1, "media_lost": LOSSES}
+    highest |= {"phase": max(Phase), "sync": max(Sync), "earlier_records": contents}
+    highest |= {field: contents for field in kind._fields if field.endswith("content")}
+    return kind(
+        *(
+            _bits(f"{name}.{field}", highest[field])
+            if field in highest
+            else (z3.Bool if of is bool else z3.Int)(f"{name}.{field}")
+            for field, of in kind.__annotations__.items()
+        )
+    )
+
+
+def _any_like(name: str, default: Any, masters: int) -> Any:  # noqa: ANN401 - a value of the page
+    """Return an arbitrary value with the shape of a default one."""
+    if isinstance(default, frozenset):
+        size = masters if name.endswith(".votes") else WRITES + LOSSES
+        return Members({k: z3.Bool(f"{name}.{k}") for k in range(size)})
+    if isinstance(default, tuple):
+        labels = getattr(default, "_fields", range(len(default)))
+        parts = [_any_like(f"{name}.{label}", x, masters) for label, x in zip(labels, default, strict=True)]
+        return values.rebuilt(default, parts)
+    if isinstance(default, page.Phase):
+        return _bits(name, max(page.Phase))
+    return z3.Bool(name) if isinstance(default, bool) else z3.Int(name)
+
+
+def _fitted(x: Any, like: Any, fits: list[Truth]) -> Any:  # noqa: ANN401 - symbolic
+    """Return a value in the shape of another, and add the conditions under which that loses nothing."""
+    if x is like:
+        return x
+    if isinstance(like, tuple):
+        return values.rebuilt(like, [_fitted(y, z, fits) for y, z in zip(x, like, strict=True)])
+    if isinstance(like, Members):
+        fits += [negation(there) for k, there in x.holds.items() if k not in like.holds]
+        return Members({k: x.has(k) for k in like.holds})
+    if isinstance(like, Bits):
+        if known := values.bits(x):
+            fits += [negation(known.sign), *(negation(bit) for k, bit in known.bit.items() if k not in like.bit)]
+            return Bits({k: known.at(k) for k in like.bit})
+        cases = [equal(x, number) for number in range(1 << len(like.bit))]
+        fits.append(disjunction(*cases))
+        return Bits({k: disjunction(*(case for n, case in enumerate(cases) if n >> k & 1)) for k in like.bit})
+    if isinstance(like, int):  # a field that the store's setup leaves at its default
+        fits.append(equal(x, like))
+    return x
+
+
+def _plain(x: Any) -> Any:  # noqa: ANN401 - a value of either model
+    """Convert the sets in a counterexample to frozensets."""
+    if isinstance(x, Members):
+        return frozenset(k for k, there in x.holds.items() if there)
+    return values.rebuilt(x, [_plain(y) for y in x]) if isinstance(x, tuple) else x
+
+
+def _brief(state: State) -> Iterator[str]:
+    """Yield the fields of a state that differ from their defaults."""
+    groups: dict[str, tuple[Any, ...]] = {"node": state.nodes, "client": state.clients}
+    for name, records in groups.items():
+        for k, record in enumerate(records):
+            fields = {field: x for field, x in record._asdict().items() if x != record._field_defaults[field]}
+            named = {"phase": lambda x: Phase(x).name, "sync": lambda x: Sync(x).name}
+            parts = (f"{field} {named.get(field, str)(x)}" for field, x in fields.items())
+            yield f"    {name} {k}: {', '.join(parts) or 'defaults'}"
+    yield f"    known {state.known}"
+
+
+class Link:
+    """The obligations for one number of masters."""
+
+    def __init__(self, masters: int) -> None:
+        """Use the setup and the initial state of the store itself."""
+        control = Control([0] * (masters + SLAVES), masters, CLIENTS, writes=WRITES, replacements=LOSSES)
+        self.masters, self.setup = masters, control.setup
+        self._first = control.state, page.State((page.Master(),) * masters, (page.Client(),) * (CLIENTS + 1))
+        self._lifter = Lifter({replaced: unbounded.replaced})
+        self.state: Any = State(
+            tuple(_any_record(f"node{i}", Node) for i in range(masters + SLAVES)),
+            tuple(_any_record(f"client{c}", Client) for c in range(CLIENTS)),
+        )._replace(known=_bits("known", (1 << WRITES + LOSSES) - 1), begun=_bits("begun", WRITES))  # type: ignore[arg-type]  # symbolic
+        self.page: Any = _any_like("page", self._first[1], masters)
+        self._sizes = {model.CLIENTS: CLIENTS, model.NODES: masters + SLAVES, model.MASTERS: masters}
+        self._c, self._i = _bits("c", CLIENTS - 1), _bits("i", masters + SLAVES - 1)
+
+    def without(self, mechanism: str) -> "Link":
+        """Return the link of a protocol that lacks a mechanism."""
+        other = copy(self)
+        other.setup = self.setup._replace(**{mechanism: False})  # type: ignore[arg-type]  # a mechanism is a bool
+        return other
+
+    def _lift(self, function: Function, *arguments: Any) -> tuple[Any, Truth]:  # noqa: ANN401 - symbolic
+        """Return the value of a call, and the condition that it raises nothing."""
+        self._lifter.demanded = []
+        value = self._lifter.lift(function, *arguments)
+        return value, negation(disjunction(*(demanded.when for demanded in self._lifter.demanded)))
+
+    def _value(self, function: Function, *arguments: Any) -> Any:  # noqa: ANN401 - symbolic
+        return self._lift(function, *arguments)[0]
+
+    def _related(self, state: State, other: page.State) -> Truth:
+        return conjunction(*(x for part in RELATION for x in self._lift(part, self.setup, state, other)))
+
+    def _is_below(self, index: Bits, size: int) -> Truth:
+        return values.contains(tuple(range(size)), index)
+
+    @cached_property
+    def _before(self) -> tuple[Truth, ...]:
+        return (z3.simplify(self._related(self.state, self.page)),)
+
+    def _lemma(self, action: Action[Any, Any]) -> Iterator[Truth]:
+        """Yield instances of a proved invariant of the page, whose state is reachable by induction."""
+        if action.name == "Read":
+            instances = [(0, n, k) for n, k in combinations(range(self.masters), 2)]
+        else:
+            instances = [(c, n, n) for c in range(CLIENTS) for n in range(self.masters)] * (len(action.over) == 2)
+        return (self._value(equal_tids_have_equal_writes, self.page, *instance) for instance in instances)
+
+    def _plan(self, name: str, after: Any) -> Iterator[PageStep]:  # noqa: ANN401 - symbolic; one case for each action
+        """Yield the page's steps for an action. Those that are not listed change nothing on the page."""
+        c, i, is_master = self._c, self._i, self._is_below(self._i, self.masters)
+        client, node = _at(self.state.clients, c), _at(self.state.nodes, i)
+        if name in ("Win", "Begin", "BeginAgain", "BeginReplacement"):
+            then = _at(after.clients, c)
+            tid = page.Tid(self._value(epoch_of, then.tid), self._value(sequence_of, then.tid))
+            new = values.bit_and(then.content, values.bit_not(client.content, _defined), _defined)
+            writes = self._value(writes_in, self.setup, new)
+            yield PageStep(True, page.win, (c, tid)) if name == "Win" else PageStep(True, page.begin, (c, tid, writes))
+        match name:
+            case "Elect" | "Preempt":
+                yield PageStep(True, page.elect, (c, _at(after.clients, c).epoch))
+            case "Promise":
+                yield PageStep(True, page.promise, (c, i))
+            case "Restamp" | "Deliver":
+                yield PageStep(is_master, page.send, (c, i))
+                yield PageStep(is_master, page.accept, (i,))
+            case "Ready" | "Acknowledge":
+                yield PageStep(True, page.commit, (c,))
+            case "WriteFail" | "NoSpace" | "FlushFail" | "Disconnect":
+                yield PageStep(is_master, page.crash, (i,))
+            case "SyncBegin":
+                recovers = equal(client.phase, Phase.RECOVER)
+                yield PageStep(is_master, page.crash, (i,))
+                yield PageStep(conjunction(is_master, recovers), page.send, (c, i))
+                yield PageStep(conjunction(is_master, negation(recovers)), page.resync, (c, i))
+            case "Flush" | "SyncFinish":
+                if name == "SyncFinish":
+                    yield PageStep(conjunction(is_master, node.blank), page.refill, (i,))
+                    yield PageStep(conjunction(is_master, negation(node.blank)), page.accept, (i,))
+                yield PageStep(is_master, page.flush, (i,))
+                for d in range(CLIENTS):
+                    had, has = (self._value(holds_reply, it, d) for it in (node, _at(after.nodes, i)))
+                    yield PageStep(conjunction(is_master, negation(had), has), page.confirm, (d, i))
+            case "LoseMedia":
+                for loss in range(1, LOSSES + 1):
+                    yield PageStep(equal(_at(after.nodes, i).media_lost, loss), page.lose_disk, (i, WRITES + loss - 1))
+            case "Read":
+                first: Any = 0
+                for n in reversed(range(self.masters)):
+                    first = choose(self._value(has_new_write, self.setup, self.state, n), n, first)
+                yield PageStep(True, page.read, (READER, first))
+                tid = _at(self.state.nodes, first).durable_tid
+                for n, other in enumerate(self.state.nodes[: self.masters]):
+                    agrees = conjunction(negation(other.blank), equal(other.durable_tid, tid))
+                    yield PageStep(agrees, page.confirm, (READER, n))
+                yield PageStep(True, page.commit, (READER,))
+
+    def of_action(self, action: Action[Any, Any]) -> Obligation:
+        """Return the obligation that an action raises nothing, and is matched by the page."""
+        indices = [self._c if domain == model.CLIENTS else self._i for domain in action.over]
+        in_range = [self._is_below(x, self._sizes[domain]) for x, domain in zip(indices, action.over, strict=True)]
+        result, is_defined = self._lift(action.step, self.setup, self.state, *indices)
+        result = values.optional(result)
+        required: list[Truth] = []
+        after = _fitted(result.value or self.state, self.state, required)
+        plan, other = list(self._plan(action.name, after)), self.page
+        for when, step, arguments in plan:
+            taken, raises_nothing = self._lift(step, other, *arguments)
+            taken = values.optional(taken)
+            required.append(disjunction(negation(when), conjunction(raises_nothing, negation(taken.none))))
+            other = choose(when, taken.value or other, other)
+        other = _fitted(other, self.page, required)
+        goal = conjunction(is_defined, disjunction(result.none, conjunction(*required, self._related(after, other))))
+
+        def reproduce(read: Read) -> str:
+            steps = [(step, _plain(read(arguments))) for when, step, arguments in plan if read(when)]
+            return self._replayed(action, _plain(read(tuple(indices))), steps, *_plain(read((self.state, self.page))))
+
+        # An action that is never enabled makes its obligation vacuous.
+        happens = conjunction(*in_range, disjunction(negation(result.none), negation(is_defined)))
+        cases = self._cases(disjunction(negation(happens), goal), indices)
+        return Obligation(
+            f"{self._size}: {action.name} is matched by the page",
+            (*self._before, *self._lemma(action), happens),
+            conjunction(*cases),
+            reproduce,
+        )
+
+    def _cases(self, goal: Truth, indices: list[Bits]) -> Iterator[Truth]:
+        """Split a goal by the indices. Most of each case then simplifies to a hypothesis, which is much faster."""
+        bits = [bit for index in indices for bit in index.bit.values()]
+        for case in product((z3.BoolVal(False), z3.BoolVal(True)), repeat=len(bits)):
+            pairs = list(zip(bits, case, strict=True))
+            here = conjunction(*(bit == value for bit, value in pairs))
+            yield disjunction(negation(here), z3.simplify(z3.substitute(goal, *pairs)))
+
+    def _replayed(
+        self,
+        action: Action[Any, Any],
+        indices: tuple[int, ...],
+        steps: list[tuple[Function, tuple[Any, ...]]],
+        state: State,
+        other: page.State,
+    ) -> str:
+        """Run a counterexample in CPython, and describe it. Raises NotReproduced."""
+        call = f"{action.name}({', '.join(map(str, indices))})"
+        lines = ["  in this state (defaults omitted; a tid is 16 * epoch + sequence)", *_brief(state)]
+        try:
+            after = action.step(self.setup, state, *indices)
+        except (ArithmeticError, LookupError, ValueError) as error:
+            return "\n".join([*lines, f"  the step {call} raises {error!r}"])
+        if after is None:
+            raise NotReproduced(f"{call} is not enabled in {state}")
+        before = set(lines)
+        lines += [f"  the step {call} gives", *(line for line in _brief(after) if line not in before)]
+        for step, arguments in steps:
+            if (other := step(other, *arguments)) is None:
+                return "\n".join([*lines, f"  but the page does not allow {step.__name__}"])
+        broken = [part.__name__.replace("_", " ") for part in RELATION if not part(self.setup, after, other)]
+        fits: list[Truth] = []
+        _fitted(after, self.state, fits)
+        if not broken and all(fits):
+            raise NotReproduced(f"the page matches {call} in {state}")
+        return "\n".join([*lines, f"  which breaks: {', '.join(broken) or 'every field is within its range'}"])
+
+    @property
+    def _size(self) -> str:
+        return f"{self.masters} master{'s' * (self.masters > 1)}"
+
+    def obligations(self) -> Iterator[Obligation]:
+        """Yield the axiom of majorities, the base case, and an obligation for each action of the store."""
+        one, two = (_any_like(f"{name}.votes", frozenset(), self.masters) for name in ("one", "two"))
+        first, second = (self._value(page.is_majority, self.page, masters) for masters in (one, two))
+        meet = values.truth(values.bit_and(one, two, _defined))
+        yield Obligation(f"{self._size}: two majorities intersect", (first, second), meet)
+        within = values.less_or_equal(one, two, _defined)
+        yield Obligation(f"{self._size}: a set that contains a majority is one", (first, within), second)
+        yield Obligation(f"{self._size}: every action of the store is lifted", (), ACTIONS.keys() == STEPS.keys())
+        yield Obligation(
+            f"{self._size}: a new store corresponds", (), all(it(self.setup, *self._first) for it in RELATION)
+        )
+        for action in ACTIONS.values():
+            yield self.of_action(action)
+
+
+def _at(records: tuple[Any, ...], index: Any) -> Any:  # noqa: ANN401 - symbolic
+    """Return the record at a symbolic index."""
+    found = records[0]
+    for k, record in enumerate(records[1:], 1):
+        found = choose(equal(index, k), record, found)
+    return found
+
+
+def _defined(condition: Truth, otherwise: str) -> None:
+    if condition is not True:
+        raise ValueError(otherwise)

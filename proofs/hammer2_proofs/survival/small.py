@@ -1,0 +1,128 @@
+"""Small instances of the page, on which z3 finds models quickly, and counterexamples in words."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import combinations
+from typing import Any, Final
+
+import z3
+
+from hammer2_proofs.smt.fragment import Finite
+from hammer2_proofs.smt.obligations import NotReproduced
+from hammer2_proofs.smt.unbounded import Domain, Element, Subset, Table
+from hammer2_proofs.smt.values import Members, Truth, concrete, concrete_truth, conjunction, rebuilt, same_truth
+from hammer2_proofs.survival.logic import CLIENT, EPOCH, MAJORITY, MASTER, TID, WRITE, epoch_of, members
+from hammer2_spec.survival import Client, Master, Phase, State, Tid, Version
+
+Model = Callable[[z3.ExprRef], z3.ExprRef]
+MASTERS: Final = 3
+
+
+class Small:
+    """Three masters with their true majorities, and at most so many members of each other domain."""
+
+    def __init__(self, clients: int, epochs: int, tids: int, writes: int) -> None:
+        majorities = list(combinations(range(MASTERS), MASTERS // 2 + 1))
+        sizes = {MASTER: MASTERS, MAJORITY: len(majorities), CLIENT: clients, EPOCH: epochs, TID: tids, WRITE: writes}
+        self.members = {it: [it.named(f"{it.name}{k}") for k in range(size)] for it, size in sizes.items()}
+        self._finite = Finite({it.sort: [x.term for x in them] for it, them in self.members.items()})
+        self._instances: dict[int, tuple[Truth, Truth]] = {}
+        self._majorities = conjunction(
+            *(
+                same_truth(members(q).has(n), k in chosen)
+                for q, chosen in zip(self.members[MAJORITY], majorities, strict=True)
+                for k, n in enumerate(self.members[MASTER])
+            )
+        )
+
+    def __call__(self, condition: Truth) -> Truth:
+        """Return a condition for this instance."""
+        if isinstance(condition, bool):
+            return condition
+        if condition.get_id() not in self._instances:
+            self._instances[condition.get_id()] = condition, conjunction(self._finite(condition), self._majorities)
+        return self._instances[condition.get_id()][1]
+
+
+class Reader:
+    """Converts a model of a small instance to the page's Python values."""
+
+    def __init__(self, small: Small, model: Model) -> None:
+        self._model = model
+        self._members = {domain: self._distinct(domain, them) for domain, them in small.members.items()}
+
+    def _distinct(self, domain: Domain, them: Sequence[Element]) -> list[Element]:
+        found = list({str(self._model(x.term)): x for x in them}.values())
+        if domain.least is None:
+            return found
+        return sorted(found, key=lambda x: sum(self._is(domain.at_most(y.term, x.term)) for y in found))
+
+    def _is(self, condition: Truth) -> bool:
+        return concrete_truth(condition, self._model)
+
+    def _number(self, x: Element) -> int:
+        return next((k for k, y in enumerate(self._members[x.domain]) if self._is(x.term == y.term)), 0)
+
+    def __call__(self, x: Any) -> Any:  # noqa: ANN401 - a value of any of the page's types
+        """Return a value in the model."""
+        if isinstance(x, Element) and x.domain is TID:
+            earlier = self._members[TID][: self._number(x)]
+            return Tid(self(epoch_of(x)), sum(self._is(epoch_of(t).term == epoch_of(x).term) for t in earlier))
+        if isinstance(x, Element):
+            return self(members(x)) if x.domain is MAJORITY else self._number(x)
+        if isinstance(x, Subset):
+            return frozenset(self(y) for y in self._members[x.domain] if self._is(x.has(y)))
+        if isinstance(x, Table):
+            return tuple(self(x.at(y)) for y in self._members[x.domain])
+        if isinstance(x, tuple):
+            return rebuilt(x, [self(y) for y in x])
+        value = concrete(x, self._model)
+        return frozenset(value.holds) if isinstance(value, Members) else value
+
+
+def shown(x: object) -> str:
+    """Format a value of the page."""
+    if isinstance(x, Tid):
+        return f"{x.epoch}.{x.sequence}"
+    if isinstance(x, Version):
+        return f"{shown(x.tid)} {shown(x.writes)}"
+    if isinstance(x, frozenset):
+        return "{" + ", ".join(map(shown, sorted(x))) + "}"
+    return str(x)
+
+
+def _changes(name: str, old: Master | Client, new: Master | Client) -> Iterator[str]:
+    def field(label: str, x: object) -> str:
+        if label == "phase":
+            return next((phase.name for phase in Phase if phase == x), Phase.IDLE.name)
+        return f"{label} {shown(x)}"
+
+    if parts := [field(label, y) for label, x, y in zip(new._fields, old, new, strict=True) if x != y]:
+        yield f"    {name}: {', '.join(parts)}"
+
+
+def differences(before: State, after: State) -> Iterator[str]:
+    """Yield a line for each part of the state that differs."""
+    for n, masters in enumerate(zip(before.masters, after.masters, strict=True)):
+        yield from _changes(f"master {n}", *masters)
+    for c, clients in enumerate(zip(before.clients, after.clients, strict=True)):
+        yield from _changes(f"client {c}", *clients)
+    for name in ("used", "known"):
+        if getattr(before, name) != getattr(after, name):
+            yield f"    {name}: {shown(getattr(after, name))}"
+
+
+def described(
+    state: State, action: Callable[..., State | None] | None, arguments: Mapping[str, Any], instance: Mapping[str, Any]
+) -> str:
+    """Describe a state and a step from it, which CPython takes. Raises NotReproduced."""
+
+    def listed(named: Mapping[str, Any]) -> str:
+        return ", ".join(f"{name} = {shown(x)}" for name, x in named.items())
+
+    default = State((Master(),) * len(state.masters), (Client(),) * len(state.clients))
+    lines = [f"  in this state of {len(state.masters)} masters (defaults omitted)", *differences(default, state)]
+    if action is not None:
+        if (after := action(state, **arguments)) is None:
+            raise NotReproduced(f"{action.__name__}({listed(arguments)}) is not enabled in {state}")
+        lines += [f"  the step {action.__name__}({listed(arguments)}) gives", *differences(state, after)]
+    return "\n".join([*lines, f"  and it is false{f' for {listed(instance)}' if instance else ''}"])
