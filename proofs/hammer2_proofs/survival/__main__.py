@@ -15,6 +15,7 @@ from hammer2_proofs.support.status import Status
 from hammer2_proofs.survival import ablations, link
 from hammer2_proofs.survival.induction import Goal, Induction
 from hammer2_proofs.survival.invariants import INVARIANTS
+from hammer2_proofs.survival.shapes import CLIENTS, LOSSES, SLAVES, WRITES
 from hammer2_spec import survival as page
 from hammer2_spec.protocol.model import ABORT
 
@@ -67,7 +68,7 @@ def prove_link(update: Update, sizes: Iterable[int] = range(1, link.MOST_MASTERS
         for obligation in link.Link(masters).obligations():
             update(text=obligation.name)
             require(obligation)
-    others = f"{link.SLAVES} slave, {link.CLIENTS} clients, {link.WRITES} distinct writes, {link.LOSSES} losses"
+    others = f"{SLAVES} slave, {CLIENTS} clients, {WRITES} distinct writes, {LOSSES} losses"
     return f"the store's {len(link.ACTIONS)} actions follow the page ({sizes[0]} to {sizes[-1]} masters, {others})"
 
 

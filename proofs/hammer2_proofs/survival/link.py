@@ -16,9 +16,21 @@ from hammer2_cluster.replication.control import STEPS, Control
 from hammer2_proofs.smt import unbounded, values
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import NotReproduced, Obligation, Read
-from hammer2_proofs.smt.values import Bits, Members, Truth, choose, conjunction, disjunction, equal, negation
+from hammer2_proofs.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation
 from hammer2_proofs.survival.invariants import equal_tids_have_equal_writes
 from hammer2_proofs.survival.relation import RELATION, writes_in
+from hammer2_proofs.survival.shapes import (
+    CLIENTS,
+    LOSSES,
+    SLAVES,
+    WRITES,
+    any_bits,
+    any_like,
+    any_record,
+    fitted,
+    plain,
+    record_at,
+)
 from hammer2_spec import survival as page
 from hammer2_spec.protocol import model
 from hammer2_spec.protocol.reading import has_new_write
@@ -27,8 +39,6 @@ from hammer2_spec.transition_system import Action, replaced
 
 MOST_MASTERS: Final = 8
 """HAMMER2's limit."""
-SLAVES, CLIENTS, WRITES, LOSSES = 1, 2, 2, 3
-"""The other sizes. Tids and epochs are any integers, and writes without content of their own are unlimited."""
 READER: Final = CLIENTS
 """The page's client for hard reads."""
 ACTIONS: Final = {
@@ -45,67 +55,6 @@ class PageStep(NamedTuple):
     when: Truth
     action: Function
     arguments: tuple[Any, ...]
-
-
-def _bits(name: str, highest: int) -> Bits:
-    return Bits({k: z3.Bool(f"{name}.{k}") for k in range(highest.bit_length())})
-
-
-def _any_record(name: str, kind: Any) -> Any:  # noqa: ANN401 - Node or Client, with symbolic fields
-    contents, clients = (1 << WRITES + LOSSES) - 1, (1 << CLIENTS) - 1
-    highest = {"replies": clients, "cut": clients, "owner": CLIENTS - 1, "media_lost": LOSSES}
-    highest |= {"phase": max(Phase), "sync": max(Sync), "earlier_records": contents}
-    highest |= {field: contents for field in kind._fields if field.endswith("content")}
-    return kind(
-        *(
-            _bits(f"{name}.{field}", highest[field])
-            if field in highest
-            else (z3.Bool if of is bool else z3.Int)(f"{name}.{field}")
-            for field, of in kind.__annotations__.items()
-        )
-    )
-
-
-def _any_like(name: str, default: Any, masters: int) -> Any:  # noqa: ANN401 - a value of the page
-    """Return an arbitrary value with the shape of a default one."""
-    if isinstance(default, frozenset):
-        size = masters if name.endswith(".votes") else WRITES + LOSSES
-        return Members({k: z3.Bool(f"{name}.{k}") for k in range(size)})
-    if isinstance(default, tuple):
-        labels = getattr(default, "_fields", range(len(default)))
-        parts = [_any_like(f"{name}.{label}", x, masters) for label, x in zip(labels, default, strict=True)]
-        return values.rebuilt(default, parts)
-    if isinstance(default, page.Phase):
-        return _bits(name, max(page.Phase))
-    return z3.Bool(name) if isinstance(default, bool) else z3.Int(name)
-
-
-def _fitted(x: Any, like: Any, fits: list[Truth]) -> Any:  # noqa: ANN401 - symbolic
-    """Return a value in the shape of another, and add the conditions under which that loses nothing."""
-    if x is like:
-        return x
-    if isinstance(like, tuple):
-        return values.rebuilt(like, [_fitted(y, z, fits) for y, z in zip(x, like, strict=True)])
-    if isinstance(like, Members):
-        fits += [negation(there) for k, there in x.holds.items() if k not in like.holds]
-        return Members({k: x.has(k) for k in like.holds})
-    if isinstance(like, Bits):
-        if known := values.bits(x):
-            fits += [negation(known.sign), *(negation(bit) for k, bit in known.bit.items() if k not in like.bit)]
-            return Bits({k: known.at(k) for k in like.bit})
-        cases = [equal(x, number) for number in range(1 << len(like.bit))]
-        fits.append(disjunction(*cases))
-        return Bits({k: disjunction(*(case for n, case in enumerate(cases) if n >> k & 1)) for k in like.bit})
-    if isinstance(like, int):  # a field that the store's setup leaves at its default
-        fits.append(equal(x, like))
-    return x
-
-
-def _plain(x: Any) -> Any:  # noqa: ANN401 - a value of either model
-    """Convert the sets in a counterexample to frozensets."""
-    if isinstance(x, Members):
-        return frozenset(k for k, there in x.holds.items() if there)
-    return values.rebuilt(x, [_plain(y) for y in x]) if isinstance(x, tuple) else x
 
 
 def _brief(state: State) -> Iterator[str]:
@@ -130,12 +79,12 @@ class Link:
         self._first = control.state, page.State((page.Master(),) * masters, (page.Client(),) * (CLIENTS + 1))
         self._lifter = Lifter({replaced: unbounded.replaced})
         self.state: Any = State(
-            tuple(_any_record(f"node{i}", Node) for i in range(masters + SLAVES)),
-            tuple(_any_record(f"client{c}", Client) for c in range(CLIENTS)),
-        )._replace(known=_bits("known", (1 << WRITES + LOSSES) - 1), begun=_bits("begun", WRITES))  # type: ignore[arg-type]  # symbolic
-        self.page: Any = _any_like("page", self._first[1], masters)
+            tuple(any_record(f"node{i}", Node) for i in range(masters + SLAVES)),
+            tuple(any_record(f"client{c}", Client) for c in range(CLIENTS)),
+        )._replace(known=any_bits("known", (1 << WRITES + LOSSES) - 1), begun=any_bits("begun", WRITES))  # type: ignore[arg-type]  # symbolic
+        self.page: Any = any_like("page", self._first[1], masters)
         self._sizes = {model.CLIENTS: CLIENTS, model.NODES: masters + SLAVES, model.MASTERS: masters}
-        self._c, self._i = _bits("c", CLIENTS - 1), _bits("i", masters + SLAVES - 1)
+        self._c, self._i = any_bits("c", CLIENTS - 1), any_bits("i", masters + SLAVES - 1)
 
     def without(self, mechanism: str) -> "Link":
         """Return the link of a protocol that lacks a mechanism."""
@@ -173,16 +122,16 @@ class Link:
     def _plan(self, name: str, after: Any) -> Iterator[PageStep]:  # noqa: ANN401 - symbolic; one case for each action
         """Yield the page's steps for an action. Those that are not listed change nothing on the page."""
         c, i, is_master = self._c, self._i, self._is_below(self._i, self.masters)
-        client, node = _at(self.state.clients, c), _at(self.state.nodes, i)
+        client, node = record_at(self.state.clients, c), record_at(self.state.nodes, i)
         if name in ("Win", "Begin", "BeginAgain", "BeginReplacement"):
-            then = _at(after.clients, c)
+            then = record_at(after.clients, c)
             tid = page.Tid(self._value(epoch_of, then.tid), self._value(sequence_of, then.tid))
             new = values.bit_and(then.content, values.bit_not(client.content, _defined), _defined)
             writes = self._value(writes_in, self.setup, new)
             yield PageStep(True, page.win, (c, tid)) if name == "Win" else PageStep(True, page.begin, (c, tid, writes))
         match name:
             case "Elect" | "Preempt":
-                yield PageStep(True, page.elect, (c, _at(after.clients, c).epoch))
+                yield PageStep(True, page.elect, (c, record_at(after.clients, c).epoch))
             case "Promise":
                 yield PageStep(True, page.promise, (c, i))
             case "Restamp" | "Deliver":
@@ -203,17 +152,19 @@ class Link:
                     yield PageStep(conjunction(is_master, negation(node.blank)), page.accept, (i,))
                 yield PageStep(is_master, page.flush, (i,))
                 for d in range(CLIENTS):
-                    had, has = (self._value(holds_reply, it, d) for it in (node, _at(after.nodes, i)))
+                    had, has = (self._value(holds_reply, it, d) for it in (node, record_at(after.nodes, i)))
                     yield PageStep(conjunction(is_master, negation(had), has), page.confirm, (d, i))
             case "LoseMedia":
                 for loss in range(1, LOSSES + 1):
-                    yield PageStep(equal(_at(after.nodes, i).media_lost, loss), page.lose_disk, (i, WRITES + loss - 1))
+                    yield PageStep(
+                        equal(record_at(after.nodes, i).media_lost, loss), page.lose_disk, (i, WRITES + loss - 1)
+                    )
             case "Read":
                 first: Any = 0
                 for n in reversed(range(self.masters)):
                     first = choose(self._value(has_new_write, self.setup, self.state, n), n, first)
                 yield PageStep(True, page.read, (READER, first))
-                tid = _at(self.state.nodes, first).durable_tid
+                tid = record_at(self.state.nodes, first).durable_tid
                 for n, other in enumerate(self.state.nodes[: self.masters]):
                     agrees = conjunction(negation(other.blank), equal(other.durable_tid, tid))
                     yield PageStep(agrees, page.confirm, (READER, n))
@@ -226,19 +177,19 @@ class Link:
         result, is_defined = self._lift(action.step, self.setup, self.state, *indices)
         result = values.optional(result)
         required: list[Truth] = []
-        after = _fitted(result.value or self.state, self.state, required)
+        after = fitted(result.value or self.state, self.state, required)
         plan, other = list(self._plan(action.name, after)), self.page
         for when, step, arguments in plan:
             taken, raises_nothing = self._lift(step, other, *arguments)
             taken = values.optional(taken)
             required.append(disjunction(negation(when), conjunction(raises_nothing, negation(taken.none))))
             other = choose(when, taken.value or other, other)
-        other = _fitted(other, self.page, required)
+        other = fitted(other, self.page, required)
         goal = conjunction(is_defined, disjunction(result.none, conjunction(*required, self._related(after, other))))
 
         def reproduce(read: Read) -> str:
-            steps = [(step, _plain(read(arguments))) for when, step, arguments in plan if read(when)]
-            return self._replayed(action, _plain(read(tuple(indices))), steps, *_plain(read((self.state, self.page))))
+            steps = [(step, plain(read(arguments))) for when, step, arguments in plan if read(when)]
+            return self._replayed(action, plain(read(tuple(indices))), steps, *plain(read((self.state, self.page))))
 
         # An action that is never enabled makes its obligation vacuous.
         happens = conjunction(*in_range, disjunction(negation(result.none), negation(is_defined)))
@@ -282,7 +233,7 @@ class Link:
                 return "\n".join([*lines, f"  but the page does not allow {step.__name__}"])
         broken = [part.__name__.replace("_", " ") for part in RELATION if not part(self.setup, after, other)]
         fits: list[Truth] = []
-        _fitted(after, self.state, fits)
+        fitted(after, self.state, fits)
         if not broken and all(fits):
             raise NotReproduced(f"the page matches {call} in {state}")
         return "\n".join([*lines, f"  which breaks: {', '.join(broken) or 'every field is within its range'}"])
@@ -293,7 +244,7 @@ class Link:
 
     def obligations(self) -> Iterator[Obligation]:
         """Yield the axiom of majorities, the base case, and an obligation for each action of the store."""
-        one, two = (_any_like(f"{name}.votes", frozenset(), self.masters) for name in ("one", "two"))
+        one, two = (any_like(f"{name}.votes", frozenset(), self.masters) for name in ("one", "two"))
         first, second = (self._value(page.is_majority, self.page, masters) for masters in (one, two))
         meet = values.truth(values.bit_and(one, two, _defined))
         yield Obligation(f"{self._size}: two majorities intersect", (first, second), meet)
@@ -305,14 +256,6 @@ class Link:
         )
         for action in ACTIONS.values():
             yield self.of_action(action)
-
-
-def _at(records: tuple[Any, ...], index: Any) -> Any:  # noqa: ANN401 - symbolic
-    """Return the record at a symbolic index."""
-    found = records[0]
-    for k, record in enumerate(records[1:], 1):
-        found = choose(equal(index, k), record, found)
-    return found
 
 
 def _defined(condition: Truth, otherwise: str) -> None:
