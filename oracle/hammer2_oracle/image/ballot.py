@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from hammer2_cluster.decision.vote import scan
 from hammer2_oracle.image.errors import Damage
 from hammer2_oracle.image.pfs import Entry
 from hammer2_oracle.image.tree import Node, Scope
@@ -45,6 +44,8 @@ class Answer(NamedTuple):
 
 def look_up(copies: Sequence[Copy], types: Sequence[int], nmasters: int, repairs: Repairs) -> Answer:
     """Collect the answers of all nodes, none of which is late. A bad block of a file counts against its inode."""
+    from hammer2_cluster.decision.vote import scan
+
     rounds = [[_feed(it.entry.node if it.entry else None, it.damage) for it in copies]]
     if any(it.dirent for it in copies):
         rounds.insert(0, [_feed(it.dirent, None if it.dirent else it.damage) for it in copies])

@@ -29,7 +29,7 @@ FIELDS: Final = (*ROOT_FIELDS, "inum", "nlinks", "mtime", "ctime", "btime")
 
 
 class Difference(NamedTuple):
-    """A path on which the replicas do not agree. Nodes are numbered like the images, from 0."""
+    """A path on which the replicas do not agree. Nodes are numbered in the order of the images, from 0."""
 
     path: str
     kind: str
@@ -69,10 +69,10 @@ class Comparison:
 
 
 def compare(images: Sequence[Image], pfs: str | None = None, nmasters: int | None = None) -> Comparison:
-    """Compare a PFS across 2 to 8 images. Ctrl-C returns the differences so far. Raise ImageError."""
+    """Compare a PFS across its 2 to 8 members. Ctrl-C returns the differences so far. Raise ImageError."""
     result = Comparison(cluster := membership(images, pfs, nmasters))
     try:
-        for path, copies in _merged(images, cluster.members):
+        for path, copies in _merged([images[it] for it in cluster.images], cluster.members):
             result.paths += 1
             if kind := _kind(copies):
                 result.differences.append(_difference(path, kind, copies, cluster))

@@ -1,14 +1,20 @@
 """Verify every block of an image, and find the paths that each bad block affects."""
 
-from dataclasses import dataclass, field
-from typing import NamedTuple
+from array import array
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
 
-from hammer2_oracle.image.errors import Damage
-from hammer2_oracle.image.layout import Blockref, BlockType
+from hammer2_oracle.image.errors import Damage, ImageError
+from hammer2_oracle.image.layout import BLOCKREF, DIRECTORY, BlockType, Inode
 from hammer2_oracle.image.pfs import Entry, Lost, Pfs
-from hammer2_oracle.image.reader import Image
-from hammer2_oracle.image.tree import Node, Scope
-from hammer2_oracle.image.volume import UNCHECKED
+from hammer2_oracle.image.reader import Image, roots
+from hammer2_oracle.image.tree import Node, Scope, Tree
+from hammer2_oracle.image.volume import CHECKS, UNCHECKED
+
+INODE, _, DATA, DIRENT, _, FREEMAP_LEAF = map(int, BlockType)  # enum members are slow to look up
+PACKED_INUMS: Final = 2**56
 
 
 class Finding(NamedTuple):
@@ -23,87 +29,237 @@ class Finding(NamedTuple):
 
 @dataclass
 class FsckReport:
-    """The result of ``fsck``. The image is clean if there are no findings and the run was not interrupted."""
+    """The result of ``fsck``."""
 
     findings: list[Finding] = field(default_factory=list)
     blockrefs: int = 0
     unchecked: int = 0
     """Blocks that were written without a check code."""
     interrupted: bool = False
+    unsupported: list[Finding] = field(default_factory=list)
+    """Blocks whose check method is unknown. They are read, but cannot be verified."""
+    intact_header: int | None = None
+    """If the tree is damaged, the newest older header whose tree is intact and has files."""
+
+    @property
+    def clean(self) -> bool | None:
+        """Whether the image is clean; None if no damage was found, but not everything was verified."""
+        if self.findings:
+            return False
+        return None if self.interrupted or self.unsupported else True
 
 
 def fsck(image: Image) -> FsckReport:
     """Check the headers, the freemap's blocks and every PFS. Ctrl-C returns the findings so far."""
-    scan = _Scan(image)
+    scan = _Scan(image.tree, {})
+    report = scan.report
     try:
-        for damage in image.volume.header_damage() + image.lost:
+        for damage in image.volume.header_damage():
             scan.note(damage)
-        scan.blocks(image.tree.top(Scope.VOLUME) + image.tree.top(Scope.FREEMAP), None, None)
-        for pfs in image.filesystems.values():
-            scan.paths(pfs)
+        before = len(report.findings)
+        scan.filesystems([*image.lost, *image.filesystems.values()])
+        tree_is_damaged = len(report.findings) > before
+        scan.blocks(image.tree.top(Scope.FREEMAP), None, None, _Links())
+        if tree_is_damaged:
+            report.intact_header = _intact_header(image, scan.clean)
     except KeyboardInterrupt:
-        scan.report.interrupted = True
-    return scan.report
+        report.interrupted = True
+    return report
+
+
+class _Links:
+    """The inodes and directory entries below a block. They show, without a walk of the paths, that all links hold."""
+
+    __slots__ = ("directories", "doubtful", "inodes", "names", "targets")
+
+    def __init__(self) -> None:
+        self.inodes, self.targets = array("Q"), array("Q")
+        """Inode numbers with their types in the low byte: those that exist, and those that entries name."""
+        self.directories = array("Q")
+        """The targets that are directories."""
+        self.names = array("q")
+        """Hashes of the names in the directory that the block belongs to."""
+        self.doubtful = False
+
+    def add(self, other: "_Links") -> None:
+        self.inodes += other.inodes
+        self.targets += other.targets
+        self.directories += other.directories
+        self.names += other.names
+        self.doubtful |= other.doubtful
+
+    def close_directory(self) -> None:
+        self.doubtful |= len(set(self.names)) < len(self.names)
+        del self.names[:]
+
+    def hold(self, root: int) -> bool:
+        """Tell whether each entry has its inode and each directory one link. If not, a walk finds the cause."""
+        inodes = set(self.inodes)
+        shadowed = any(root << 8 | it in inodes for it in range(256))
+        single = len(set(self.directories)) == len(self.directories)
+        return single and not (self.doubtful or shadowed) and inodes.issuperset(self.targets)
+
+
+_Clean = dict[tuple[Scope, bytes], _Links | int]
+"""Verified subtrees by their blockrefs, which snapshots share. A file needs only its type."""
+
+
+def _intact_header(image: Image, clean: _Clean) -> int | None:
+    for header in image.volume.older():
+        with suppress(ImageError):
+            scan = _Scan(tree := Tree(image.volume.under(header)), clean)
+            filesystems, lost = roots(tree)
+            if not lost and not all(it.empty for it in filesystems.values()):
+                scan.filesystems(filesystems.values(), explain=False)
+                if scan.report.clean:
+                    return header.copy
+    return None
 
 
 class _Scan:
-    def __init__(self, image: Image) -> None:
-        self.tree, self.report = image.tree, FsckReport()
-        self.by_place: dict[str, Finding] = {}
+    def __init__(self, tree: Tree, clean: _Clean) -> None:
+        self.tree, self.clean, self.report = tree, clean, FsckReport()
+        self.by_place: dict[tuple[str, bool], Finding] = {}
         self.by_inode: dict[tuple[str | None, int | None], list[Finding]] = {}
-        self.clean: set[tuple[Scope, Blockref]] = set()
-        """Verified indirect blocks. Snapshots share them."""
+        self.notes = 0
+        self.linked: set[str] = set()
+        """The places of the PFSs whose blocks and links are all right."""
+        self.remember_files = False
 
-    def note(self, damage: Damage, pfs: str | None = None, inum: int | None = None) -> Finding:
-        if damage.place not in self.by_place:
-            self.by_place[damage.place] = finding = Finding(damage, pfs, inum, {})
+    def note(self, damage: Damage, pfs: str | None = None, inum: int | None = None, *, bad: bool = True) -> Finding:
+        self.notes += 1
+        if (damage.place, bad) not in self.by_place:
+            self.by_place[damage.place, bad] = finding = Finding(damage, pfs, inum, {})
             self.by_inode.setdefault((pfs, inum), []).append(finding)
-            self.report.findings.append(finding)
-        return self.by_place[damage.place]
+            (self.report.findings if bad else self.report.unsupported).append(finding)
+        return self.by_place[damage.place, bad]
 
-    def blocks(self, table: list[Node | Damage], pfs: str | None, inum: int | None) -> None:
+    def filesystems(self, found: Iterable[Pfs | Damage], *, explain: bool = True) -> None:
+        """Verify the blocks of all PFSs, and walk the paths of those that are in doubt."""
+        readable = []
+        for it in found:
+            if isinstance(it, Damage):
+                self.note(it)
+            else:
+                readable.append(it)
+        self.remember_files = len({it.root.inode.body for it in readable if not it.empty}) > 1
+        self.blocks(self.tree.top(Scope.VOLUME), None, None, _Links())
+        walked: dict[tuple[int, bytes], Pfs] = {}
+        for pfs in readable:
+            if pfs.root.node.place not in self.linked and (explain or self.report.clean):
+                twin = walked.setdefault((pfs.root.inode.inum, pfs.root.inode.body), pfs)
+                if twin is pfs:
+                    self._paths(pfs)
+                else:
+                    self._copy_paths(twin, pfs)
+
+    def blocks(self, table: list[Node | Damage], pfs: str | None, inum: int | None, links: _Links) -> None:
+        self.report.blockrefs += len(table)
         for it in table:
-            self.report.blockrefs += 1
             if isinstance(it, Damage):
                 self.note(it, pfs, inum)
-            elif (it.scope, it.ref) not in self.clean:
-                owner = it.ref.key if (it.scope, it.ref.type) == (Scope.PFS, BlockType.INODE) else inum
-                try:
-                    self._block(it, pfs, owner)
-                except Damage as damage:
-                    self.note(damage, pfs, owner)
+                continue
+            ref = it.ref
+            kind = ref.type
+            owner = ref.key if kind == INODE and pfs is not None else inum
+            try:
+                if kind == DIRENT:
+                    self._count(it, pfs, owner)
+                    links.names.append(hash(self.tree.name(it)))
+                    links.doubtful |= ref.inum >= PACKED_INUMS
+                    links.targets.append(target := ref.inum % PACKED_INUMS << 8 | ref.objtype)
+                    if ref.objtype == DIRECTORY:
+                        links.directories.append(target)
+                elif kind == DATA:
+                    self._count(it, pfs, owner)
+                    self.tree.data(it)
+                elif kind == FREEMAP_LEAF:
+                    self._count(it, pfs, owner)
+                    self.tree.volume.read(it.place, ref)
+                elif kind != INODE:
+                    links.add(self._branch(it, pfs, owner))
+                elif pfs is None:
+                    self._root(it)
+                else:
+                    self._inode(it, pfs, links)
+            except Damage as damage:
+                self.note(damage, pfs, owner)
 
-    def _block(self, node: Node, pfs: str | None, inum: int | None) -> None:
-        self.report.unchecked += bool(node.ref.size) and node.ref.methods >> 4 in UNCHECKED
-        match node.ref.type:
-            case BlockType.DATA:
-                self.tree.data(node)
-            case BlockType.DIRENT:
-                self.tree.name(node)
-            case BlockType.FREEMAP_LEAF:
-                self.tree.volume.read(node.place, node.ref)
-            case BlockType.INODE:
-                name = self.tree.inode(node).name if node.scope is Scope.SUPERROOT else pfs
-                self.blocks(self.tree.children(node), name, inum)
-            case _:
-                before = len(self.by_place)
-                self.blocks(self.tree.children(node), pfs, inum)
-                if len(self.by_place) == before:
-                    self.clean.add((node.scope, node.ref))
+    def _count(self, node: Node, pfs: str | None, inum: int | None) -> None:
+        if (method := node.ref.methods >> 4) not in CHECKS and node.ref.data_off:
+            if method in UNCHECKED:
+                self.report.unchecked += 1
+            else:
+                self.note(node.damage(f"not verified: unknown check method {method}"), pfs, inum, bad=False)
 
-    def paths(self, pfs: Pfs) -> None:
+    def _branch(self, node: Node, pfs: str | None, inum: int | None) -> _Links:
+        key = node.scope, BLOCKREF.pack(*node.ref)
+        if isinstance(known := self.clean.get(key), _Links):
+            return known
+        links, before = _Links(), self.notes
+        self._count(node, pfs, inum)
+        self.blocks(self.tree.table(node), pfs, inum, links)
+        if self.notes == before and node.scope not in {Scope.VOLUME, Scope.SUPERROOT}:
+            self.clean[key] = links
+        return links
+
+    def _root(self, node: Node) -> None:
+        self._count(node, None, None)
+        inode, links, before = self.tree.inode(node), _Links(), self.notes
+        self.blocks(self.tree.table(node, inode), inode.name if node.scope is Scope.SUPERROOT else None, None, links)
+        links.close_directory()
+        if self.notes == before and links.hold(inode.inum):
+            self.linked.add(node.place)
+
+    def _inode(self, node: Node, pfs: str, links: _Links) -> None:
+        inum, before = node.ref.key, self.notes
+        key = (node.scope, BLOCKREF.pack(*node.ref)) if self.remember_files else None
+        found = self.clean.get(key) if key else None
+        if found is None:
+            self._count(node, pfs, inum)
+            found = self._content(node, self.tree.inode(node), pfs, links)
+            if key and self.notes == before:
+                self.clean[key] = found
+        if isinstance(found, _Links):
+            links.add(found)
+            found = DIRECTORY
+        if inum < PACKED_INUMS:
+            links.inodes.append(inum << 8 | found)
+
+    def _content(self, node: Node, inode: Inode, pfs: str, links: _Links) -> _Links | int:
+        if inode.objtype != DIRECTORY:
+            if not inode.embedded:
+                self.blocks(self.tree.table(node, inode), pfs, inode.inum, links)
+            return inode.objtype
+        entries = _Links()
+        self.blocks(self.tree.table(node, inode), pfs, inode.inum, entries)
+        entries.close_directory()
+        return entries
+
+    def _paths(self, pfs: Pfs) -> None:
         for it in pfs.walk():
             if isinstance(it, Lost):
                 self.note(it.damage, pfs.name).affected[it.path] = _lost_part(it)
-            elif it.inode.kind != "directory":
-                for finding in self.by_inode.get((pfs.name, it.inode.inum), ()):
+                continue
+            for finding in self.by_inode.get((pfs.name, it.inode.inum), ()):
+                if it.inode.objtype != DIRECTORY and finding.damage.place != it.node.place:
                     finding.affected[it.path] = _lost_bytes(it, finding.damage.keys)
+                elif (finding.damage.place, True) not in self.by_place:
+                    finding.affected[it.path] = ""
+
+    def _copy_paths(self, source: Pfs, pfs: Pfs) -> None:
+        """Repeat the findings of a PFS for an unchanged snapshot of it."""
+        prefix = f"{source.root.node.place}/"
+        for (place, bad), it in list(self.by_place.items()):
+            if place.startswith(prefix):
+                damage = replace(it.damage, place=f"{pfs.root.node.place}/{place.removeprefix(prefix)}")
+                self.note(damage, pfs.name, it.inum, bad=bad).affected.update(it.affected)
 
 
 def _lost_part(lost: Lost) -> str:
     if not lost.dirent:
         return "(some entries)"
-    return "and everything below it" if lost.dirent.ref.objtype == 1 else ""
+    return "and everything below it" if lost.dirent.ref.objtype == DIRECTORY else ""
 
 
 def _lost_bytes(file: Entry, keys: range) -> str:

@@ -1,5 +1,6 @@
 """The on-disk structures of HAMMER2, versions 1 and 2. Field names are those of DragonFly BSD."""
 
+import re
 from enum import IntEnum
 from struct import Struct
 from typing import Final, NamedTuple
@@ -20,12 +21,37 @@ NAME_KEYS: Final = 2**63
 KEY_END: Final = 2**64
 XXHASH_SEED: Final = 0x4D617474446C6C6E
 
-OBJECT_TYPES: Final = {1: "directory", 2: "file", 4: "fifo", 5: "chardev", 6: "blockdev", 7: "symlink", 9: "socket"}
-PFS_TYPES: Final = {0: "NONE", 1: "CACHE", 3: "SLAVE", 4: "SOFT_SLAVE", 5: "SOFT_MASTER", 6: "MASTER", 8: "SUPROOT"}
+HASH_COLLISIONS: Final = 0x8000
+"""The number of keys that share a name hash."""
+
+DIRECTORY: Final = 1
+SYMLINK: Final = 7
+OBJECT_TYPES: Final = {
+    1: "directory",
+    2: "file",
+    4: "fifo",
+    5: "chardev",
+    6: "blockdev",
+    7: "symlink",
+    9: "socket",
+    10: "whiteout",
+}
+PFS_TYPES: Final = {
+    0: "NONE",
+    1: "CACHE",
+    3: "SLAVE",
+    4: "SOFT_SLAVE",
+    5: "SOFT_MASTER",
+    6: "MASTER",
+    8: "SUPROOT",
+    9: "DUMMY",
+}
+SNAPSHOT_SUBTYPES: Final = (1, 2)
 
 BLOCKREF: Final = Struct("<BBxB4xQQQQ8xQHB5x64s")
 INODE: Final = Struct("<3xBIIIQQQQ16s16sBB2xIQQQQ8xH4xBB8x16s16s80x256s512s")
 HEADER: Final = Struct("<Q32xQI7xBB3x16s40xQ16xQ")
+VOLUME_SET: Final = Struct("<192xQ3384x64Q")
 HEADER_SUMS: Final = {"sect0": (0, 0x1FC, 0x1FC), "sect1": (0x200, 0x400, 0x1F8), "volheader": (0, 0xFFFC, 0xFFFC)}
 """For each sum, the start and end of the bytes that it covers, and its own offset."""
 
@@ -136,12 +162,17 @@ class VolumeHeader(NamedTuple):
     fsid: bytes
     mirror_tid: int
     freemap_tid: int
+    total_size: int = 0
+    volu_loff: tuple[int, ...] = ()
+    """The start of each volume of a set."""
 
     @classmethod
     def parse(cls, copy: int, data: bytes) -> "VolumeHeader":
         """Decode a header and verify its sums."""
         sums = {name: crc32c(data[start:end]) == data[at : at + 4] for name, (start, end, at) in HEADER_SUMS.items()}
-        return cls(copy, sums, data[0x200:0x400], data[0x800:0xA00], *HEADER.unpack_from(data))
+        total_size, *starts = VOLUME_SET.unpack_from(data)
+        fields = copy, sums, data[0x200:0x400], data[0x800:0xA00], *HEADER.unpack_from(data)
+        return cls._make((*fields, total_size, tuple(starts)))
 
     @property
     def problem(self) -> str | None:
@@ -155,6 +186,13 @@ class VolumeHeader(NamedTuple):
 def crc32c(data: bytes) -> bytes:
     """Return the iSCSI CRC as it is stored."""
     return crc32.iscsi(data).to_bytes(4, "little")
+
+
+def name_hash(name: bytes) -> int:
+    """Return the first key that a directory entry of this name can have."""
+    pieces = sum(crc32.iscsi(it) for it in re.split(rb"[-._~]", name) if it)
+    whole = crc32.iscsi(name)
+    return (pieces & 0xFFFFFFFF | 1 << 31) << 32 | (whole ^ whole << 16) & 0xFFFF0000 | HASH_COLLISIONS
 
 
 def decode_name(name: bytes) -> str:

@@ -22,6 +22,8 @@ class Membership(NamedTuple):
     """How ``nmasters`` was found."""
     problems: list[str]
     """Reasons, apart from paths, why the images do not agree."""
+    images: Sequence[int] = range(MAXCLUSTER)
+    """The image of each node. One image can hold several members."""
 
     @property
     def quorum(self) -> int:
@@ -29,30 +31,68 @@ class Membership(NamedTuple):
         return self.nmasters // 2 + 1
 
 
+_Nodes = list[tuple[int, Pfs | None]]
+"""The members of one cluster, each with the index of its image. None stands for an image without one."""
+
+
 def membership(images: Sequence[Image], name: str | None, nmasters: int | None) -> Membership:
-    """Describe the cluster. Raise ImageError."""
-    if not 2 <= len(images) <= MAXCLUSTER:
-        raise ImageError(f"expected 2 to {MAXCLUSTER} images, got {len(images)}")
-    names = list(dict.fromkeys(name for it in images for name in it.filesystems))
-    chosen = _default(images, names) if name is None else name
-    if chosen is None or (chosen not in names and not any(it.lost for it in images)):
+    """Describe the cluster of the PFS that has this label or cluster id in some image. Raise ImageError."""
+    clusters = _clusters(images)
+    nodes = _default(clusters) if name is None else next((it for it in clusters if name in _names(it)), None)
+    if nodes is None and name is not None and any(it.lost for it in images):
+        nodes = [(index, None) for index in range(len(images))]
+    if not 2 <= len(nodes or images) <= MAXCLUSTER:
+        found = f"{len(nodes)} members" if nodes and len(nodes) > len(images) else len(images)
+        raise ImageError(f"expected 2 to {MAXCLUSTER} images, got {found}")
+    if nodes is None:
+        labels = dict.fromkeys(label for it in images for label in it.filesystems)
         cause = "the images have no default PFS" if name is None else f"no image has a PFS {name}"
-        raise ImageError(f"{cause}; choose one with --pfs: {', '.join(names) or 'none is readable'}")
-    members = [it.filesystems.get(chosen) for it in images]
+        raise ImageError(f"{cause}; choose one with --pfs: {', '.join(labels) or 'none is readable'}")
+    members = [pfs for _, pfs in nodes]
+    label = _present(nodes)[0].name if name is None else name
     # Taking a node of unknown type for a master can only make the quorum larger.
     types = [it.root.inode.pfs_type if it else MASTER for it in members]
     count, derivation = _masters(members, sum(it in VOTERS for it in types), nmasters)
-    return Membership(chosen, members, types, count, derivation, _problems(members, chosen))
+    return Membership(label, members, types, count, derivation, _problems(members, label), [it for it, _ in nodes])
 
 
-def _default(images: Sequence[Image], names: list[str]) -> str | None:
-    """Prefer a PFS whose cluster id is shared, then one that is not empty."""
-    copies = {name: [it.filesystems[name] for it in images if name in it.filesystems] for name in names}
-    names = [name for name in names if len({it.cluster_id for it in copies[name]}) < len(copies[name])] or names
-    names = [name for name in names if not all(it.empty for it in copies[name])] or names
-    partial = [name for name, found in copies.items() if len(found) < len(images)]
+def _present(nodes: _Nodes) -> list[Pfs]:
+    return [pfs for _, pfs in nodes if pfs]
+
+
+def _names(nodes: _Nodes) -> set[str]:
+    return {name for it in _present(nodes) for name in (it.name, it.cluster_id)}
+
+
+def _clusters(images: Sequence[Image]) -> list[_Nodes]:
+    """Group the PFSs by cluster id, as the kernel does, with the largest group first.
+
+    In an image without a member, a PFS of the same label stands in, so that its cluster id is reported as a mismatch.
+    """
+    by_id: dict[str, _Nodes] = {}
+    for index, image in enumerate(images):
+        for pfs in image.filesystems.values():
+            by_id.setdefault(pfs.cluster_id, []).append((index, pfs))
+    clusters, placed = [], set[Pfs]()
+    for nodes in sorted(by_id.values(), key=len, reverse=True):
+        if not placed.issuperset(_present(nodes)):
+            labels = [it.name for it in _present(nodes)]
+            for index in set(range(len(images))) - {it for it, _ in nodes}:
+                namesakes = filter(None, map(images[index].filesystems.get, labels))
+                nodes.append((index, next((it for it in namesakes if it not in placed), None)))
+            placed.update(_present(nodes))
+            clusters.append(sorted(nodes, key=lambda it: it[0]))
+    return clusters
+
+
+def _default(clusters: list[_Nodes]) -> _Nodes | None:
+    """Leave out snapshots. Prefer a PFS whose cluster id is shared, then one that is not empty."""
+    clusters = [it for it in clusters if not all(pfs.snapshot for pfs in _present(it))] or clusters
+    choices = [it for it in clusters if len({pfs.cluster_id for pfs in _present(it)}) < len(_present(it))] or clusters
+    choices = [it for it in choices if not all(pfs.empty for pfs in _present(it))] or choices
+    partial = [it for it in clusters if len(_present(it)) < len(it)]
     # Choosing a healthy PFS must not conceal that another is missing somewhere.
-    return names[0] if len(names) == 1 and (not partial or names[0] in partial) else None
+    return choices[0] if len(choices) == 1 and (not partial or choices[0] in partial) else None
 
 
 def _masters(members: list[Pfs | None], voters: int, given: int | None) -> tuple[int, str]:

@@ -7,7 +7,16 @@ from itertools import groupby
 from typing import NamedTuple
 
 from hammer2_oracle.image.errors import Damage
-from hammer2_oracle.image.layout import BLOCK_BYTES, KEY_END, NAME_KEYS, PFS_TYPES, Inode, decode_name
+from hammer2_oracle.image.layout import (
+    BLOCK_BYTES,
+    HASH_COLLISIONS,
+    NAME_KEYS,
+    PFS_TYPES,
+    SNAPSHOT_SUBTYPES,
+    Inode,
+    decode_name,
+    name_hash,
+)
 from hammer2_oracle.image.tree import ALL_KEYS, Node, Tree
 
 
@@ -37,6 +46,7 @@ class Pfs:
         self.name = self.root.inode.name
         self.type = PFS_TYPES.get(self.root.inode.pfs_type, f"{self.root.inode.pfs_type:#x}")
         self.cluster_id = self.root.inode.pfs_clid.hex()
+        self.snapshot = self.root.inode.pfs_subtype in SNAPSHOT_SUBTYPES
         self.empty = not tree.children(node)
 
     def lookup(self, path: str) -> Entry:
@@ -45,7 +55,10 @@ class Pfs:
         for name in filter(None, posixpath.normpath(f"/{path}").split("/")):
             if entry.inode.kind != "directory":
                 raise self._tree.volume.error(f"{entry.path} is a {entry.inode.kind}, not a directory")
-            names, damages = self._names(entry)
+            key = name_hash(name.encode(errors="surrogateescape"))
+            names, damages = self._names(entry, range(key, key + HASH_COLLISIONS))
+            if name not in names:  # an entry under a wrong key is listed, so it must be readable too
+                names, damages = self._names(entry)
             if name not in names:
                 raise damages[0] if damages else self._tree.volume.error(f"{path} does not exist in PFS {self.name}")
             entry = self._entry(posixpath.join(entry.path, name), names[name])
@@ -125,14 +138,15 @@ class Pfs:
                 raise it
             yield it.ref.key, self._tree.data(it)[: size - it.ref.key]
 
-    def _dirents(self, directory: Node) -> Iterator[Node | Damage]:
-        keys = range(NAME_KEYS, KEY_END) if directory == self.root.node else ALL_KEYS
+    def _dirents(self, directory: Node, keys: range = ALL_KEYS) -> Iterator[Node | Damage]:
+        if directory == self.root.node:
+            keys = range(max(keys.start, NAME_KEYS), keys.stop)
         return self._tree.leaves(self._tree.children(directory), keys)
 
-    def _names(self, directory: Entry) -> tuple[dict[str, Node], list[Damage]]:
+    def _names(self, directory: Entry, keys: range = ALL_KEYS) -> tuple[dict[str, Node], list[Damage]]:
         names: dict[str, Node] = {}
         damages = []
-        for it in self._dirents(directory.node):
+        for it in self._dirents(directory.node, keys):
             try:
                 if isinstance(it, Damage):
                     damages.append(it)

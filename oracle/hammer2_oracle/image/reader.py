@@ -1,7 +1,7 @@
 """An open image and its PFSs."""
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Self
 
 from hammer2_oracle.image.errors import Damage
@@ -14,27 +14,32 @@ class Image:
     """A HAMMER2 image or block device, opened read-only. Use it as a context manager.
 
     Args:
-        path: the file.
+        path: the file, or ``a:b:c`` for a volume set. Each file is a bare volume or a whole disk.
         progress: receives the size of each block that is read.
+        partition: the partition to read, such as ``1d``, or one for each file of a set. Optional if there is one.
+        header: the copy of the volume header whose tree is read, instead of the newest.
 
     Raises:
         ImageError: the file is unreadable, foreign, truncated or unsupported.
     """
 
-    def __init__(self, path: str | os.PathLike[str], progress: Callable[[int], None] = lambda _: None) -> None:
-        self.volume = Volume(path, progress)
+    def __init__(
+        self,
+        path: str | os.PathLike[str],
+        progress: Callable[[int], None] = lambda _: None,
+        *,
+        partition: str | Sequence[str] | None = None,
+        header: int | None = None,
+    ) -> None:
+        self.volume = Volume(path, progress, partition=partition, header=header)
         self.tree = Tree(self.volume)
         try:
-            roots = list(self._roots(self.tree.top(Scope.VOLUME)))
+            self.filesystems, lost = roots(self.tree)
         except BaseException:
             self.close()
             raise
-        self.filesystems: dict[str, Pfs] = {}
-        self.lost = [it for it in roots if isinstance(it, Damage)]
+        self.lost = lost
         """The damage that hides whole PFSs."""
-        for it in roots:
-            if isinstance(it, Pfs) and self.filesystems.setdefault(it.name, it) is not it:
-                self.lost.append(it.root.node.damage(f"the PFS name {it.name} appears twice"))
 
     def __enter__(self) -> Self:
         return self
@@ -47,25 +52,38 @@ class Image:
         self.volume.close()
 
     def pfs(self, name: str | None = None) -> Pfs:
-        """Return a PFS; by default the only one, or the only one that is not empty. Raise ImageError or Damage."""
+        """Return a PFS; by default the only one that is neither a snapshot nor empty. Raise ImageError or Damage."""
         if name in self.filesystems:
             return self.filesystems[name]
         if self.lost:
             raise self.lost[0]
-        choices = [it for it in self.filesystems.values() if not it.empty] or list(self.filesystems.values())
+        choices = [it for it in self.filesystems.values() if not it.snapshot] or list(self.filesystems.values())
+        choices = [it for it in choices if not it.empty] or choices
         if name is None and len(choices) == 1:
             return choices[0]
         cause = "has no default PFS" if name is None else f"has no PFS {name}"
         raise self.volume.error(f"{cause}; choose one with --pfs: {', '.join(self.filesystems) or 'there are none'}")
 
-    def _roots(self, table: list[Node | Damage]) -> Iterator[Pfs | Damage]:
-        for it in self.tree.leaves(table):
-            try:
-                if isinstance(it, Damage):
-                    yield it
-                elif it.scope is Scope.VOLUME:
-                    yield from self._roots(self.tree.children(it))
-                else:
-                    yield Pfs(self.tree, it)
-            except Damage as damage:
-                yield damage
+
+def roots(tree: Tree) -> tuple[dict[str, Pfs], list[Damage]]:
+    """Return the PFSs by name, and the damage that hides others."""
+    found = list(_roots(tree, tree.top(Scope.VOLUME)))
+    filesystems: dict[str, Pfs] = {}
+    lost = [it for it in found if isinstance(it, Damage)]
+    for it in found:
+        if isinstance(it, Pfs) and filesystems.setdefault(it.name, it) is not it:
+            lost.append(it.root.node.damage(f"the PFS name {it.name} appears twice"))
+    return filesystems, lost
+
+
+def _roots(tree: Tree, table: list[Node | Damage]) -> Iterator[Pfs | Damage]:
+    for it in tree.leaves(table):
+        try:
+            if isinstance(it, Damage):
+                yield it
+            elif it.scope is Scope.VOLUME:
+                yield from _roots(tree, tree.children(it))
+            else:
+                yield Pfs(tree, it)
+        except Damage as damage:
+            yield damage

@@ -5,11 +5,12 @@ every walk, even where check codes are switched off.
 """
 
 import zlib
+from bisect import bisect_right
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import Enum
 from functools import lru_cache
-from typing import Final
+from operator import itemgetter
+from typing import Final, NamedTuple
 
 import lz4.block
 
@@ -17,6 +18,7 @@ from hammer2_oracle.image.errors import Damage
 from hammer2_oracle.image.layout import (
     BLOCK_BYTES,
     BLOCKREF,
+    DIRECTORY,
     EMBEDDED_BYTES,
     INODE,
     INODE_BYTES,
@@ -24,6 +26,7 @@ from hammer2_oracle.image.layout import (
     LONGEST_NAME,
     NAME_KEYS,
     SHORT_NAME,
+    SYMLINK,
     Blockref,
     BlockType,
     Inode,
@@ -35,6 +38,10 @@ DEPTH_LIMIT: Final = 128
 CACHED_TABLES: Final = 128
 ALL_KEYS: Final = range(KEY_END)
 BRANCHES: Final = (BlockType.INDIRECT, BlockType.FREEMAP_NODE)
+_INODE, _INDIRECT, _DATA, _DIRENT, _FREEMAP_NODE, _FREEMAP_LEAF = map(
+    int, BlockType
+)  # enum members are slow to look up
+_new: Final = tuple.__new__  # three times as fast as the constructor of a named tuple
 
 
 class Scope(Enum):
@@ -49,18 +56,21 @@ class Scope(Enum):
 
     def allows(self, ref: Blockref) -> bool:
         """Tell whether such a table can hold a blockref."""
-        if self is Scope.FREEMAP:
-            return ref.type in {BlockType.FREEMAP_NODE, BlockType.FREEMAP_LEAF}
-        if ref.type == BlockType.INDIRECT:
+        kind = ref.type
+        if self is _FREEMAP:
+            return kind in {_FREEMAP_NODE, _FREEMAP_LEAF}
+        if kind == _INDIRECT:
             return True
-        if self is Scope.FILE:
-            return ref.type == BlockType.DATA and 1 << ref.keybits <= BLOCK_BYTES
-        named = self is Scope.DIRECTORY or (self is Scope.PFS and ref.key >= NAME_KEYS)
-        return ref.type == (BlockType.DIRENT if named else BlockType.INODE) and not ref.keybits
+        if self is _FILE:
+            return kind == _DATA and 1 << ref.keybits <= BLOCK_BYTES
+        named = self is _DIRECTORY or (self is _PFS and ref.key >= NAME_KEYS)
+        return kind == (_DIRENT if named else _INODE) and not ref.keybits
 
 
-@dataclass(frozen=True, slots=True)
-class Node:
+_VOLUME, _SUPERROOT, _PFS, _DIRECTORY, _FILE, _FREEMAP = Scope
+
+
+class Node(NamedTuple):
     """A blockref at its place in the tree."""
 
     place: str
@@ -80,34 +90,43 @@ class Tree:
 
     def __init__(self, volume: Volume) -> None:
         self.volume = volume
-        self.children = lru_cache(CACHED_TABLES)(self._children)
+        self.children = lru_cache(CACHED_TABLES)(self.table)
 
     def top(self, scope: Scope) -> list[Node | Damage]:
         """Return the header's table for the VOLUME or the FREEMAP."""
         header = self.volume.current
         if scope is Scope.FREEMAP:
-            return _table(header.freemap, "freemap[{}]", scope, ALL_KEYS, ()) if header else []
+            return _table(header.freemap, "freemap[%d]", scope, ALL_KEYS, ()) if header else []
         if not header:
             return [Damage("sroot", "no volume header is valid")]
-        return _table(header.sroot, "sroot[{}]", scope, ALL_KEYS, ()) or [Damage("sroot", "the super-root is missing")]
+        return _table(header.sroot, "sroot[%d]", scope, ALL_KEYS, ()) or [Damage("sroot", "the super-root is missing")]
 
-    def _children(self, node: Node) -> list[Node | Damage]:
-        """Return the table of an inode or indirect block: misplaced entries first, then the others by key."""
-        if node.ref.type in BRANCHES:
-            data, scope, keys = self.volume.read(node.place, node.ref), node.scope, node.keys
+    def table(self, node: Node, inode: Inode | None = None) -> list[Node | Damage]:
+        """Return the table of an inode or indirect block: misplaced entries first, then the others by key.
+
+        ``inode`` saves reading it again. ``children`` is the cached form.
+        """
+        place, ref, scope, keys, ancestors = node
+        if ref.type in BRANCHES:
+            data = self.volume.read(place, ref)
             if len(data) < BLOCKREF.size:
                 raise node.damage("the indirect block is smaller than a blockref")
         else:
-            inode = self.inode(node)
-            own = Scope.DIRECTORY if inode.kind == "directory" else Scope.FILE
-            scope = {Scope.VOLUME: Scope.SUPERROOT, Scope.SUPERROOT: Scope.PFS}.get(node.scope, own)
+            inode = inode or self.inode(node)
+            if scope is _PFS:
+                scope = _DIRECTORY if inode.objtype == DIRECTORY else _FILE
+            else:
+                scope = _SUPERROOT if scope is _VOLUME else _PFS
             data, keys = b"" if inode.embedded else inode.body, ALL_KEYS
-        return _table(data, node.place + "/{}", scope, keys, (*node.ancestors, node.ref.offset))
+        return _table(data, place + "/%d", scope, keys, (*ancestors, ref.data_off & ~63))
 
     def leaves(self, table: list[Node | Damage], keys: range = ALL_KEYS) -> Iterator[Node | Damage]:
         """Yield the entries in a range of keys, descending through indirect blocks."""
         low, high = keys.start, keys.stop
-        for it in table:
+        ordered = bool(table) and isinstance(table[0], Node)
+        for it in table[bisect_right(table, low, key=lambda it: it.keys.stop) :] if ordered else table:
+            if it.keys.start >= high and ordered:
+                break
             if it.keys.start >= high or it.keys.stop <= low:
                 continue
             if isinstance(it, Damage) or it.ref.type not in BRANCHES:
@@ -123,14 +142,18 @@ class Tree:
         data = self.volume.read(node.place, node.ref)
         if len(data) != INODE_BYTES:
             raise node.damage(f"the inode has {len(data):,} bytes instead of {INODE_BYTES:,}")
-        inode = Inode._make(INODE.unpack(data))
-        if node.scope is Scope.PFS and inode.inum != node.ref.key:
-            raise node.damage(f"found inode {inode.inum} instead of {node.ref.key}")
-        if node.scope is not Scope.PFS and (inode.kind != "directory" or inode.name_len > LONGEST_NAME):
+        inode = _new(Inode, INODE.unpack(data))
+        if node.scope is _PFS:
+            if inode.inum != node.ref.key:
+                raise node.damage(f"found inode {inode.inum} instead of {node.ref.key}")
+        elif inode.objtype != DIRECTORY or inode.name_len > LONGEST_NAME:
             raise node.damage("the root inode is not a directory with a valid name")
-        if inode.embedded and inode.kind == "directory":
+        if not inode.embedded:
+            limit = BLOCK_BYTES if inode.objtype == SYMLINK else 2**63 - 1
+        elif inode.objtype == DIRECTORY:
             raise node.damage("the directory has embedded data")
-        limit = EMBEDDED_BYTES if inode.embedded else BLOCK_BYTES if inode.kind == "symlink" else 2**63 - 1
+        else:
+            limit = EMBEDDED_BYTES
         if inode.size > limit:
             raise node.damage(f"the size {inode.size:,} exceeds the limit of {limit:,}")
         return inode
@@ -138,8 +161,10 @@ class Tree:
     def name(self, node: Node) -> str:
         """Read the name of a directory entry."""
         ref = node.ref
-        name = (ref.check if ref.name_len <= SHORT_NAME else self.volume.read(node.place, ref))[: ref.name_len]
-        if ref.name_len > min(len(name), LONGEST_NAME) or name in {b"", b".", b".."} or b"/" in name or 0 in name:
+        length = ref.name_len
+        name = (ref.check if length <= SHORT_NAME else self.volume.read(node.place, ref))[:length]
+        # 47 is the slash.
+        if not length == len(name) <= LONGEST_NAME or name in {b"", b".", b".."} or 47 in name or 0 in name:
             raise node.damage("the directory entry has an invalid name")
         return decode_name(name)
 
@@ -156,29 +181,32 @@ class Tree:
 
 
 def _table(data: bytes, place: str, scope: Scope, keys: range, ancestors: tuple[int, ...]) -> list[Node | Damage]:
-    used = [(slot, Blockref._make(it)) for slot, it in enumerate(BLOCKREF.iter_unpack(data)) if it[0]]
+    used = [(it[3], slot, it) for slot, it in enumerate(BLOCKREF.iter_unpack(data)) if it[0]]
+    used.sort(key=itemgetter(0))
     misplaced: list[Node | Damage] = []
     placed: list[Node | Damage] = []
-    end = 0
-    for slot, ref in sorted(used, key=lambda it: it[1].key):
-        node = Node(place.format(slot), ref, scope, ref.keys, ancestors)
+    end, low, high, too_deep, allows = 0, keys.start, keys.stop, len(ancestors) > DEPTH_LIMIT, scope.allows
+    for key, slot, fields in used:
+        ref = _new(Blockref, fields)
+        span = 1 << ref.keybits
         # The right key of a misplaced entry is unknown, so no gap in this table can be taken for a hole.
-        if ref.key not in keys or node.keys.stop > keys.stop or ref.key % (1 << ref.keybits):
-            misplaced.append(Damage(node.place, "the key range is misaligned or outside its parent's", ref, keys))
+        if key < low or (stop := key + span) > high or key % span:
+            misplaced.append(Damage(place % slot, "the key range is misaligned or outside its parent's", ref, keys))
             continue
-        if ref.key < end:
-            misplaced.append(Damage(node.place, "the key range overlaps another", ref, keys))
+        if key < end:
+            misplaced.append(Damage(place % slot, "the key range overlaps another", ref, keys))
             continue
-        end = node.keys.stop
-        if ref.offset in ancestors:
+        end = stop
+        node = _new(Node, (place % slot, ref, scope, range(key, stop), ancestors))
+        if ref.data_off & ~63 in ancestors:
             placed.append(node.damage("cycle: the blockref points to a block above it"))
-        elif len(ancestors) > DEPTH_LIMIT:
+        elif too_deep:
             placed.append(node.damage(f"the tree is deeper than {DEPTH_LIMIT} levels"))
-        elif not scope.allows(ref):
+        elif not allows(ref):
             placed.append(node.damage(f"this type or key range is impossible in {scope.value}"))
         else:
             placed.append(node)
-    return misplaced + placed
+    return misplaced + placed if misplaced else placed
 
 
 def _decompressed(method: int, stored: bytes, limit: int) -> bytes:

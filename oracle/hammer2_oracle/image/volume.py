@@ -1,134 +1,149 @@
-"""Open an image read-only, choose its volume header, and read verified blocks."""
+"""Join the volumes of an image, choose its header, and read verified blocks."""
 
+import hashlib
 import os
-import re
-import stat
-from collections.abc import Callable
-from contextlib import suppress
-from typing import Final
+from bisect import bisect_right
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+from copy import copy
+from itertools import accumulate
+from typing import Final, Self
 
 from xxhash import xxh64_intdigest
 
+from hammer2_oracle.image.device import FOREIGN, Device, files_of  # noqa: F401 - FOREIGN was released here
 from hammer2_oracle.image.errors import Damage, ImageError
-from hammer2_oracle.image.layout import (
-    BLOCK_BYTES,
-    HEADER_COPIES,
-    MAGIC,
-    XXHASH_SEED,
-    ZONE_BYTES,
-    Blockref,
-    VolumeHeader,
-    crc32c,
-)
+from hammer2_oracle.image.headers import Member
+from hammer2_oracle.image.layout import BLOCK_BYTES, MAGIC, XXHASH_SEED, Blockref, VolumeHeader, crc32c
+from hammer2_oracle.image.partitions import locate
+
+
+def _sha192(data: bytes) -> bytes:
+    digest = hashlib.sha256(data).digest()
+    return digest[:16] + (int.from_bytes(digest[16:24]) ^ int.from_bytes(digest[24:])).to_bytes(8)
+
 
 UNCHECKED: Final = (0, 1)
 CHECKS: Final[dict[int, Callable[[bytes], bytes]]] = {
     2: crc32c,
     3: lambda data: xxh64_intdigest(data, XXHASH_SEED).to_bytes(8, "little"),
+    4: _sha192,
     5: crc32c,
-}
-FOREIGN: Final = {
-    re.escape(MAGIC.to_bytes(8, "big")): "is big-endian; only little-endian images are supported",
-    rb"\xfd7zXZ|\x1f\x8b|\x28\xb5\x2f\xfd|BZh|PK\x03|.{257}ustar": "is compressed or an archive; unpack it first",
-    rb"H2CLUST1": "is in the format of the reference; read its directory with the store command",
-    rb"QFI\xfb|KDMV|vhdxfile": "is a virtual disk; convert it to a raw image first",
-    rb".{510}\x55\xaa": "has a partition table or boot sector; expected the HAMMER2 partition itself",
-    rb"\Z": "is empty; expected a HAMMER2 image",
-    rb"": "has no HAMMER2 volume header; expected a raw image or block device",
 }
 
 
 class Volume:
-    """An image file or block device. ``progress`` receives the size of each block that is read."""
+    """The address space of one volume or a volume set. ``Image`` describes the arguments."""
 
-    def __init__(self, path: str | os.PathLike[str], progress: Callable[[int], None]) -> None:
+    def __init__(
+        self,
+        path: str | os.PathLike[str],
+        progress: Callable[[int], None],
+        *,
+        partition: str | Sequence[str] | None = None,
+        header: int | None = None,
+    ) -> None:
         self.name, self._progress = os.fspath(path), progress
-        try:
-            self._descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK)  # a FIFO must not block
-        except OSError as error:
-            raise self.error(str(error.strerror)) from None
-        try:
-            self.headers = self._read_headers()
-            valid = [it for it in self.headers if not it.problem]
-            self.current = max(valid, key=lambda it: it.mirror_tid, default=None)
-            self.size = self._supported_size()
-        except BaseException:
-            self.close()
-            raise
-        self.headers = [it for it in self.headers if it.copy * ZONE_BYTES < max(self.size, 1)]
+        self.unverified = 0
+        """The number of reads of blocks whose check method is unknown. The kernel accepts such blocks too."""
+        files = files_of(path)
+        wanted = [partition] * len(files) if partition is None or isinstance(partition, str) else partition
+        if len(wanted) != len(files):
+            raise self.error(f"expected one partition for each of its {len(files)} files, got {len(wanted)}")
+        with ExitStack() as stack:
+            devices = [stack.enter_context(closing(Device(it))) for it in files]
+            members = [Member(it, locate(it, name)) for it, name in zip(devices, wanted, strict=True)]
+            self.members = self._ordered(members)
+            self.headers = self.members[0].headers
+            self._use(self._chosen(header))
+            self._files = stack.pop_all()
 
     def close(self) -> None:
-        """Close the file."""
-        if self._descriptor >= 0:
-            os.close(self._descriptor)
-            self._descriptor = -1
+        """Close the files."""
+        self._files.close()
 
     def error(self, reason: str) -> ImageError:
         """Return an error that names the image."""
         return ImageError(f"{self.name}: {reason}")
 
+    def older(self) -> list[VolumeHeader]:
+        """Return the valid headers before the current one, newest first."""
+        return [it for it in self.members[0].valid if self.current and it.mirror_tid < self.current.mirror_tid]
+
+    def under(self, header: VolumeHeader) -> Self:
+        """Return a view of the same open files under another header. Raise ImageError."""
+        view = copy(self)
+        view._use(header)  # noqa: SLF001 - same class
+        return view
+
     def header_damage(self) -> list[Damage]:
-        """Return the invalid copies of the header."""
+        """Return the invalid copies of the headers."""
         found = []
-        for it in self.headers:
-            if reason := it.problem:
-                if self.current:
-                    older = it.magic != MAGIC or it.mirror_tid > self.current.mirror_tid
-                    reason += f"; using header {self.current.copy}{', which may be an older state' if older else ''}"
-                found.append(Damage(f"header[{it.copy}]", reason))
+        for member in self.members:
+            for it in member.headers:
+                if reason := member.problem(it):
+                    if self.current and not member.number:
+                        older = it.magic != MAGIC or not it.sums["sect0"] or it.mirror_tid > self.current.mirror_tid
+                        reason += f"; using header {self.current.copy}{', which may be an older state' * older}"
+                    volume = f"volume[{member.number}]/" if member.number else ""
+                    found.append(Damage(f"{volume}header[{it.copy}]", reason))
         return found
 
-    def _try_read(self, offset: int, size: int) -> bytes:
-        with suppress(OSError, OverflowError):  # one unreadable header must not hide the others
-            return os.pread(self._descriptor, size, offset)
-        return b""
+    def _ordered(self, members: list[Member]) -> list[Member]:
+        first, by_number = members[0], dict[int, Member]()
+        for it in members:
+            if (it.newest.fsid, it.newest.version, it.count) != (first.newest.fsid, first.newest.version, first.count):
+                raise self.error(f"{first.name} and {it.name} are not volumes of one set")
+            if it.number >= max(it.count, 1):
+                raise it.error(f"claims to be volume {it.number} of a multi-volume set of {it.count}")
+            if (other := by_number.setdefault(it.number, it)) is not it:
+                raise self.error(f"{other.name} and {it.name} are both volume {it.number}")
+        if missing := ", ".join(str(it) for it in range(first.count) if it not in by_number):
+            cause = f"is part of a multi-volume set of {first.count}, and lacks volume {missing}"
+            raise self.error(f"{cause}; name all of its files, as in a.img:b.img")
+        return [by_number[it] for it in sorted(by_number)]
 
-    def _read_headers(self) -> list[VolumeHeader]:
-        mode = os.fstat(self._descriptor).st_mode
-        if stat.S_ISDIR(mode) or stat.S_ISFIFO(mode):
-            raise self.error(f"is a {'directory' if stat.S_ISDIR(mode) else 'pipe'}; expected a file or block device")
-        copies = [self._try_read(it * ZONE_BYTES, BLOCK_BYTES) for it in range(HEADER_COPIES)]
-        headers = [VolumeHeader.parse(copy, data.ljust(BLOCK_BYTES, b"\0")) for copy, data in enumerate(copies)]
-        if all(it.magic != MAGIC for it in headers):
-            raise self.error(next(cause for magic, cause in FOREIGN.items() if re.match(magic, copies[0], re.DOTALL)))
-        if 0 < len(copies[0]) < BLOCK_BYTES:
-            raise self.error("is truncated inside its first volume header; copy the whole image")
-        # A reformatted device can keep headers of an earlier, larger volume.
-        first = next((it for it in headers if not it.problem), None)
-        return [it for it in headers if not first or it.fsid == first.fsid or it.copy * ZONE_BYTES < first.volu_size]
+    def _chosen(self, index: int | None) -> VolumeHeader | None:
+        valid = self.members[0].valid
+        chosen = next((it for it in valid if index in {None, it.copy}), None)
+        if index is not None and not chosen:
+            choices = ", ".join(str(it.copy) for it in valid) or "none"
+            raise self.error(f"has no valid header {index}; the valid ones, newest first: {choices}")
+        return chosen
 
-    def _supported_size(self) -> int:
-        header = self.current or next(it for it in self.headers if it.magic == MAGIC)
-        if header.version not in {1, 2}:
-            raise self.error(f"has the unsupported format version {header.version}; expected 1 or 2")
-        if header.version == 2 and (header.nvolumes > 1 or header.volu_id):
-            raise self.error(f"is part of a multi-volume set of {header.nvolumes}; only single volumes are supported")
-        length = os.lseek(self._descriptor, 0, os.SEEK_END)
-        if 0 < length < header.volu_size:  # some disk devices report no length
-            raise self.error(f"is truncated to {length:,} of {header.volu_size:,} bytes; copy the whole image")
-        return header.volu_size
+    def _use(self, header: VolumeHeader | None) -> None:
+        self.current = header
+        root = header or self.members[0].newest
+        sizes = [root.volu_size, *(it.newest.volu_size for it in self.members[1:])]
+        *self._starts, self.size = accumulate(sizes, initial=0)
+        self._ends = [*self._starts[1:], self.size]
+        if len(sizes) > 1 and (list(root.volu_loff[: len(sizes)]), root.total_size) != (self._starts, self.size):
+            raise self.error("the sizes of the volumes do not match the layout in the header of volume 0")
+        for member, size in zip(self.members, sizes, strict=True):
+            member.require(size)
 
     def read(self, place: str, ref: Blockref) -> bytes:
-        """Return a block as it is stored. Raise Damage, or ImageError if its check method is unsupported."""
-
-        def damage(reason: str) -> Damage:
-            return Damage(place, reason, ref, ref.keys)
-
-        method = ref.methods >> 4
-        if not 64 <= ref.size <= BLOCK_BYTES:
-            raise damage(f"impossible block size {ref.size:,}")
-        if ref.offset + ref.size > self.size:
-            raise damage("the block lies outside the image")
-        if method not in CHECKS and method not in UNCHECKED:
-            name = "sha192" if method == 4 else method
-            raise self.error(f"{place} has the unsupported check method {name}; expected xxhash64, iscsi32 or none")
+        """Return a block as it is stored. Raise Damage."""
+        offset, size, method = ref.data_off & ~63, 1 << (ref.data_off & 63), ref.methods >> 4
+        if not 64 <= size <= BLOCK_BYTES:
+            raise _damage(place, ref, f"impossible block size {ref.size:,}")
+        number = bisect_right(self._starts, offset) - 1
+        if offset + size > self._ends[number]:
+            raise _damage(place, ref, "the block lies outside the image")
+        member = self.members[number]
         try:
-            data = os.pread(self._descriptor, ref.size, ref.offset)
-        except OSError as error:
-            raise damage(f"read error: {error.strerror}") from None
+            data = os.pread(member.device.descriptor, size, offset - self._starts[number] + member.partition.start)
+        except (OSError, OverflowError) as error:
+            raise _damage(place, ref, f"read error: {getattr(error, 'strerror', error)}") from None
         self._progress(len(data))
-        if len(data) < ref.size:
-            raise damage("the image ends inside the block")
-        if method in CHECKS and not ref.check.startswith(CHECKS[method](data)):
-            raise damage("check code mismatch")
+        if len(data) < size:
+            raise _damage(place, ref, "the image ends inside the block")
+        if method not in CHECKS:
+            self.unverified += method not in UNCHECKED
+        elif not ref.check.startswith(CHECKS[method](data)):
+            raise _damage(place, ref, "check code mismatch")
         return data
+
+
+def _damage(place: str, ref: Blockref, reason: str) -> Damage:
+    return Damage(place, reason, ref, ref.keys)

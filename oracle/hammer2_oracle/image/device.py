@@ -1,0 +1,81 @@
+"""A file or block device that is opened read-only, and the formats that must be converted first."""
+
+import os
+import re
+import stat
+from contextlib import suppress
+from typing import Final
+
+from hammer2_cluster.core.program import quoted
+from hammer2_oracle.image.errors import ImageError
+from hammer2_oracle.image.layout import MAGIC
+
+FOREIGN: Final = {
+    re.escape(MAGIC.to_bytes(8, "big")): "is big-endian; only little-endian images are supported",
+    rb"\xfd7zXZ|\x1f\x8b|\x28\xb5\x2f\xfd|BZh|PK\x03|.{257}ustar": "is compressed or an archive; unpack it first",
+    rb"H2CLUST1": "is in the format of the reference; read its directory with the store command",
+    rb"\Z": "is empty; expected a HAMMER2 image",
+}
+VIRTUAL_DISKS: Final = {
+    rb"QFI\xfb": "qcow2",
+    rb"KDMV|# Disk DescriptorFile": "VMDK",
+    rb"vhdxfile": "VHDX",
+    rb"conectix|cxsparse": "VHD",
+    rb"<<< [ -~]* Disk Image >>>|.{64}\x7f\x10\xda\xbe": "VDI",
+}
+
+
+class Device:
+    """An open file. Raise ImageError."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        try:
+            self.descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK)  # a FIFO must not block
+        except OSError as error:
+            raise self.error(str(error.strerror)) from None
+        mode = os.fstat(self.descriptor).st_mode
+        if stat.S_ISDIR(mode) or stat.S_ISFIFO(mode):
+            self.close()
+            raise self.error(f"is a {'directory' if stat.S_ISDIR(mode) else 'pipe'}; expected a file or block device")
+        self.length = 0
+        """0 for a disk device that reports no length."""
+        with suppress(OSError):
+            self.length = os.lseek(self.descriptor, 0, os.SEEK_END)
+
+    def close(self) -> None:
+        """Close the file."""
+        if self.descriptor >= 0:
+            os.close(self.descriptor)
+            self.descriptor = -1
+
+    def error(self, reason: str) -> ImageError:
+        """Return an error that names the file."""
+        return ImageError(f"{self.name}: {reason}")
+
+    def peek(self, offset: int, size: int) -> bytes:
+        """Return the bytes that can be read. One unreadable header or table must not hide the others."""
+        with suppress(OSError, OverflowError):
+            return os.pread(self.descriptor, size, offset)
+        return b""
+
+    def refuse_foreign(self) -> None:
+        """Raise ImageError if the file starts like a format that is not read."""
+        head = self.peek(0, 4096)
+        for magic, cause in FOREIGN.items():
+            if re.match(magic, head, re.DOTALL):
+                raise self.error(cause)
+        for magic, kind in VIRTUAL_DISKS.items():
+            if re.match(magic, head, re.DOTALL):
+                command = f"qemu-img convert -O raw {quoted(self.name)} {quoted(self.name + '.raw')}"
+                raise self.error(f"is a virtual disk ({kind}); convert it to a raw image first: {command}")
+
+
+def files_of(image: str | os.PathLike[str]) -> list[str]:
+    """Split ``a:b:c`` into the files of a volume set. A colon in the name of an existing file does not separate."""
+    parts, names = os.fspath(image).split(":"), []
+    while parts:
+        count = next((it for it in range(len(parts), 1, -1) if os.path.lexists(":".join(parts[:it]))), 1)
+        names.append(":".join(parts[:count]))
+        del parts[:count]
+    return names if all(names) else [os.fspath(image)]
