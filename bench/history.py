@@ -5,6 +5,7 @@ HAMMER2_HISTORIES names the directory with public.tar.xz.
 
 import json
 import os
+import re
 import sys
 import tarfile
 import time
@@ -28,12 +29,29 @@ def figures() -> Iterator[Figure]:
         short, long = (_seconds(length, clients) for length in (10_000, 100_000))
         yield Figure(f"history of 100,000 operations, {clients} clients, 5% timeouts", long, "CPU-s")
         yield Figure(f"100,000 operations against 10,000, {clients} clients", long / short, "times", at_most=15)
+    yield from _formats()
     if source := os.environ.get("HAMMER2_HISTORIES"):
         with TemporaryDirectory() as directory, tarfile.open(Path(source, "public.tar.xz")) as archive:
             archive.extractall(directory, filter="data")
             yield from _public(Path(directory))
     else:
         print("skipped the public histories: HAMMER2_HISTORIES is not set", file=sys.stderr)
+
+
+def _formats() -> Iterator[Figure]:
+    """Check one history with Jepsen's fields as JSON Lines and as EDN."""
+    events = simulate(1, 50_000).events()
+    for index, it in enumerate(events):
+        it.update(time=index * 1009, index=index, **({"error": "no match"} if it["type"] == "fail" else {}))
+    text = "".join(json.dumps(it) + "\n" for it in events)
+    with TemporaryDirectory() as directory:
+        Path(directory, "json").write_text(text)
+        Path(directory, "edn").write_text(re.sub(r'"(\w+)":?', r":\1", text).replace("null", "nil"))
+        as_json, as_edn = (
+            usage_of(COMMAND, "check", "--failed-cas=compared", Path(directory, it)) for it in ("json", "edn")
+        )
+    yield Figure("100,000 events as JSON Lines", as_json.cpu_seconds, "CPU-s")
+    yield Figure("the same as EDN, against JSON Lines", as_edn.cpu_seconds / as_json.cpu_seconds, "times", at_most=2)
 
 
 def _seconds(length: int, clients: int) -> float:

@@ -1,5 +1,8 @@
-"""Time and memory of the image commands on the sparse 8 GB samples, including start-up."""
+"""Time and memory of the image commands, including start-up."""
 
+import compileall
+import subprocess
+import sys
 import tarfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -7,10 +10,44 @@ from tempfile import TemporaryDirectory
 
 from bench import ROOT, Figure
 from bench._process import usage_of
+from bench._volume import write_volume
 from bench.command_line import COMMAND
+
+RELEASE = "cda4b16"
+"""The last release whose fsck walked every path."""
 
 
 def figures() -> Iterator[Figure]:
+    """Measure the samples, and volumes of many files."""
+    yield from _samples()
+    with TemporaryDirectory() as directory:
+        yield from _many_files(Path(directory))
+
+
+def _many_files(directory: Path) -> Iterator[Figure]:
+    for name, files, snapshots in (("small", 30_000, 0), ("large", 300_000, 0), ("snapshots", 30_000, 40)):
+        write_volume(directory / name, files, snapshots)
+    small, large, shared = (
+        usage_of(COMMAND, "image", "fsck", directory / it) for it in ("small", "large", "snapshots")
+    )
+    yield Figure("image fsck of 30,000 files: time", small.cpu_seconds, "CPU-s")
+    yield Figure("image fsck of 30,000 files: memory", small.megabytes, "MB", at_most=100)
+    yield Figure("300,000 files against 30,000", large.cpu_seconds / small.cpu_seconds, "times", at_most=10)
+    yield Figure("image fsck of 300,000 files: memory", large.megabytes, "MB", at_most=100)
+    yield Figure("40 unchanged snapshots against none", shared.cpu_seconds / small.cpu_seconds, "times", at_most=1.5)
+    archive = ["git", "-C", str(ROOT), "archive", "-o", str(directory / "release.tar"), RELEASE, "oracle"]
+    if subprocess.run(archive, check=False, capture_output=True).returncode:
+        print(f"skipped the comparison with {RELEASE}: the checkout lacks that commit", file=sys.stderr)
+        return
+    with tarfile.open(directory / "release.tar") as packed:
+        packed.extractall(directory, filter="data")
+    compileall.compile_dir(directory / "oracle", quiet=1)
+    released = ("env", f"PYTHONPATH={directory / 'oracle'}", sys.executable, "-m", "hammer2_oracle")
+    before = usage_of(*released, "image", "fsck", directory / "small")
+    yield Figure(f"30,000 files against {RELEASE}", small.cpu_seconds / before.cpu_seconds, "times", at_most=0.25)
+
+
+def _samples() -> Iterator[Figure]:
     """Measure fsck of each image, and a comparison in which nearly every path differs."""
     with TemporaryDirectory() as directory:
         for packed in (ROOT / "tests/oracle/image/samples").glob("*.tar.xz"):

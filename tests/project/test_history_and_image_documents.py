@@ -9,18 +9,19 @@ from pathlib import Path
 import pytest
 
 from tests.project.test_cli_documents import HOW_TO, examples
-from tests.support.image_kit import Sample
+from tests.support.image_kit import SAMPLES, Disk
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("name", "images"), [("check-a-history.md", []), ("compare-images.md", ["mx1", "mx2", "baddata"])]
+    ("name", "images"),
+    [("check-a-history.md", []), ("compare-images.md", ["mx1", "mx2", "baddata", "disks/lost-sroot"])],
 )
 def test_examples_print_the_documented_output(name, images, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
     for image in images:
-        Sample(image, tmp_path)
+        Disk(image, tmp_path, SAMPLES)
     shown = examples(HOW_TO / name)
     assert len(shown) > 1
     for command, output in shown:

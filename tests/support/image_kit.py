@@ -22,15 +22,22 @@ def number(value, size=8):
     return value.to_bytes(size, "little")
 
 
-class Sample:
-    def __init__(self, name, directory):
-        with tarfile.open(SAMPLES / f"{name}.tar.xz") as archive:
-            archive.extractall(directory, filter="data")
-        self.path = directory / f"{name}.img"
-        self.facts = json.loads(lzma.decompress((SAMPLES / f"{name}.json.xz").read_bytes()))
-        self.refs = {it["path"]: it for it in self.facts["blockrefs"]}
-        self.header = self.facts["current_header"] << 31
-        self.undo = []
+class Disk:
+    """An image of samples/disks, or an empty file."""
+
+    header = 0
+
+    def __init__(self, name, directory, source=SAMPLES / "disks"):
+        self.path, self.archive, self.undo = directory / f"{name or 'disk'}.img", source / f"{name}.tar.xz", []
+        if name:
+            with tarfile.open(self.archive) as archive:
+                archive.extractall(directory, filter="data")
+        self.path.touch()
+
+    def blocks(self):
+        """Return the offset and content of each part that is not a hole."""
+        with tarfile.open(self.archive) as archive:
+            return [(at, self.read(at, size)) for at, size in archive.next().sparse if size]
 
     def read(self, offset, size):
         with self.path.open("rb") as file:
@@ -47,6 +54,19 @@ class Sample:
         for offset, data in self.undo[::-1]:
             self.write(offset, data)
         self.undo.clear()
+
+    def edit_header(self, at, data):
+        self.write(self.header + at, data)
+        for start, size, field in [(512, 512, 0x1F8), (0, 508, 0x1FC), (0, 65532, 0xFFFC)]:
+            self.write(self.header + field, number(crc32.iscsi(self.read(self.header + start, size)), 4))
+
+
+class Sample(Disk):
+    def __init__(self, name, directory):
+        super().__init__(name, directory, SAMPLES)
+        self.facts = json.loads(lzma.decompress((SAMPLES / f"{name}.json.xz").read_bytes()))
+        self.refs = {it["path"]: it for it in self.facts["blockrefs"]}
+        self.header = self.facts["current_header"] << 31
 
     def place(self, path, kind="INODE"):
         """Return the place of a path's INODE or DIRENT in PFS CL."""
@@ -76,8 +96,3 @@ class Sample:
             self.edit_block(parent, 512 * (self.refs[parent]["type"] == "INODE") + 128 * int(slot) + at, data)
         else:
             self.edit_header((0x200 if slot.startswith("sroot") else 0x800) + 128 * int(slot[-2]) + at, data)
-
-    def edit_header(self, at, data):
-        self.write(self.header + at, data)
-        for start, size, field in [(512, 512, 0x1F8), (0, 508, 0x1FC), (0, 65532, 0xFFFC)]:
-            self.write(self.header + field, number(crc32.iscsi(self.read(self.header + start, size)), 4))

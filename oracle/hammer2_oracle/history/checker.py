@@ -9,6 +9,7 @@ from hammer2_oracle.history.budget import DEFAULT_MEGABYTES, DEFAULT_SECONDS, Bu
 from hammer2_oracle.history.explanation import Violation, first_unplaceable, prefix
 from hammer2_oracle.history.model import History, Operation
 from hammer2_oracle.history.search import obstacle
+from hammer2_oracle.history.witness import has_witness
 from hammer2_oracle.terminal.status import Status
 
 EXPLANATION_SECONDS: Final = 10
@@ -43,7 +44,7 @@ def check_history(
     """Decide whether a history is linearizable.
 
     Args:
-        history: the operations. Every key is absent at first.
+        history: the operations, and the initial value of the keys.
         seconds: the limit of CPU time.
         megabytes: the limit of additional memory.
         explain: whether to locate and reduce a violation.
@@ -62,12 +63,15 @@ def check_history(
         # A hard key is put off, so that it cannot hide a plain violation in another.
         use_full_budget = retry or not queue
         try:
-            if near := obstacle(operations, budget if use_full_budget else budget.part(budget.remaining / 4), advanced):
+            share = budget if use_full_budget else budget.part(budget.remaining / 4)
+            if not retry and has_witness(operations, history.initial, share):
+                continue
+            if near := obstacle(operations, share, advanced, history.initial):
                 verdict = Verdict(linearizable=False, key=key)
                 if not explain:
                     break
                 advanced(1)
-                culprit = first_unplaceable(operations, near, budget)
+                culprit = first_unplaceable(operations, near, budget, history.initial)
         except LimitReached as limit:
             if not use_full_budget:
                 queue.append((key, True))
@@ -77,6 +81,6 @@ def check_history(
                 verdict = verdict._replace(limit=str(limit))
     if culprit:
         allowed = max(EXPLANATION_SECONDS, 5 * (seconds - budget.remaining))
-        violation = explanation.explain(keys[culprit.key], culprit, budget.part(allowed))
+        violation = explanation.explain(keys[culprit.key], culprit, budget.part(allowed), history.initial)
         return verdict._replace(key=culprit.key, violation=violation)
     return verdict

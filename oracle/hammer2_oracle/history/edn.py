@@ -1,62 +1,238 @@
-"""Read the maps of a Jepsen history, in sequence or inside one vector or list, with their line numbers."""
+"""Read the maps of a Jepsen history as Clojure prints them: in sequence, or inside one vector or list.
 
-from collections.abc import Iterator, Mapping, Sequence
-from collections.abc import Set as AbstractSet
-from functools import cache, partial
+Maps become dictionaries, vectors and lists become lists, and keywords become strings. Tags and metadata are dropped.
+The EDN libraries on PyPI refuse parts of Clojure's output, or take ten times as long as the check itself.
+"""
+
+import re
+import string
+from collections import Counter
+from collections.abc import Iterator
+from enum import Enum
 from typing import Any, Final
 
-from edn_format import Keyword, edn_lex, edn_parse
-from ply import yacc
+from hammer2_oracle.history.model import DIGIT_LIMIT, NESTING_LIMIT, Opaque, literal
+from hammer2_oracle.records import reading
+from hammer2_oracle.records.reading import BYTE_ORDER_MARK, Lines, Unreadable
+from hammer2_oracle.terminal.words import shortened
 
-from hammer2_oracle.records.reading import Lines, Unreadable
-
-NESTING: Final = {"MAP_START": 1, "SET_START": 1, "MAP_OR_SET_END": -1}
-BRACKETS: Final = {"VECTOR_START": 1, "LIST_START": 1, "VECTOR_END": -1, "LIST_END": -1}
 TOKEN_LIMIT: Final = 1_000_000
+CACHED_ATOMS: Final = 4096
+
+_REST: Final = rb'[^ \t-\r,\x1a"\\;()\[\]{}^@`~]'
+TOKEN: Final = re.compile(
+    rb'[ \t\r\f\v,\x1a]*+([^ \t-\r,\x1a"\\;()\[\]{}^@`~#\'\xef]%b*+|[\n()\[\]{}]|#?"(?:[^"\\]++|\\.?)*+"?|;[^\n]*+'
+    rb"|#[{_'^]|\xef\xbb\xbf|\\.?%b*+|[#\xef]%b*+|.|\Z)" % (_REST, _REST, _REST),
+    re.DOTALL,
+)
+"""A token that is cut short reaches the end of the text, so the next piece can complete it."""
+PLAIN: Final = f"{string.ascii_letters}{string.digits} \n,:{{}}[]()-_./?!*+<>=".encode()
+SPACED: Final = [(b",", b" "), *((b"%c" % it, b" %c " % it) for it in b"\n{}[]()")]
+STRING: Final = re.compile(r'#?"((?:[^"\\]++|\\.)*+)"', re.DOTALL)
+ESCAPE: Final = re.compile(r"\\(u[0-9a-fA-F]{4}|[0-3][0-7]{2}|[0-7]{1,2}|.)", re.DOTALL)
+ESCAPES: Final = {"t": "\t", "r": "\r", "n": "\n", "b": "\b", "f": "\f", "\\": "\\", '"': '"'}
+CHARACTERS: Final = {"newline": "\n", "space": " ", "tab": "\t", "return": "\r", "backspace": "\b", "formfeed": "\f"}
+INTEGER: Final = re.compile(r"([-+]?)(?:(0|[1-9][0-9]*)|0[xX]([0-9a-fA-F]+)|0([0-7]+))N?")
+OTHER_NUMBER: Final = re.compile(r"[-+]?[0-9]+(?:/[0-9]+|[rR]\w+|(?:\.[0-9]*)?(?:[eE][-+]?[0-9]+)?M?)|##(?:-?Inf|NaN)")
+CONSTANTS: Final = {b"nil": None, b"true": True, b"false": False}
+CLOSERS: Final = {b"{": b"}", b"#{": b"}", b"[": b"]", b"(": b")"}
 
 
-@cache
-def _lexer() -> Any:  # noqa: ANN401 - ply has no types
-    return edn_lex.lex()
+class _Prefix(Enum):
+    """A token that applies to the next form."""
+
+    DISCARD = "#_"
+    METADATA = "^"
+    TAG = "a tag or quote"
+
+
+PREFIXES: Final = {b"#_": _Prefix.DISCARD, b"^": _Prefix.METADATA, b"#^": _Prefix.METADATA}
+PREFIXES.update(dict.fromkeys((b"'", b"#'", b"@", b"`", b"~"), _Prefix.TAG))
+_TOO_LARGE: Final = 10**DIGIT_LIMIT
+
+
+class _Invalid(Exception):
+    """The text is not EDN."""
 
 
 def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
-    """Yield each map as JSON-like data. Keywords become strings and tags are ignored. Raise Unreadable."""
-    # edn_format.loads would build its parser again for each map, and refuse the tags of Clojure records.
-    parser, lexer = yacc.yacc(module=edn_parse, debug=False, write_tables=False), _lexer().clone()
-    tokens: list[object] = []
-    depth = brackets = first = 0
-    for line in lines:
-        try:
-            lexer.input(line.rstrip(b"\x1a").decode())
-            for token in lexer:
-                if token.type == "TAG":
+    """Yield each event with the number of its first line. Raise Unreadable."""
+    atoms: dict[bytes, object] = dict(CONSTANTS)
+    stack: list[tuple[bytes, list[Any], bool]] = []  # each open bracket, with the state of the collection around it
+    items: list[Any] = []
+    value: Any
+    waiting: list[_Prefix] = []  # prefixes between events
+    prefixed, outer, line, first, size = False, b"", 1, 1, 0
+    try:
+        for tokens in _tokens(lines):
+            size = size + len(tokens) if stack else 0
+            for token in tokens:
+                if token in atoms:
+                    items.append(atoms[token])
                     continue
-                if not depth and token.type in BRACKETS:
-                    brackets += BRACKETS[token.type]
+                if token.isdigit() and token[0] != 48 and len(token) < 20:  # 48, a zero, starts an octal number
+                    items.append(value := int(token))
+                    if value < 1000:  # times and indexes never repeat
+                        atoms[token] = value
                     continue
-                if not depth:
-                    first = lines.number
-                tokens.append(token)
-                if len(tokens) > TOKEN_LIMIT:
-                    raise Unreadable(lines.file, first, None, f"the map does not end within {TOKEN_LIMIT:,} tokens")
-                depth += NESTING.get(token.type, 0)
-                if depth <= 0:
-                    yield first, _plain(parser.parse(lexer=lexer, tokenfunc=partial(next, iter(tokens), None))[0])
-                    tokens = []
-        except (ValueError, TypeError, ArithmeticError, RecursionError) as error:
-            raise lines.unreadable(f"invalid EDN: {error}") from None
-    if depth or brackets:
+                if not stack and items:  # not a map, unless a prefix drops it
+                    yield from ((line, it) for it in _applied(items, waiting))
+                    items.clear()
+                if token == b"\n":
+                    line += 1
+                elif token in CLOSERS:
+                    if not stack:
+                        first, size = line, 0
+                        if not outer and token in b"[(" and set(waiting) <= {_Prefix.TAG}:
+                            outer, waiting = CLOSERS[token], []
+                            continue
+                    elif len(stack) == NESTING_LIMIT:
+                        raise Unreadable(lines.file, line, None, f"is nested more than {NESTING_LIMIT} levels deep")
+                    stack.append((token, items, prefixed))
+                    items, prefixed = [], False
+                elif token in {b"}", b"]", b")"}:
+                    if not stack:
+                        _close(token, outer, waiting)
+                        outer = b""
+                        continue
+                    opener, around, was_prefixed = stack.pop()
+                    if prefixed or token != CLOSERS[opener]:
+                        items = _applied(items, left := list[_Prefix]())
+                        _close(token, CLOSERS[opener], left)
+                    value = _map(items, not stack) if opener == b"{" else _set(items) if opener == b"#{" else items
+                    items, prefixed = around, was_prefixed
+                    if stack:
+                        items.append(value)
+                    elif not waiting or _applied([value], waiting):
+                        yield first, value
+                elif token[0] != 59 and token != BYTE_ORDER_MARK:  # 59 starts a comment
+                    items.append(value := _atom(token))
+                    line += token.count(b"\n")
+                    if isinstance(value, _Prefix):
+                        prefixed = bool(stack)
+                    elif len(atoms) < CACHED_ATOMS and len(token) < 100 and b"\n" not in token:
+                        atoms[token] = value
+            if size > TOKEN_LIMIT or len(items) > TOKEN_LIMIT:
+                raise Unreadable(lines.file, first, None, f"the map does not end within {TOKEN_LIMIT:,} tokens")
+    except _Invalid as error:
+        raise Unreadable(lines.file, line, None, f"invalid EDN: {error}") from None
+    if stack or outer:
         raise Unreadable(lines.file, first, None, "a map or vector is not closed; is the file cut short?")
+    if waiting:
+        raise Unreadable(lines.file, line - 1, None, f"invalid EDN: nothing follows {waiting[-1].value}")
 
 
-def _plain(value: object) -> object:
-    if value is None or isinstance(value, str | int):
-        return value
-    if isinstance(value, Keyword):
-        return value.name
-    if isinstance(value, Mapping):
-        return {str(_plain(key)): _plain(it) for key, it in value.items()}
-    if isinstance(value, AbstractSet):
-        return sorted(map(_plain, value), key=str)
-    return [_plain(it) for it in value] if isinstance(value, Sequence) else value
+def _tokens(lines: Lines) -> Iterator[list[bytes]]:
+    """Yield the tokens piece by piece, and a last line end."""
+    rest, needed = b"", 0
+    for piece in lines.pieces():
+        rest += piece
+        if len(rest) >= min(needed, reading.LINE_LIMIT):
+            tokens = _split(rest)
+            rest = tokens.pop() if tokens and rest.endswith(tokens[-1]) else b""
+            needed = 2 * len(rest)  # a long string is not scanned again for each piece
+            yield tokens
+            if len(rest) > reading.LINE_LIMIT:
+                raise _Invalid(f"a string or comment is longer than {reading.LINE_LIMIT >> 20} MiB")
+    yield [*_split(rest), b"\n"]
+
+
+def _split(text: bytes) -> list[bytes]:
+    if not text.translate(None, PLAIN):  # the same tokens, four times as fast
+        for old, new in SPACED:
+            text = text.replace(old, new)
+        return [*filter(None, text.split(b" "))]
+    tokens = TOKEN.findall(text)
+    while tokens and not tokens[-1]:
+        tokens.pop()
+    return tokens
+
+
+def _close(found: bytes, expected: bytes, waiting: list[_Prefix]) -> None:
+    if found != expected:
+        raise _Invalid(f"found {found.decode()}, expected {expected.decode() or 'an event'}")
+    if waiting:
+        raise _Invalid(f"nothing follows {waiting[-1].value}")
+
+
+def _applied(items: list[Any], waiting: list[_Prefix]) -> list[Any]:
+    """Return the forms that their prefixes keep. ``waiting`` holds the prefixes that still lack a form."""
+    kept = []
+    for it in items:
+        if isinstance(it, _Prefix):
+            waiting.append(it)
+            continue
+        while waiting and waiting[-1] is _Prefix.TAG:
+            waiting.pop()
+        if not waiting:
+            kept.append(it)
+        elif waiting.pop() is _Prefix.METADATA:
+            waiting.append(_Prefix.TAG)  # the form that it describes must follow
+    return kept
+
+
+def _map(items: list[Any], is_event: bool) -> dict[Any, Any]:
+    if len(items) & 1:
+        raise _Invalid("a map has a key without a value")
+    if is_event:
+        pairs = iter(items)
+        try:
+            if 2 * len(event := {it: next(pairs) for it in pairs}) == len(items):
+                return event
+        except TypeError:  # a key is a collection
+            pass
+    keys = [it if isinstance(it, str) else shortened(literal(it)) for it in items[::2]]
+    found = dict(zip(keys, items[1::2], strict=True))
+    if is_event and len(found) < len(keys):
+        raise _Invalid(f"the field {Counter(keys).most_common(1)[0][0]} appears twice")
+    return found
+
+
+def _set(items: list[Any]) -> Opaque:
+    return Opaque(shortened(f"#{{{' '.join(map(literal, items))}}}"))
+
+
+def _atom(token: bytes) -> object:
+    if token in PREFIXES:
+        return PREFIXES[token]
+    try:
+        text = token.decode()
+    except UnicodeDecodeError:
+        raise _Invalid("the text is not UTF-8") from None
+    if text[0] == ":" and len(text) > 1:
+        return text[1:]
+    if text.startswith(('"', '#"')):
+        if not (closed := STRING.fullmatch(text)):
+            raise _Invalid("a string is not closed; is the file cut short?")
+        return Opaque(text) if text[0] == "#" else _unescaped(closed[1])
+    if text[0] == "\\":
+        if len(text) == 2 or text[1:] in CHARACTERS:
+            return CHARACTERS.get(text[1:], text[1])
+        if re.fullmatch(r"\\(u[0-9a-fA-F]{4}|o[0-3]?[0-7]{1,2})", text):
+            return _unescaped(text.replace("o", ""))
+    elif integer := INTEGER.fullmatch(text):
+        sign, *forms = integer.groups()
+        digits, base = next(it for it in zip(forms, (10, 16, 8), strict=True) if it[0])
+        if len(digits) > DIGIT_LIMIT or (number := int(digits, base)) >= _TOO_LARGE:
+            raise _Invalid(f"a number has more than {DIGIT_LIMIT:,} digits")
+        return -number if sign == "-" else number
+    elif re.match(r"#(?:[^\W\d]|:.)", text):
+        return _Prefix.TAG
+    elif OTHER_NUMBER.fullmatch(text) or not re.match(r"[-+]?[0-9]|[#:]", text):
+        return Opaque(text)
+    raise _Invalid(f"cannot read {text}")
+
+
+def _unescaped(text: str) -> str:
+    def character(escape: re.Match[str]) -> str:
+        code = escape[1]
+        if code in ESCAPES:
+            return ESCAPES[code]
+        if len(code) == 5 or code[0] in "01234567":
+            return chr(int(code[1:], 16) if len(code) == 5 else int(code, 8))
+        raise _Invalid(f"a string has the unknown escape {escape[0]}")
+
+    if "\\" not in text:
+        return text
+    # Java writes a character beyond 16 bits as two escapes.
+    return ESCAPE.sub(character, text).encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")

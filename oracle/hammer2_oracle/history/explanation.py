@@ -35,7 +35,7 @@ def prefix(operations: Sequence[Operation], last: int) -> list[Operation]:
     ]
 
 
-def first_unplaceable(operations: Sequence[Operation], near: int, budget: Budget) -> Operation:
+def first_unplaceable(operations: Sequence[Operation], near: int, budget: Budget, initial: Value = None) -> Operation:
     """Find the end of the shortest prefix that is not linearizable, galloping from an event. Raise LimitReached."""
     observers = sorted((it for it in operations if it.certain and it.f in {"read", "cas"}), key=lambda it: it.end)
     good, bad = -1, len(observers) - 1
@@ -43,7 +43,7 @@ def first_unplaceable(operations: Sequence[Operation], near: int, budget: Budget
     while bad - good > 1:
         if not good < probe < bad:
             probe = (good + bad) // 2
-        if obstacle(prefix(operations, observers[probe].end), budget):
+        if obstacle(prefix(operations, observers[probe].end), budget, initial=initial):
             bad, probe = probe, probe - stride
         else:
             good, probe = probe, probe + stride
@@ -51,18 +51,18 @@ def first_unplaceable(operations: Sequence[Operation], near: int, budget: Budget
     return observers[bad]
 
 
-def explain(operations: Sequence[Operation], culprit: Operation, budget: Budget) -> Violation:
+def explain(operations: Sequence[Operation], culprit: Operation, budget: Budget, initial: Value = None) -> Violation:
     """Find the possible values and a reduced history, as far as the budget allows."""
     operations = reduced = prefix(operations, culprit.end)
     with suppress(LimitReached):
-        for smaller in _reductions(operations, culprit, budget.part(budget.remaining / 2)):
+        for smaller in _reductions(operations, culprit, budget.part(budget.remaining / 2), initial):
             reduced = smaller
-    candidates, exhaustive = _candidates(operations, culprit)
+    candidates, exhaustive = _candidates(operations, culprit, initial)
     possible = []
     try:
         for value in candidates:
             read = culprit._replace(f="read", value=value, outcome="ok")
-            if not obstacle([read if it == culprit else it for it in operations], budget):
+            if not obstacle([read if it == culprit else it for it in operations], budget, initial=initial):
                 possible.append(value)
     except LimitReached:
         exhaustive = False
@@ -113,7 +113,9 @@ class _Visibility:
         return as_text(wanted).startswith(as_text(change.value)) if self.appends else change.value == wanted
 
 
-def _reductions(operations: list[Operation], culprit: Operation, budget: Budget) -> Iterator[list[Operation]]:
+def _reductions(
+    operations: list[Operation], culprit: Operation, budget: Budget, initial: Value
+) -> Iterator[list[Operation]]:
     """Yield ever smaller parts that are not linearizable: first a suffix, then by delta debugging."""
     visibility = _Visibility(operations)
     others = sorted((it for it in operations if it.certain and it != culprit), key=lambda it: -it.end)
@@ -121,7 +123,7 @@ def _reductions(operations: list[Operation], culprit: Operation, budget: Budget)
     # A stale read is easier to recognise beside the write that it returned.
     fixed = [culprit, *islice((it for it in others if it.mutates and it.value == wanted), 1)]
     size = 1
-    while not obstacle(part := visibility.closure(fixed + others[:size], budget), budget):
+    while not obstacle(part := visibility.closure(fixed + others[:size], budget), budget, initial=initial):
         size *= 2
     yield part
     # Observers come last and so are dropped first: each brings its possible sources along.
@@ -132,19 +134,19 @@ def _reductions(operations: list[Operation], culprit: Operation, budget: Budget)
     while size := size // 2:
         for at in reversed(range(0, len(seeds), size)):
             smaller = visibility.closure(fixed + seeds[:at] + seeds[at + size :], budget)
-            if len(smaller) < len(part) and obstacle(smaller, budget):
+            if len(smaller) < len(part) and obstacle(smaller, budget, initial=initial):
                 kept = set(part := smaller)
                 seeds = [it for it in seeds if it in kept]
                 yield part
 
 
-def _candidates(operations: list[Operation], culprit: Operation) -> tuple[list[Value], bool]:
+def _candidates(operations: list[Operation], culprit: Operation, initial: Value) -> tuple[list[Value], bool]:
     """Return values that the key may have had during an operation, and whether there can be no others."""
     visibility = _Visibility(operations)
     changes = [it for it in visibility.visible(culprit.start, culprit.end) if it != culprit]
     bases = [(it.value, it.start, it.deadline) for it in changes if it.f != "append"]
     if not visibility.horizon(culprit.start):
-        bases.append((None, 0, 0))
+        bases.append((initial, 0, 0))
     reads = [it for it in operations if it.f == "read" and it != culprit]
     if last := next((it for it in reversed(reads) if it.end < culprit.start), None):
         bases = [(last.value, last.start, last.end), *(it for it in bases if it[2] > last.start)]

@@ -15,6 +15,19 @@ NEMESIS: Final = "nemesis"
 """The process whose events are faults."""
 FUNCTIONS: Final = ("read", "write", "cas", "append", "remove")
 NEVER: Final = sys.maxsize
+NESTING_LIMIT: Final = 256
+DIGIT_LIMIT: Final = 4300
+_new: Final = tuple.__new__  # three times as fast as the constructor of a named tuple
+
+
+@dataclass(frozen=True)
+class Opaque:
+    """An EDN value that no register can hold, such as a set, a symbol or a fraction."""
+
+    text: str
+
+    def __str__(self) -> str:
+        return self.text
 
 
 class MalformedEvent(ValueError):
@@ -72,7 +85,7 @@ class Fault(NamedTuple):
 
 def literal(value: object) -> str:
     """Format a value as JSON."""
-    return json.dumps(value, ensure_ascii=False, default=str)
+    return value.text if isinstance(value, Opaque) else json.dumps(value, ensure_ascii=False, default=str)
 
 
 def as_text(value: Value) -> str:
@@ -106,8 +119,11 @@ class History:
 
     operations: list[Operation] = field(default_factory=list, init=False)
     faults: list[Fault] = field(default_factory=list, init=False)
+    initial: Value = None
+    """The value of every key before the first operation."""
 
     def __post_init__(self) -> None:
+        _value(self.initial)
         self._open: dict[Process, int] = {}
         self._clock = 0
         self._lock = threading.Lock()
@@ -121,24 +137,28 @@ class History:
                 raise MalformedEvent(f"process {process} has not completed its {earlier.f} of line {earlier.line}")
             self._clock = now = self._clock + 1
             self._open[process] = len(self.operations)
-            self.operations.append(Operation(process, f, key, new, expected, "info", now, NEVER, line or now, None))
+            self.operations.append(
+                _new(Operation, (process, f, key, new, expected, "info", now, NEVER, line or now, None))
+            )
 
     def pending(self, process: Process) -> Operation:
         """Return the operation that a process has in progress. Raise MalformedEvent."""
-        if process not in self._open:
-            raise MalformedEvent(f"process {process} has no operation in progress; expected an invoke first")
-        return self.operations[self._open[process]]
+        try:
+            return self.operations[self._open[process]]
+        except KeyError:
+            raise MalformedEvent(f"process {process} has no operation in progress; expected an invoke first") from None
 
     def complete(self, process: Process, outcome: str, value: object = None, *, line: int = 0) -> None:
         """Record the ``Operation.outcome`` of a process's operation, and a read's result. Raise MalformedEvent."""
         with self._lock:
-            it = self.pending(process)
-            if outcome not in {"ok", "fail", "info"} and (it.f, outcome) != ("cas", "mismatch"):
-                raise MalformedEvent(f"a {it.f} cannot end with {literal(outcome)}; expected ok, fail or info")
-            result = _value(value) if (it.f, outcome) == ("read", "ok") else it.value
+            _, f, key, result, expected, _, start, _, start_line, _ = self.pending(process)
+            if outcome not in {"ok", "fail", "info"} and (f, outcome) != ("cas", "mismatch"):
+                raise MalformedEvent(f"a {f} cannot end with {literal(outcome)}; expected ok, fail or info")
+            if f == "read" and outcome == "ok":
+                result = _value(value)
             self._clock = now = self._clock + 1
-            done = Operation(process, it.f, it.key, result, it.expected, outcome, it.start, now, it.line, line or now)
-            self.operations[self._open.pop(process)] = done
+            done = process, f, key, result, expected, outcome, start, now, start_line, line or now
+            self.operations[self._open.pop(process)] = _new(Operation, done)
 
     def fault(self, f: str, detail: str = "", *, line: int = 0) -> None:
         """Record a fault or its repair, such as ``fault("partition", "n1 | n2 n3")``."""
@@ -155,28 +175,28 @@ class History:
         """Group the operations that can affect the verdict by key, in order of invocation."""
         groups: dict[str, list[Operation]] = {}
         for it in self.operations:
-            if it.certain or it.mutates:
+            if it.outcome != "fail" and (it.certain or it.mutates):
                 groups.setdefault(it.key, []).append(it)
         return groups
 
 
 def arguments(f: str, value: object) -> tuple[Value, Value]:
     """Return the new and the expected value of an invocation. Raise MalformedEvent."""
-    match f, value:
-        case "read" | "remove", _:
-            return None, None
-        case ("write", _) | ("append", str()):
-            return _value(value), None
-        case "cas", [expected, new]:
-            return _value(new), _value(expected)
-        case "cas", _:
-            raise MalformedEvent(f"the value of a cas is {literal(value)}; expected [expected, new]")
-        case "append", _:
-            raise MalformedEvent(f"the value of an append is {literal(value)}; expected a string")
+    if f in {"read", "remove"}:
+        return None, None
+    if f == "write" or (f == "append" and isinstance(value, str)):
+        return _value(value), None
+    if f == "cas":
+        match value:
+            case [expected, new]:
+                return _value(new), _value(expected)
+        raise MalformedEvent(f"the value of a cas is {literal(value)}; expected [expected, new]")
+    if f == "append":
+        raise MalformedEvent(f"the value of an append is {literal(value)}; expected a string")
     raise MalformedEvent(f"f is {literal(f)}; expected one of {', '.join(FUNCTIONS)}")
 
 
 def _value(value: object) -> Value:
-    if value is None or (isinstance(value, int | str) and not isinstance(value, bool)):
+    if value is None or (isinstance(value, (int, str)) and not isinstance(value, bool)):
         return value
     raise MalformedEvent(f"the value is {literal(value)}; expected an integer, a string or null")

@@ -105,7 +105,8 @@ class _Supply:
         if setter.end == NEVER:
             self._timeouts.append(setter)
         else:
-            self._latest = sorted([*self._latest, setter], key=BY_END)[-2:]
+            insort(self._latest, setter, key=BY_END)
+            del self._latest[:-2]
             self.last_start = setter.start
 
     def sources(self, since: int) -> list[Action]:
@@ -122,11 +123,13 @@ class _Supply:
 class Plan:
     """The steps of one key's history, and the tables that the search consults."""
 
-    def __init__(self, operations: Sequence[Operation]) -> None:
+    def __init__(self, operations: Sequence[Operation], initial: Value = None) -> None:
         actions = [_action(it) for it in operations if it.certain or it.mutates]
         self._appends = any(it.kind == APPEND for it in actions)
-        self._lengths = sorted({0} | {len(as_text(it.value)) for it in actions if it.kind in {WRITE, CAS}})
-        self.initial = Action(WRITE, None, None, 0, 0)
+        self._lengths = sorted(
+            {0, len(as_text(initial))} | {len(as_text(it.value)) for it in actions if it.kind in {WRITE, CAS}}
+        )
+        self.initial = Action(WRITE, None, initial, 0, 0)
         self.last_read: dict[Value, int] = {}
         """For each root, the last invocation that observes it; NEVER if a cas or an append builds on it."""
         self.unexplained = 0
@@ -210,7 +213,7 @@ class Plan:
     def _find_sources(self, actions: list[Action]) -> set[Action]:
         """Pin the sources, and return the mismatches that hold in every order."""
         supplies: dict[Value, _Supply] = defaultdict(_Supply)
-        supplies[self.root(None)].add(self.initial)
+        supplies[self.root(self.initial.value)].add(self.initial)
         horizon = 0  # a setter that ended before this has been overwritten
         redundant = set()
         events = {it.start: it for it in actions} | {it.end: it for it in actions if it.end != NEVER}

@@ -3,116 +3,194 @@
 import os
 import re
 from collections.abc import Iterator
+from contextlib import suppress
+from itertools import chain, islice
 from typing import Any, Final
 
 import msgspec
 
-from hammer2_oracle.history.model import NEMESIS, History, MalformedEvent, arguments, literal
+from hammer2_oracle.history.model import (
+    DIGIT_LIMIT,
+    FUNCTIONS,
+    NEMESIS,
+    NESTING_LIMIT,
+    History,
+    MalformedEvent,
+    Value,
+    arguments,
+    literal,
+)
 from hammer2_oracle.records.framing import json_texts
-from hammer2_oracle.records.reading import Lines, Unreadable, key_twice
+from hammer2_oracle.records.reading import ENCODE, LINE_LIMIT, PIECE, Lines, Unreadable, key_twice
 
-EDN: Final = re.compile(rb"(?:[\s,\[(]|;[^\n]*+|#[\w./-]++)*+\{\s*:")
+EDN: Final = re.compile(rb"[\s,\[(]*+(?:[;^]|#_|#[\w.:/$-]++\s*+[\[({^#]|\{[\s,]*+(?:[:;^]|#_))")
 JSON: Final = re.compile(rb'[^{]*+\{(?:[^{}]|\{[^{}]*+\})*?(?:"process"\s*:|"type"\s*:\s*"invoke")')
 SYNONYMS: Final = {"get": "read", "put": "write", "delete": "remove"}
 TYPES: Final = ("invoke", "ok", "fail", "info")
 REGISTER: Final = "register"
 """The key of events that name none."""
 EVENT_LIMIT: Final = 5_000_000
+OTHER_MODELS: Final = {
+    "txn": "transactions",
+    "transfer": "a bank",
+    "add": "a set or counter",
+    **dict.fromkeys(("inc", "incr", "dec", "decr"), "a counter"),
+    **dict.fromkeys(("enqueue", "dequeue", "drain", "send", "poll"), "a queue"),
+    **dict.fromkeys(("acquire", "release", "lock", "unlock"), "a lock"),
+}
+"""Jepsen's usual workloads, by their ``f``."""
+LOOKAHEAD: Final = 1000
+"""The number of events after a malformed one that are searched for another model."""
+DECODE: Final = msgspec.json.Decoder().decode
+
+Events = Iterator[tuple[int, object]]
 
 
 def is_history(lines: Lines) -> bool:
     """Tell from the start of a file whether it is a history, without consuming it."""
-    return bool(EDN.match(lines.head()) or JSON.match(lines.head()))
+    head = _head(lines)
+    return bool(EDN.match(head) or JSON.match(head))
 
 
-def read_history(file: str | os.PathLike[str] | Lines, *, compared: bool | None = None) -> History:
+def _head(lines: Lines) -> bytes:
+    size = 4096
+    while len(text := (head := lines.head(size)).lstrip()) < 2048 and len(head) >= size - 3 and size < LINE_LIMIT:
+        size *= 2
+    return text
+
+
+def read_history(
+    file: str | os.PathLike[str] | Lines, *, compared: bool | None = None, initial: Value = None
+) -> History:
     """Read a history. Raise Unreadable, which names the line and the cause.
 
     Args:
         file: a path, ``-`` for standard input, or an open file.
         compared: whether a failed cas found another value. By default it did in JSON; in EDN it tells nothing.
+        initial: the value of every key before the first operation.
     """
     if not isinstance(file, Lines):
         with Lines(os.fspath(file)) as lines:
-            return read_history(lines, compared=compared)
-    if edn := EDN.match(file.head()):
+            return read_history(lines, compared=compared, initial=initial)
+    if edn := EDN.match(_head(file)):
         from hammer2_oracle.history.edn import edn_events
 
-        events: Iterator[tuple[int, object]] = map(_empty_as_absent, edn_events(file))
+        events = edn_events(file)
     else:
         events = _json_events(file)
-    history = History()
-    for count, (line, event) in enumerate(events):
-        if count == EVENT_LIMIT:
-            raise Unreadable(file.file, line, None, f"more than {EVENT_LIMIT:,} events; split the history by key")
+    history = History(initial)
+    compared, empty_is_absent = not edn if compared is None else compared, bool(edn) and initial != ""
+    for line, event in islice(events, EVENT_LIMIT):
         try:
-            _record(history, _validated(event), line, not edn if compared is None else compared)
+            _record(history, event, line, compared, empty_is_absent)
         except MalformedEvent as error:
-            raise Unreadable(file.file, line, None, str(error)) from None
+            place, cause = _other_model(chain([(line, event)], events)) or (line, str(error))
+            raise Unreadable(file.file, place, None, cause) from None
+    for line, _ in events:
+        raise Unreadable(file.file, line, None, f"more than {EVENT_LIMIT:,} events; split the history by key")
     if not history.operations:
         raise file.unreadable_file("has no client operations, expected at least one")
     return history
 
 
-def _empty_as_absent(found: tuple[int, object]) -> tuple[int, object]:
-    """Follow the convention of Porcupine's get and put logs, in which every key starts as the empty string."""
-    event = found[1]
-    if isinstance(event, dict) and str(event.get("f")) in {"get", "put"} and event.get("value") == "":
-        event["value"] = None
-    return found
+def _other_model(events: Events) -> tuple[int, str] | None:
+    """Find an operation that no register has. It explains a refusal better than the shape of some value."""
+    with suppress(Unreadable):
+        for line, event in islice(events, LOOKAHEAD):
+            if isinstance(event, dict) and event.get("process", NEMESIS) != NEMESIS:
+                f, model = event.get("f"), None
+                match event.get("value"):
+                    case [[str(), _, _], *_] | [_, [[str(), _, _], *_]]:
+                        model = "transactions"
+                    case _ if isinstance(f, str) and SYNONYMS.get(f, f) not in FUNCTIONS:
+                        model = OTHER_MODELS.get(f, "another model")
+                if model:
+                    supported = f"only registers are checked, with {', '.join(FUNCTIONS)}"
+                    return line, f"f is {literal(f)}: this is a history of {model}; {supported}"
+    return None
 
 
-def _json_events(lines: Lines) -> Iterator[tuple[int, object]]:
-    for line, text in json_texts(lines):
+def _json_events(lines: Lines) -> Events:
+    return chain(chain.from_iterable(_plain_blocks(lines)), _single_events(lines))
+
+
+def _plain_blocks(lines: Lines) -> Iterator[Events]:
+    """Decode many lines at once, for as long as each is one faultless object. The last line is always left."""
+    while (end := (head := lines.head(PIECE)).rfind(b"}\n{")) > 0:
+        block = head[: end + 2]
+        texts = block.splitlines()
+        if max(map(len, texts)) > NESTING_LIMIT and any(map(_beyond_limits, texts)):
+            return
         try:
-            event = msgspec.json.decode(text)
+            events = list(map(DECODE, texts))
+        except (msgspec.DecodeError, ValueError):
+            return
+        # As in key_twice: decoding drops a duplicate key together with its quotation marks.
+        if rb"\u0022" in block or block.count(b'"') != ENCODE(events).count(b'"') or set(map(type, events)) != {dict}:
+            return
+        yield enumerate(events, lines.number)
+        lines.skip(block)
+
+
+def _single_events(lines: Lines) -> Events:
+    for line, text in json_texts(lines):
+        if len(text) > NESTING_LIMIT and (excess := _beyond_limits(text)):
+            raise Unreadable(lines.file, line, None, excess)
+        try:
+            event = DECODE(text)
             twice = key_twice(text, event)
-        except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        except (msgspec.DecodeError, ValueError) as error:
             raise Unreadable(lines.file, line, None, f"{error}; expected one JSON object for each event") from None
         if twice:
             raise Unreadable(lines.file, line, twice, "the field appears twice")
         yield line, event
 
 
-def _validated(event: object) -> dict[str, Any]:
-    if not isinstance(event, dict):
-        raise MalformedEvent(f"found {literal(event)}; expected an event with process, type, f, key and value")
-    for name in ("process", "type", "f"):
-        if name not in event:
-            raise MalformedEvent(f"the field {name} is missing")
-    if event["type"] not in TYPES:
-        raise MalformedEvent(f"type is {literal(event['type'])}; expected one of {', '.join(TYPES)}")
-    if type(event["process"]) not in {int, str}:
-        raise MalformedEvent(f"process is {literal(event['process'])}; expected an integer or a name")
-    if not isinstance(event.get("compared", False), bool):
-        raise MalformedEvent(f"compared is {literal(event['compared'])}; expected true or false")
-    return event
+def _beyond_limits(text: bytes) -> str | None:
+    if len(text) <= DIGIT_LIMIT and text.count(b"[") + text.count(b"{") <= NESTING_LIMIT:
+        return None
+    depth = 0
+    for found in re.finditer(rb'"(?:[^"\\]++|\\.)*+"?|([\[{])|([\]}])|([0-9]++)', text):
+        depth += bool(found[1]) - bool(found[2])
+        if depth > NESTING_LIMIT:
+            return f"is nested more than {NESTING_LIMIT} levels deep"
+        if len(found[3] or b"") > DIGIT_LIMIT:
+            return f"a number has more than {DIGIT_LIMIT:,} digits"
+    return None
 
 
-def _key_and_value(event: dict[str, Any], f: str) -> tuple[str | None, object]:
-    """Return the key, if the event names one. Jepsen's independent keys come as a value of ``[key, value]``."""
-    value = event.get("value")
-    if "key" in event:
-        key = event["key"]
-    elif isinstance(value, list) and len(value) == 2 and (f != "cas" or isinstance(value[1], list)) and f != "txn":
-        key, value = value
-    else:
-        return None, value
-    if type(key) not in {int, str}:
-        raise MalformedEvent(f"the key is {literal(key)}; expected a string or an integer")
-    return str(key), value
-
-
-def _record(history: History, event: dict[str, Any], line: int, compared: bool) -> None:
-    process, kind, name = event["process"], event["type"], str(event["f"])
+def _record(history: History, event: Any, line: int, compared: bool, empty_is_absent: bool) -> None:  # noqa: ANN401 - unchecked input
+    try:
+        process, kind, name = event["process"], event["type"], event["f"]
+    except KeyError as error:
+        raise MalformedEvent(f"the field {error.args[0]} is missing") from None
+    except TypeError:
+        raise MalformedEvent(
+            f"found {literal(event)}; expected an event with process, type, f, key and value"
+        ) from None
+    if kind not in TYPES:
+        raise MalformedEvent(f"type is {literal(kind)}; expected one of {', '.join(TYPES)}")
+    if type(process) is not int and type(process) is not str:
+        raise MalformedEvent(f"process is {literal(process)}; expected an integer or a name")
+    if "compared" in event and not isinstance(compared := event["compared"], bool):
+        raise MalformedEvent(f"compared is {literal(compared)}; expected true or false")
+    name, value = str(name), event.get("value")
     if process == NEMESIS:
-        detail = event.get("value")
-        history.fault(name, "" if detail is None else detail if isinstance(detail, str) else literal(detail), line=line)
+        history.fault(name, "" if value is None else value if isinstance(value, str) else literal(value), line=line)
         return
-    f = SYNONYMS.get(name, name)
-    key, value = _key_and_value(event, f)
-    if "value" not in event and (f, kind) in {("read", "ok"), ("write", "invoke")}:
+    f, key = SYNONYMS.get(name, name), None
+    if value is None and "value" not in event and (f, kind) in {("read", "ok"), ("write", "invoke")}:
         raise MalformedEvent("the field value is missing")
+    if "key" in event:
+        key = _key(event["key"])
+    elif type(value) is list and len(value) == 2 and (f != "cas" or type(value[1]) is list):
+        # Jepsen's independent keys come as a value of [key, value].
+        if kind == "invoke" and history.operations and history.operations[0].key == REGISTER != value[0]:
+            raise MalformedEvent(f"the value {literal(value)} is a pair, but earlier operations name no key")
+        key, value = _key(value[0]), value[1]
+    # In Porcupine's get and put logs, every key starts as the empty string.
+    if empty_is_absent and value == "" and name in {"get", "put"}:
+        value = None
     if kind == "invoke":
         if key is None and history.operations and history.operations[0].key != REGISTER:
             raise MalformedEvent("the field key is missing")
@@ -120,14 +198,22 @@ def _record(history: History, event: dict[str, Any], line: int, compared: bool) 
         return
     begun = history.pending(process)
     # Jepsen may put the error in place of the value of an operation that did not succeed.
-    repeated = kind == "ok" or not (key is None or value is None or value == "timed-out")
+    repeated = f != "read" and (kind == "ok" or not (key is None or value is None or value == "timed-out"))
     if (
         f != begun.f
-        or key not in {None, begun.key}
+        or (key is not None and key != begun.key)
         or (repeated and "value" in event and arguments(f, value) != (begun.value, begun.expected))
     ):
         invoked = f"{begun} on key {literal(begun.key)} at line {begun.line}"
         raise MalformedEvent(f"process {process} invoked {invoked}; expected the same f, key and value here")
-    if (f, kind) == ("cas", "fail") and event.get("compared", compared):
+    if compared and kind == "fail" and f == "cas":
         kind = "mismatch"
     history.complete(process, kind, value, line=line)
+
+
+def _key(key: object) -> str:
+    if type(key) is str:
+        return key
+    if type(key) is not int:
+        raise MalformedEvent(f"the key is {literal(key)}; expected a string or an integer")
+    return str(key)

@@ -1,11 +1,14 @@
 """Describe the verdict on a history, as text and as JSON."""
 
+from collections import Counter
+from operator import attrgetter, countOf
 from os.path import commonprefix
 from typing import Any, Final, NamedTuple
 
+from hammer2_cluster.core.program import quoted
 from hammer2_oracle.history.checker import Verdict
 from hammer2_oracle.history.explanation import Violation
-from hammer2_oracle.history.model import NEVER, History, Operation, events_of, literal
+from hammer2_oracle.history.model import NEVER, History, Operation, Value, events_of, literal
 from hammer2_oracle.terminal.words import counted, shortened
 
 LISTED: Final = 30
@@ -19,16 +22,20 @@ class Report(NamedTuple):
     name: str
     counts: dict[str, int]
     verdict: Verdict
+    fitting: tuple[Value, ...] = ()
+    """Another initial value under which the history is linearizable, if one was found."""
 
     @classmethod
     def of(cls, name: str, history: History, verdict: Verdict) -> "Report":
         """Count the operations and faults of a history."""
         operations = history.operations
+        outcomes = Counter(map(attrgetter("outcome"), operations))
+        unfinished = countOf(map(attrgetter("end"), operations), NEVER)
         counts = {
             "operations": len(operations),
-            "acknowledged": sum(it.certain for it in operations),
-            "timeouts": sum(it.outcome == "info" and it.end != NEVER for it in operations),
-            "unfinished": sum(it.end == NEVER for it in operations),
+            "acknowledged": outcomes["ok"] + outcomes["mismatch"],
+            "timeouts": outcomes["info"] - unfinished,
+            "unfinished": unfinished,
             "faults": len(history.faults),
         }
         return cls(name, counts, verdict)
@@ -47,6 +54,9 @@ class Report(NamedTuple):
         if violation:
             lines.append(f"First operation that cannot be placed: {described(violation.operation)}")
             lines.append(_possible(violation))
+        for it in self.fitting:
+            option = quoted(f"--initial={literal(it)}")
+            lines.append(f"The history is linearizable if every key starts at {literal(it)}. If so, pass {option}")
         if limit:
             lines.append(f"The search{'' if linearizable is None else ' for the first violation'} stopped: {limit}")
         return [shortened(it) for it in lines]
@@ -63,7 +73,7 @@ class Report(NamedTuple):
 
     def as_json(self) -> dict[str, Any]:
         """Return the object that docs/reference/histories.md describes."""
-        result = {"file": self.name, **self.counts, **self.verdict._asdict()}
+        result = {"file": self.name, **self.counts, **self.verdict._asdict(), "fitting_initial": list(self.fitting)}
         if found := self.verdict.violation:
             result["violation"] = {
                 "operation": events_of([found.operation])[-1],

@@ -13,7 +13,7 @@ from typing import Final
 
 from hammer2_oracle.history.budget import Budget
 from hammer2_oracle.history.frontier import Beam, Configuration, advance
-from hammer2_oracle.history.model import Operation
+from hammer2_oracle.history.model import Operation, Value
 from hammer2_oracle.history.plan import ANY, Plan
 
 WIDTH: Final = 2
@@ -26,14 +26,17 @@ Checkpoint = tuple[list[Configuration], bool]
 
 
 def obstacle(
-    operations: Sequence[Operation], budget: Budget, progress: Callable[[float], None] = lambda _: None
+    operations: Sequence[Operation],
+    budget: Budget,
+    progress: Callable[[float], None] = lambda _: None,
+    initial: Value = None,
 ) -> int | None:
     """Return None if the operations are linearizable, else an event near the violation. Raise LimitReached."""
     budget.spend(len(operations))
-    plan = Plan(operations)
+    plan = Plan(operations, initial)
     if plan.unexplained:
         return plan.unexplained
-    frontier: list[Configuration] = [(plan.state(None), plan.initial, 0, 0, 0)]
+    frontier: list[Configuration] = [(plan.state(plan.initial.value), plan.initial, 0, 0, 0)]
     checkpoints: list[Checkpoint] = []
     failures: Counter[int] = Counter()  # by step
     levels: Counter[int] = Counter()  # by checkpoint; each level doubles the width
@@ -94,7 +97,7 @@ def _refuted_locally(plan: Plan, last: int, level: int, frontier: list[Configura
 
 def window_refuted(plan: Plan, first: int, last: int, beam: Beam, budget: Budget) -> bool | None:
     """Return whether some steps are impossible whatever came before them, or None if the width is too small."""
-    frontier: list[Configuration] = [(ANY if first else plan.state(None), None, 0, 0, 0)]
+    frontier: list[Configuration] = [(ANY if first else plan.state(plan.initial.value), None, 0, 0, 0)]
     for at in range(first, last + 1):
         frontier, complete = advance(plan, plan.steps[at], frontier, beam, budget)
         if not complete:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from hammer2_oracle.image.errors import Damage, ImageError
-from hammer2_oracle.image.layout import BLOCKREF, DIRECTORY, BlockType, Inode
+from hammer2_oracle.image.layout import BLOCKREF, DIRECTORY, BlockType
 from hammer2_oracle.image.pfs import Entry, Lost, Pfs
 from hammer2_oracle.image.reader import Image, roots
 from hammer2_oracle.image.tree import Node, Scope, Tree
@@ -162,49 +162,47 @@ class _Scan:
             ref = it.ref
             kind = ref.type
             owner = ref.key if kind == INODE and pfs is not None else inum
+            if ref.methods >> 4 not in CHECKS and ref.data_off:
+                self._without_check(it, pfs, owner)
             try:
-                if kind == DIRENT:
-                    self._count(it, pfs, owner)
+                if kind == INODE and pfs is not None:
+                    self._inode(it, pfs, links)
+                elif kind == DIRENT:
                     links.names.append(hash(self.tree.name(it)))
-                    links.doubtful |= ref.inum >= PACKED_INUMS
-                    links.targets.append(target := ref.inum % PACKED_INUMS << 8 | ref.objtype)
+                    if ref.inum >= PACKED_INUMS:
+                        links.doubtful = True
+                        continue
+                    links.targets.append(target := ref.inum << 8 | ref.objtype)
                     if ref.objtype == DIRECTORY:
                         links.directories.append(target)
                 elif kind == DATA:
-                    self._count(it, pfs, owner)
                     self.tree.data(it)
                 elif kind == FREEMAP_LEAF:
-                    self._count(it, pfs, owner)
                     self.tree.volume.read(it.place, ref)
                 elif kind != INODE:
                     links.add(self._branch(it, pfs, owner))
-                elif pfs is None:
-                    self._root(it)
                 else:
-                    self._inode(it, pfs, links)
+                    self._root(it)
             except Damage as damage:
                 self.note(damage, pfs, owner)
 
-    def _count(self, node: Node, pfs: str | None, inum: int | None) -> None:
-        if (method := node.ref.methods >> 4) not in CHECKS and node.ref.data_off:
-            if method in UNCHECKED:
-                self.report.unchecked += 1
-            else:
-                self.note(node.damage(f"not verified: unknown check method {method}"), pfs, inum, bad=False)
+    def _without_check(self, node: Node, pfs: str | None, inum: int | None) -> None:
+        if (method := node.ref.methods >> 4) in UNCHECKED:
+            self.report.unchecked += 1
+        else:
+            self.note(node.damage(f"not verified: unknown check method {method}"), pfs, inum, bad=False)
 
     def _branch(self, node: Node, pfs: str | None, inum: int | None) -> _Links:
         key = node.scope, BLOCKREF.pack(*node.ref)
         if isinstance(known := self.clean.get(key), _Links):
             return known
         links, before = _Links(), self.notes
-        self._count(node, pfs, inum)
         self.blocks(self.tree.table(node), pfs, inum, links)
         if self.notes == before and node.scope not in {Scope.VOLUME, Scope.SUPERROOT}:
             self.clean[key] = links
         return links
 
     def _root(self, node: Node) -> None:
-        self._count(node, None, None)
         inode, links, before = self.tree.inode(node), _Links(), self.notes
         self.blocks(self.tree.table(node, inode), inode.name if node.scope is Scope.SUPERROOT else None, None, links)
         links.close_directory()
@@ -216,8 +214,13 @@ class _Scan:
         key = (node.scope, BLOCKREF.pack(*node.ref)) if self.remember_files else None
         found = self.clean.get(key) if key else None
         if found is None:
-            self._count(node, pfs, inum)
-            found = self._content(node, self.tree.inode(node), pfs, links)
+            inode = self.tree.inode(node)
+            if (found := inode.objtype) == DIRECTORY:
+                found = _Links()
+                self.blocks(self.tree.table(node, inode), pfs, inum, found)
+                found.close_directory()
+            elif not inode.embedded:
+                self.blocks(self.tree.table(node, inode), pfs, inum, links)
             if key and self.notes == before:
                 self.clean[key] = found
         if isinstance(found, _Links):
@@ -225,16 +228,6 @@ class _Scan:
             found = DIRECTORY
         if inum < PACKED_INUMS:
             links.inodes.append(inum << 8 | found)
-
-    def _content(self, node: Node, inode: Inode, pfs: str, links: _Links) -> _Links | int:
-        if inode.objtype != DIRECTORY:
-            if not inode.embedded:
-                self.blocks(self.tree.table(node, inode), pfs, inode.inum, links)
-            return inode.objtype
-        entries = _Links()
-        self.blocks(self.tree.table(node, inode), pfs, inode.inum, entries)
-        entries.close_directory()
-        return entries
 
     def _paths(self, pfs: Pfs) -> None:
         for it in pfs.walk():

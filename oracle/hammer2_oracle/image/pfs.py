@@ -1,6 +1,5 @@
 """The directories and files of one PFS."""
 
-import hashlib
 import posixpath
 from collections.abc import Iterator
 from itertools import groupby
@@ -116,6 +115,8 @@ class Pfs:
 
     def fingerprint(self, entry: Entry) -> str:
         """Hash the type and content, however they are stored, without expanding holes. Raise Damage."""
+        import hashlib
+
         inode = entry.inode
         if inode.kind == "directory":
             return inode.kind

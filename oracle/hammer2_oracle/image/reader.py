@@ -28,7 +28,7 @@ class Image:
         path: str | os.PathLike[str],
         progress: Callable[[int], None] = lambda _: None,
         *,
-        partition: str | Sequence[str] | None = None,
+        partition: str | Sequence[str | None] | None = None,
         header: int | None = None,
     ) -> None:
         self.volume = Volume(path, progress, partition=partition, header=header)
@@ -67,11 +67,12 @@ class Image:
 
 def roots(tree: Tree) -> tuple[dict[str, Pfs], list[Damage]]:
     """Return the PFSs by name, and the damage that hides others."""
-    found = list(_roots(tree, tree.top(Scope.VOLUME)))
     filesystems: dict[str, Pfs] = {}
-    lost = [it for it in found if isinstance(it, Damage)]
-    for it in found:
-        if isinstance(it, Pfs) and filesystems.setdefault(it.name, it) is not it:
+    lost = []
+    for it in _roots(tree, tree.top(Scope.VOLUME)):
+        if isinstance(it, Damage):
+            lost.append(it)
+        elif filesystems.setdefault(it.name, it) is not it:
             lost.append(it.root.node.damage(f"the PFS name {it.name} appears twice"))
     return filesystems, lost
 

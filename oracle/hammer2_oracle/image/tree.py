@@ -9,7 +9,6 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from enum import Enum
 from functools import lru_cache
-from operator import itemgetter
 from typing import Final, NamedTuple
 
 import lz4.block
@@ -117,7 +116,7 @@ class Tree:
                 scope = _DIRECTORY if inode.objtype == DIRECTORY else _FILE
             else:
                 scope = _SUPERROOT if scope is _VOLUME else _PFS
-            data, keys = b"" if inode.embedded else inode.body, ALL_KEYS
+            data, keys = b"" if inode.op_flags & 1 else inode.body, ALL_KEYS
         return _table(data, place + "/%d", scope, keys, (*ancestors, ref.data_off & ~63))
 
     def leaves(self, table: list[Node | Damage], keys: range = ALL_KEYS) -> Iterator[Node | Damage]:
@@ -148,7 +147,7 @@ class Tree:
                 raise node.damage(f"found inode {inode.inum} instead of {node.ref.key}")
         elif inode.objtype != DIRECTORY or inode.name_len > LONGEST_NAME:
             raise node.damage("the root inode is not a directory with a valid name")
-        if not inode.embedded:
+        if not inode.op_flags & 1:
             limit = BLOCK_BYTES if inode.objtype == SYMLINK else 2**63 - 1
         elif inode.objtype == DIRECTORY:
             raise node.damage("the directory has embedded data")
@@ -170,7 +169,7 @@ class Tree:
 
     def data(self, node: Node) -> bytes:
         """Read and decompress a block of a file."""
-        stored, limit = self.volume.read(node.place, node.ref), len(node.keys)
+        stored, limit = self.volume.read(node.place, node.ref), 1 << node.ref.keybits
         try:
             data = _decompressed(node.ref.methods & 15, stored, limit)
         except (ValueError, zlib.error) as error:
@@ -181,11 +180,15 @@ class Tree:
 
 
 def _table(data: bytes, place: str, scope: Scope, keys: range, ancestors: tuple[int, ...]) -> list[Node | Damage]:
-    used = [(it[3], slot, it) for slot, it in enumerate(BLOCKREF.iter_unpack(data)) if it[0]]
-    used.sort(key=itemgetter(0))
+    entries = BLOCKREF.iter_unpack(data[: len(data[::128].rstrip(b"\0")) * 128])  # up to the last one with a type
+    used = []
+    for slot, fields in enumerate(entries):
+        if fields[0]:
+            used.append((fields[3], slot, fields))
+    used.sort()
     misplaced: list[Node | Damage] = []
     placed: list[Node | Damage] = []
-    end, low, high, too_deep, allows = 0, keys.start, keys.stop, len(ancestors) > DEPTH_LIMIT, scope.allows
+    end, low, high, too_deep = 0, keys.start, keys.stop, len(ancestors) > DEPTH_LIMIT
     for key, slot, fields in used:
         ref = _new(Blockref, fields)
         span = 1 << ref.keybits
@@ -202,7 +205,7 @@ def _table(data: bytes, place: str, scope: Scope, keys: range, ancestors: tuple[
             placed.append(node.damage("cycle: the blockref points to a block above it"))
         elif too_deep:
             placed.append(node.damage(f"the tree is deeper than {DEPTH_LIMIT} levels"))
-        elif not allows(ref):
+        elif not scope.allows(ref):
             placed.append(node.damage(f"this type or key range is impossible in {scope.value}"))
         else:
             placed.append(node)
@@ -218,7 +221,7 @@ def _decompressed(method: int, stored: bytes, limit: int) -> bytes:
             if length > len(stored) - 4:
                 raise ValueError("the lz4 data is longer than its block")
             try:
-                return bytes(lz4.block.decompress(stored[4 : 4 + length], uncompressed_size=limit))
+                return bytes(lz4.block.decompress(stored[4 : 4 + length], limit))
             except lz4.block.LZ4BlockError:
                 raise ValueError(f"the lz4 data is invalid or expands beyond {limit:,} bytes") from None
         case 3:

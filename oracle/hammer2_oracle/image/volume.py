@@ -1,6 +1,5 @@
 """Join the volumes of an image, choose its header, and read verified blocks."""
 
-import hashlib
 import os
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
@@ -9,16 +8,29 @@ from copy import copy
 from itertools import accumulate
 from typing import Final, Self
 
-from xxhash import xxh64_intdigest
+from xxhash import xxh64_digest
 
 from hammer2_oracle.image.device import FOREIGN, Device, files_of  # noqa: F401 - FOREIGN was released here
 from hammer2_oracle.image.errors import Damage, ImageError
 from hammer2_oracle.image.headers import Member
-from hammer2_oracle.image.layout import BLOCK_BYTES, MAGIC, XXHASH_SEED, Blockref, VolumeHeader, crc32c
+from hammer2_oracle.image.layout import (
+    BLOCK_BYTES,
+    BLOCKREF,
+    HEADER_COPIES,
+    INODE_BYTES,
+    MAGIC,
+    XXHASH_SEED,
+    ZONE_BYTES,
+    Blockref,
+    VolumeHeader,
+    crc32c,
+)
 from hammer2_oracle.image.partitions import locate
 
 
 def _sha192(data: bytes) -> bytes:
+    import hashlib
+
     digest = hashlib.sha256(data).digest()
     return digest[:16] + (int.from_bytes(digest[16:24]) ^ int.from_bytes(digest[24:])).to_bytes(8)
 
@@ -26,7 +38,7 @@ def _sha192(data: bytes) -> bytes:
 UNCHECKED: Final = (0, 1)
 CHECKS: Final[dict[int, Callable[[bytes], bytes]]] = {
     2: crc32c,
-    3: lambda data: xxh64_intdigest(data, XXHASH_SEED).to_bytes(8, "little"),
+    3: lambda data: xxh64_digest(data, XXHASH_SEED)[::-1],
     4: _sha192,
     5: crc32c,
 }
@@ -40,7 +52,7 @@ class Volume:
         path: str | os.PathLike[str],
         progress: Callable[[int], None],
         *,
-        partition: str | Sequence[str] | None = None,
+        partition: str | Sequence[str | None] | None = None,
         header: int | None = None,
     ) -> None:
         self.name, self._progress = os.fspath(path), progress
@@ -56,6 +68,7 @@ class Volume:
             self.members = self._ordered(members)
             self.headers = self.members[0].headers
             self._use(self._chosen(header))
+            self._refuse_displaced()
             self._files = stack.pop_all()
 
     def close(self) -> None:
@@ -103,6 +116,18 @@ class Volume:
             raise self.error(f"{cause}; name all of its files, as in a.img:b.img")
         return [by_number[it] for it in sorted(by_number)]
 
+    def _refuse_displaced(self) -> None:
+        """Refuse a disk that lost its table, if the start of its partition looks like a spare header."""
+        root = self.members[0]
+        if root.headers[0].magic == MAGIC or not self.current:
+            return
+        ref = Blockref._make(BLOCKREF.unpack_from(self.current.sroot))
+        if (check := CHECKS.get(ref.methods >> 4)) and ref.size == INODE_BYTES:
+            starts = (root.partition.start + it * ZONE_BYTES for it in range(HEADER_COPIES))
+            fits = [it for it in starts if ref.check.startswith(check(root.device.peek(it + ref.offset, ref.size)))]
+            if fits and fits[0] != root.partition.start:
+                raise root.error(f"has a HAMMER2 volume at byte {fits[0]:,}, but no partition table that leads to it")
+
     def _chosen(self, index: int | None) -> VolumeHeader | None:
         valid = self.members[0].valid
         chosen = next((it for it in valid if index in {None, it.copy}), None)
@@ -116,31 +141,37 @@ class Volume:
         root = header or self.members[0].newest
         sizes = [root.volu_size, *(it.newest.volu_size for it in self.members[1:])]
         *self._starts, self.size = accumulate(sizes, initial=0)
-        self._ends = [*self._starts[1:], self.size]
         if len(sizes) > 1 and (list(root.volu_loff[: len(sizes)]), root.total_size) != (self._starts, self.size):
             raise self.error("the sizes of the volumes do not match the layout in the header of volume 0")
         for member, size in zip(self.members, sizes, strict=True):
             member.require(size)
+        self._extents = [
+            (it.device, it.partition.start - start, start + size)
+            for it, start, size in zip(self.members, self._starts, sizes, strict=True)
+        ]
+        """For each volume: its file, the distance from a logical offset to one in that file, and its logical end."""
 
     def read(self, place: str, ref: Blockref) -> bytes:
         """Return a block as it is stored. Raise Damage."""
-        offset, size, method = ref.data_off & ~63, 1 << (ref.data_off & 63), ref.methods >> 4
+        data_off = ref.data_off
+        offset, size, method = data_off & ~63, 1 << (data_off & 63), ref.methods >> 4
         if not 64 <= size <= BLOCK_BYTES:
             raise _damage(place, ref, f"impossible block size {ref.size:,}")
-        number = bisect_right(self._starts, offset) - 1
-        if offset + size > self._ends[number]:
+        device, shift, end = self._extents[0]
+        if offset >= end:
+            device, shift, end = self._extents[bisect_right(self._starts, offset) - 1]
+        if offset + size > end:
             raise _damage(place, ref, "the block lies outside the image")
-        member = self.members[number]
         try:
-            data = os.pread(member.device.descriptor, size, offset - self._starts[number] + member.partition.start)
+            data = os.pread(device.descriptor, size, offset + shift)
         except (OSError, OverflowError) as error:
             raise _damage(place, ref, f"read error: {getattr(error, 'strerror', error)}") from None
-        self._progress(len(data))
+        self._progress(size)
         if len(data) < size:
             raise _damage(place, ref, "the image ends inside the block")
-        if method not in CHECKS:
+        if not (check := CHECKS.get(method)):
             self.unverified += method not in UNCHECKED
-        elif not ref.check.startswith(CHECKS[method](data)):
+        elif not ref.check.startswith(check(data)):
             raise _damage(place, ref, "check code mismatch")
         return data
 

@@ -1,15 +1,14 @@
 """Check files of records against the reference, and count the results."""
 
-import gc
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, Protocol
 
 from hammer2_cluster.decision.registry import VOTES, Decision, Vote
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read_records
 from hammer2_oracle.records.reading import Lines, Unreadable
+from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.status import Status, worst
 from hammer2_spec.semantics import SEED, Semantics, is_repaired
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
@@ -120,7 +119,7 @@ def check(
     tally = Tally()
     kept = 0
     try:
-        with _rare_garbage_collection():
+        with rare_garbage_collection():
             for batch, bytes_read in _batches(files, tally, divert):
                 try:
                     applied = _semantics_for(batch[0].kind, decision, semantics)
@@ -160,17 +159,6 @@ def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Seman
     if semantics != SEED and not is_repaired(semantics):
         raise ValueError(f"is a {kind.name}, which has other repairs; select them with --decision {kind.decision}")
     return UPSTREAM if semantics == SEED else REPAIRED
-
-
-@contextmanager
-def _rare_garbage_collection() -> Iterator[None]:
-    """Make garbage collection rare. Records have no cycles, and collecting would double the run time."""
-    before = gc.get_threshold()
-    gc.set_threshold(200_000, *before[1:])
-    try:
-        yield
-    finally:
-        gc.set_threshold(*before)
 
 
 def _batches(

@@ -83,7 +83,7 @@ class Lines:
     def __iter__(self) -> Iterator[bytes]:
         pieces: list[bytes] = []
         size = 0
-        for text in self._all_text():
+        for text in self.pieces():
             *ends, rest = text.split(b"\n")
             for end in ends:
                 if size + len(end) > LINE_LIMIT:
@@ -111,7 +111,13 @@ class Lines:
             self._failure = error.reason
         return self._ahead[:size].removeprefix(BYTE_ORDER_MARK)
 
-    def _all_text(self) -> Iterator[bytes]:
+    def skip(self, start: bytes) -> None:
+        """Consume some whole lines that ``head`` has returned."""
+        self._ahead = self._ahead.removeprefix(BYTE_ORDER_MARK).removeprefix(start)
+        self.number += start.count(b"\n")
+
+    def pieces(self) -> Iterator[bytes]:
+        """Yield the text in pieces that ignore line ends. ``number`` does not advance."""
         yield self._ahead
         if self._failure:
             raise self.unreadable(self._failure)

@@ -5,6 +5,7 @@ import html
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import tarfile
@@ -103,6 +104,40 @@ def test_a_failed_cas_follows_the_convention_of_the_format():
 def test_an_edn_get_returns_the_empty_string_for_an_absent_key():
     edn = '{:process 0 :type :invoke :f :get :key "a"} {:process 0 :type :ok :f :get :key "a" :value ""}'
     assert (run(edn).exit_code, run(edn.replace("get", "read")).exit_code) == (0, 1)
+
+
+def sequential(*operations):
+    return lines(*(event(0, kind, f, value) for f, value in operations for kind in ("invoke", "ok")))
+
+
+@pytest.mark.parametrize(
+    ("operations", "initial"),
+    [
+        ([("read", 0), ("write", 6), ("read", 6)], 0),
+        ([("cas", [-1, 1]), ("read", 1)], -1),
+        ([("read", "0")], "0"),
+        ([("read", "")], ""),
+        ([("append", "b"), ("append", "c"), ("read", "it's abc")], "it's a"),
+    ],
+)
+def test_a_missing_initial_value_is_named_with_the_option_that_works(operations, initial):
+    result = run(text := sequential(*operations))
+    (option,) = shlex.split(re.search("If so, pass (.*)", result.stdout)[1])
+    assert (result.exit_code, run(text, option).exit_code, run(text, "--initial=other").exit_code) == (1, 0, 1)
+    assert json.loads(run(text, "--json").stdout)["histories"][0]["fitting_initial"] == [initial]
+
+
+def test_no_initial_value_excuses_a_stale_read():
+    stale = sequential(("read", 0), ("write", 6), ("read", 0))
+    assert "starts at" not in run(stale).stdout
+    result = run(stale, "--initial", 0)
+    assert "Possible values: 6" in result.stdout
+    assert result.stdout.endswith("check --initial=0 -\n")
+
+
+@pytest.mark.parametrize(("option", "status"), [("a", 0), (":a", 0), ('"a"', 0), ("nil", 1), ("1.5", 2), ("[1]", 2)])
+def test_the_initial_value_is_written_as_in_a_history(option, status):
+    assert run(sequential(("read", "a")), "--initial", option).exit_code == status
 
 
 def test_a_recorded_history_is_read_back_unchanged(tmp_path):

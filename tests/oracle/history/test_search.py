@@ -1,11 +1,11 @@
 """The checker against brute force, and on histories too large for that."""
 
 import random
-from functools import cache
+from functools import cache, partial
 
 import pytest
 
-from hammer2_oracle.history import History, budget, check_history, search
+from hammer2_oracle.history import History, budget, check_history, search, witness
 from hammer2_oracle.history.budget import Budget
 from hammer2_oracle.history.explanation import prefix
 from hammer2_oracle.history.model import FUNCTIONS
@@ -16,7 +16,7 @@ REGISTER, STRINGS = ("read", "write", "cas"), ("read", "write", "append")
 MIXES = [REGISTER, STRINGS, FUNCTIONS, ("read", "write"), ("read", "append"), (*REGISTER, "cas", "remove")]
 
 
-def brute_force(operations, probe=None):
+def brute_force(operations, probe=None, initial=None):
     """Try every order. Return the values at the probe in the valid ones; the set is empty if none is valid."""
 
     @cache
@@ -41,7 +41,7 @@ def brute_force(operations, probe=None):
                 break
         return found
 
-    return orders(frozenset(operations), None)
+    return orders(frozenset(operations), initial)
 
 
 def small_history(seed):
@@ -54,6 +54,11 @@ def small_history(seed):
             it._replace(value=draw.choice(["", "1"] if it.f == "append" else values), expected=draw.choice(values))
             for it in history.operations
         ]
+    if seed % 3 == 0:
+        history.initial = draw.choice([it.value for it in history.operations] + ["unused"])
+        history.operations = [
+            it._replace(value=history.initial) if it.value is None else it for it in history.operations
+        ]
     return history
 
 
@@ -61,21 +66,22 @@ def cross_check(seed):
     history = small_history(seed)
     # Not History.by_key(), which is under test too.
     operations = [it for it in history.operations if it.outcome != "fail" and (it.f, it.outcome) != ("read", "info")]
-    verdict = check_history(history)
-    assert verdict.linearizable == bool(brute_force(operations)), seed
+    verdict, orders = check_history(history), partial(brute_force, initial=history.initial)
+    assert verdict.linearizable == bool(orders(operations)), seed
     if verdict.linearizable:
-        plan = Plan(operations)
+        assert not search.obstacle(operations, Budget(), initial=history.initial), seed
+        plan = Plan(operations, history.initial)
         for first in range(len(plan.steps)):
             assert not search.window_refuted(
                 plan, first, len(plan.steps) - 1, search.Beam(999, -(first % 2)), Budget()
             ), seed
         return True
     culprit, possible, exhaustive, reduced = verdict.violation
-    assert brute_force(prefix(operations, culprit.end - 1)), seed
-    assert not brute_force(prefix(operations, culprit.end)), seed
-    assert not brute_force(reduced), seed
-    assert brute_force(prefix(reduced, culprit.end - 1)), seed
-    values = brute_force(prefix(operations, culprit.end), culprit)
+    assert orders(prefix(operations, culprit.end - 1)), seed
+    assert not orders(prefix(operations, culprit.end)), seed
+    assert not orders(reduced), seed
+    assert orders(prefix(reduced, culprit.end - 1)), seed
+    values = orders(prefix(operations, culprit.end), culprit)
     assert set(possible) == values if exhaustive else set(possible) <= values, seed
     return False
 
@@ -84,6 +90,7 @@ def cross_check(seed):
 @pytest.mark.parametrize("narrow", [False, True])
 def test_verdicts_and_explanations_match_brute_force(monkeypatch, narrow):
     if narrow:
+        monkeypatch.setattr(witness, "EFFORT", 0)
         monkeypatch.setattr(search, "WIDTH", 1)
         monkeypatch.setattr(search, "STRIDE", 1)
     assert 500 < sum(cross_check(seed + 2000 * narrow) for seed in range(2000)) < 1500
@@ -114,6 +121,10 @@ def test_the_beam_search_matches_an_exhaustive_sweep(monkeypatch):
             assert bool(search.obstacle(operations, Budget())) is refuted, seed
             verdicts.add(refuted)
     assert verdicts == {False, True}
+
+
+def test_the_short_search_confirms_a_history_of_few_clients():
+    assert witness.has_witness(simulate(1, 2000, 3).by_key()["k0"], None, Budget())
 
 
 def test_timeouts_may_take_effect_late_and_in_either_order():

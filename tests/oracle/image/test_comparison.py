@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.support.image_kit import Sample, number, run
+from tests.support.image_kit import Disk, Sample, number, run
 
 
 @pytest.fixture
@@ -91,6 +91,33 @@ def test_problems_of_membership_are_named(unpack, names, problem):
 
 def test_the_default_pfs_does_not_conceal_a_lost_one(unpack):
     assert run("compare", *(it.path for it in unpack("na badheader"))).exit_code == 2
+
+
+@pytest.mark.parametrize("options", [[], ["--pfs=NODE_A"], ["--pfs=NODE_B"], ["--pfs", "55" * 16]])
+def test_members_are_matched_by_cluster_id(options, tmp_path):
+    report = compared([Disk("node-a", tmp_path), Disk("node-b", tmp_path)], *options)
+    assert (report["agree"], report["paths"], [it["name"] for it in report["nodes"]]) == (
+        True,
+        21,
+        ["NODE_A", "NODE_B"],
+    )
+
+
+def test_each_member_on_one_device_is_a_node(unpack):
+    first, second = unpack("mx1 mx1")
+    first.edit_block("sroot[0]/1", 0x90, b"\x33" * 16)
+    report = compared([first, second], "--pfs=CL")
+    assert [(it["image"], it["name"]) for it in report["nodes"]] == [
+        (str(first.path), "CL"),
+        (str(first.path), "LOCAL"),
+        (str(second.path), "CL"),
+    ]
+    assert outline(report)["/one"] == ("removed", [0, 2], "current missing current")
+    assert len(compared([first])["nodes"]) == 2
+
+
+def test_a_snapshot_on_one_node_does_not_take_away_the_default_pfs(tmp_path):
+    assert compared([Disk("nosnaps", tmp_path), Disk("manysnaps", tmp_path)])["pfs"] == "DATA"
 
 
 def test_an_image_that_is_given_twice_is_pointed_out(unpack):

@@ -1,5 +1,6 @@
 """Damage is found, attributed to its paths, contained, and never read as data."""
 
+import json
 import random
 import zlib
 from contextlib import suppress
@@ -7,8 +8,8 @@ from contextlib import suppress
 import lz4.block
 import pytest
 
-from hammer2_oracle.image import Damage, Entry, Image, ImageError, compare, fsck
-from tests.support.image_kit import Sample, number, run
+from hammer2_oracle.image import Damage, Entry, Image, ImageError, Lost, compare, fsck
+from tests.support.image_kit import Disk, Sample, number, run
 
 FILE = "/d1/d2/t100000"
 
@@ -60,6 +61,8 @@ FORGERIES = {
         it.edit_ref(at, 1, b"\x33") or it.edit_block(at, 0, zlib.compress(bytes(2**20)))
     ),
     "inode 9 does not exist": lambda it, _: it.edit_ref(it.place(FILE, "DIRENT"), 48, number(9)),
+    "the entry has type 7": lambda it, _: it.edit_ref(it.place(FILE, "DIRENT"), 58, b"\7"),
+    "inode 72057594037927936 does not": lambda it, _: it.edit_ref(it.place(FILE, "DIRENT"), 48, number(2**56)),
     "exceeds the limit of 512": lambda it, _: it.edit_block(it.place(FILE), 0x51, b"\1"),
 }
 
@@ -81,6 +84,39 @@ def test_a_stray_link_to_a_directory_is_not_followed(inum, tmp_path):
     assert "/d1/d2 and everything below it" in run("fsck", sample.path).stdout
     listed = run("ls", "-R", sample.path)
     assert (listed.exit_code, listed.stdout.count(" /many/file")) == (1, 120)
+
+
+@pytest.mark.parametrize(("path", "name"), [("/one", b"d1\0"), ("/many/file003", b"file119")])
+def test_a_name_that_appears_twice_is_found(path, name, tmp_path):
+    sample = Sample("mx1", tmp_path)
+    sample.edit_ref(sample.place(path, "DIRENT"), 64, name)
+    sample.edit_ref(sample.place(path, "DIRENT"), 56, number(len(name.rstrip(b"\0")), 2))
+    assert "appears twice" in run("fsck", sample.path).stdout
+
+
+def test_sha192_detects_a_change(tmp_path):
+    disk = Disk("sha-all", tmp_path)
+    with Image(disk.path) as image:
+        assert fsck(image).clean
+        block = next(image.tree.leaves(image.tree.children(image.pfs().lookup("/home/big.log").node))).ref
+    disk.write(block.offset + block.size - 1, b"?")
+    assert block.methods >> 4 == 4
+    assert "check code mismatch\n    PFS DATA: /home/big.log" in run("fsck", disk.path).stdout
+
+
+@pytest.mark.parametrize("where", ["sroot[0]", "sroot[0]/0", "inode", "data"])
+def test_an_unknown_check_method_is_undecided_and_hides_nothing(where, tmp_path):
+    sample = Sample("mx1", tmp_path)
+    place = {"inode": sample.place(FILE), "data": sample.place(FILE) + "/0"}.get(where, where)
+    sample.edit_ref(place, 1, bytes([0x92]))
+    read = run("cat", sample.path, FILE)
+    assert (read.exit_code, len(read.stdout_bytes), "unverified" in read.stderr) == (3, 100_000, True)
+    assert run("fsck", sample.path).exit_code == run("compare", sample.path, sample.path).exit_code == 3
+    sample.corrupt(bad := sample.place("/one"))
+    report = json.loads(run("fsck", sample.path, "--json").stdout)
+    assert [[it["place"] for it in report[kind]] for kind in ("bad", "unsupported")] == [[bad], [place]]
+    assert [it["path"] for it in report["unsupported"][0]["affected"]] == [FILE] * (where in {"inode", "data"})
+    assert report["status"] == 1
 
 
 def test_an_image_without_a_valid_header_is_damaged(tmp_path):
@@ -127,9 +163,11 @@ def test_mutations_with_recomputed_check_codes(name, rounds, tmp_path):
             mutate(sample, draw)
         commands = [["fsck"], ["compare", "--pfs=CL", original.path], ["ls", "-R", "--pfs=CL"], ["info"]]
         checked, compared, listed, shown = (run(*it, sample.path) for it in commands)
-        assert {it.exit_code for it in (checked, compared, listed, shown)} <= {0, 1, 2}, seed
+        assert {it.exit_code for it in (checked, compared, listed, shown)} <= {0, 1, 2, 3}, seed
         assert checked.exit_code or "damaged" not in compared.stdout + listed.stdout, seed
         with suppress(ImageError), Image(sample.path) as image:
+            lost = {it.damage.place for pfs in image.filesystems.values() for it in pfs.walk() if isinstance(it, Lost)}
+            assert all(place in checked.stdout for place in lost), seed
             assert compared.exit_code or readable(image) == whole, seed
         statuses.add(checked.exit_code)
         sample.restore()

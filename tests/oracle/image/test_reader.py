@@ -7,7 +7,7 @@ import os
 import pytest
 
 from hammer2_oracle.image import Image, fsck
-from tests.support.image_kit import Sample, number, run
+from tests.support.image_kit import Disk, Sample, number, run
 
 
 @pytest.mark.parametrize("name", ["na", "nb", "nc", "mx1", "mx2", "mx3", "baddata", "badheader"])
@@ -55,7 +55,6 @@ REFUSED = {
     "big-endian": lambda it: it.path.write_bytes(it.read(0, 8)[::-1]),
     "version 3": lambda it: it.edit_header(0x30, b"\3"),
     "multi-volume": lambda it: it.edit_header(0x3C, b"\2"),
-    "check method sha192": lambda it: it.edit_ref("sroot[0]/0", 1, b"\x40"),
     "No such file": lambda it: it.path.unlink(),
     "is a directory": lambda it: it.path.unlink() or it.path.mkdir(),
     "is a pipe": lambda it: it.path.unlink() or os.mkfifo(it.path),
@@ -86,6 +85,12 @@ def test_any_name_is_listed_safely_and_can_be_read(tmp_path):
     sample.edit_ref(sample.place("/one", "DIRENT"), 64, b"\x1b\xff\n")
     assert r"/\x1b\xff\n" in run("ls", sample.path).stdout
     assert len(run("cat", sample.path, "\x1b\udcff\n").stdout_bytes) == 1
+
+
+def test_a_snapshot_does_not_take_away_the_default_pfs(tmp_path):
+    path = Disk("snap", tmp_path).path
+    assert run("cat", path, "/etc/motd").stdout == "hello 1\n"
+    assert "PFS DATA: the replicas agree" in run("compare", path, path, "--pfs=DATA").stdout
 
 
 def test_holes_cost_nothing(tmp_path):

@@ -1,5 +1,7 @@
 """``hammer2-cluster check``: check recorded calls, traces and concurrent histories."""
 
+import json
+import re
 from functools import partial
 from pathlib import Path
 
@@ -9,6 +11,20 @@ from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, semantics_option
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.semantics import Semantics
+
+
+def _initial_value(_context: click.Context, _option: click.Parameter, text: str | None) -> int | str | None:
+    """Read a value as JSON or EDN writes it. Any other word is a string."""
+    if text is None or text in {"null", "nil"}:
+        return None
+    if text not in {"true", "false"} and not re.match(r'["\[({#]|[-+]?[0-9]', text):
+        return text.removeprefix(":")
+    try:
+        if type(value := json.loads(text.removeprefix("+"))) in {int, str}:
+            return value  # type: ignore[no-any-return]
+    except (ValueError, RecursionError):
+        pass
+    raise click.BadParameter("expected an integer, null, a word, or a string in double quotes")
 
 
 @click.command("check")
@@ -54,6 +70,12 @@ from hammer2_spec.semantics import Semantics
     type=click.Choice(["compared", "ignored"]),
     help="Whether a failed cas implies that the value differed.  [default: compared in JSON, ignored in EDN]",
 )
+@click.option(
+    "--initial",
+    metavar="VALUE",
+    callback=_initial_value,
+    help="The value of every key at the start of a history, such as 0.  [default: absent]",
+)
 @json_option
 def check(  # noqa: PLR0913 - one for each option
     files: tuple[str, ...],
@@ -68,6 +90,7 @@ def check(  # noqa: PLR0913 - one for each option
     time_limit: float = 60,
     memory_limit: int = 2048,
     failed_cas: str | None = None,
+    initial: int | str | None = None,
 ) -> Status:
     """Check the records in FILE... (JSON or JSON Lines, optionally compressed; - for standard input).
 
@@ -92,15 +115,17 @@ def check(  # noqa: PLR0913 - one for each option
     from hammer2_oracle.records.reading import Unreadable
     from hammer2_oracle.terminal.progress import reading_progress
 
-    histories = Histories(time_limit, memory_limit, failed_cas, max_divergences, html)
+    histories = Histories(time_limit, memory_limit, failed_cas, max_divergences, html, initial=initial)
     with reading_progress(files) as watcher:
         tally = judge.check(files, decision, semantics, max_divergences, watcher, partial(histories.take, watcher))
     count = tally.records + len(histories.reports)
     if records is not None and count != records:
         tally.note(Unreadable(" ".join(files), None, None, f"{count:,} records, expected {records:,}"))
-    if histories.reports:
+    if histories.found:
         return histories.report(tally, files, decision, semantics, records, as_json)
     report(tally, files, decision, semantics, max_divergences, records, as_json)
     if html and not (tally.unreadable or tally.interrupted):
         raise click.UsageError("--html draws histories, and no file holds one")
+    if initial is not None and not (tally.unreadable or tally.interrupted):
+        raise click.UsageError("--initial applies to histories, and no file holds one")
     return tally.status

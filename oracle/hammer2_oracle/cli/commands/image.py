@@ -2,15 +2,16 @@
 
 import json
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
+from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.options import complain, json_option
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import Status
@@ -21,30 +22,71 @@ if TYPE_CHECKING:
 
 image_argument = click.argument("file", metavar="IMG")
 pfs_option = click.option("--pfs", metavar="NAME", help="The PFS to read. Optional where only one makes sense.")
+partition_option = click.option(
+    "--partition",
+    "partitions",
+    metavar="NAME",
+    multiple=True,
+    help="The partition of a whole disk, such as 2 or 1d, if several hold HAMMER2. Once, or once for each file.",
+)
+header_option = click.option(
+    "--header",
+    "headers",
+    metavar="N",
+    type=click.IntRange(0, 3),
+    multiple=True,
+    help="Read the tree of this copy of the volume header instead of the newest. Once, or once for each image.",
+)
+_T = TypeVar("_T")
+
+
+def _for_each(values: Sequence[_T], count: int, option: str, noun: str) -> list[_T | None]:
+    if len(values) not in {0, 1, count}:
+        raise click.UsageError(f"expected {option} once, or once for each {noun} ({count}); got {len(values)}")
+    return [*values] if len(values) == count else [values[0] if values else None] * count
 
 
 @contextmanager
-def _opened(*files: str, warn: bool = True, progress: bool = True) -> Iterator[list["Image"]]:
-    """Open images, warn of bad headers, and turn failures into one line."""
+def _opened(
+    files: Sequence[str], partitions: Sequence[str], headers: Sequence[int], *, warn: bool = True, progress: bool = True
+) -> Iterator[list["Image"]]:
+    """Open images, warn of bad headers and unverified blocks, and turn failures into one line."""
     from hammer2_oracle.image import Damage, Image, ImageError
+    from hammer2_oracle.image.device import files_of
 
+    counts = [len(files_of(it)) for it in files]
+    wanted = iter(_for_each(partitions, sum(counts), "--partition", "file"))
     try:
-        with ExitStack() as stack:
+        with rare_garbage_collection(), ExitStack() as stack:
             shown = [stack.enter_context(progress_display("reading", in_bytes=True))] if progress else []
-            images = [stack.enter_context(Image(it, *shown)) for it in files]
+            images = [
+                stack.enter_context(Image(file, *shown, partition=[next(wanted) for _ in range(count)], header=header))
+                for file, count, header in zip(
+                    files, counts, _for_each(headers, len(files), "--header", "image"), strict=True
+                )
+            ]
             for it in images:
-                for header in it.volume.header_damage() if warn and it.volume.current else ():
-                    complain(f"warning: {it.volume.name}: {header}")
+                for damage in it.volume.header_damage() if warn and it.volume.current else ():
+                    complain(f"warning: {it.volume.name}: {damage}")
             yield images
+            for it in images:
+                if warn and it.volume.unverified:
+                    complain(f"{it.volume.name}: some blocks have an unknown check method, and were read unverified")
     except ImageError as error:
         raise Ending(Status.BAD_INPUT, str(error)) from None
     except Damage as damage:
-        remedy = f"{pasted('image', 'fsck', files[0])} lists the affected paths"
+        options = [*(f"--partition={it}" for it in partitions), *(f"--header={it}" for it in headers)]
+        remedy = f"{pasted('image', 'fsck', *options, files[0])} lists the affected paths and any intact older header"
         raise Ending(Status.DIFFER, f"{files[0]} is damaged: {damage}; {remedy}") from None
 
 
-def _finish(result: dict[str, Any], text: Callable[[Any], Iterable[str]], failed: bool, as_json: bool) -> Status:
-    status = Status.DIFFER if failed else Status.UNDECIDED if result.get("interrupted") else Status.AGREE
+def _status(images: Sequence["Image"], failed: bool, interrupted: bool = False) -> Status:
+    if failed:
+        return Status.DIFFER
+    return Status.UNDECIDED if interrupted or any(it.volume.unverified for it in images) else Status.AGREE
+
+
+def _finish(result: dict[str, Any], text: Callable[[Any], Iterable[str]], status: Status, as_json: bool) -> Status:
     if as_json:
         click.echo(
             json.dumps({"command": f"image {click.get_current_context().info_name}", **result, "status": status})
@@ -60,18 +102,23 @@ def _finish(result: dict[str, Any], text: Callable[[Any], Iterable[str]], failed
 
 @click.group("image")
 def image() -> None:
-    """Read, verify and compare real HAMMER2 images or block devices. They are opened read-only."""
+    """Read, verify and compare real HAMMER2 images or block devices. They are opened read-only.
+
+    IMG is a bare volume, a whole disk, or the files of a volume set as a:b:c.
+    """
 
 
 @image.command()
 @image_argument
+@partition_option
+@header_option
 @json_option
-def info(file: str, as_json: bool) -> Status:
+def info(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> Status:
     """Show the volume headers and the PFSs."""
     from hammer2_oracle.cli.reports.image import info_json, info_text
 
-    with _opened(file, warn=False, progress=False) as (opened,):
-        return _finish(info_json(opened), info_text, bool(opened.lost), as_json)
+    with _opened([file], partitions, headers, warn=False, progress=False) as (opened,):
+        return _finish(info_json(opened), info_text, _status([opened], bool(opened.lost)), as_json)
 
 
 @image.command()
@@ -79,40 +126,59 @@ def info(file: str, as_json: bool) -> Status:
 @click.argument("path", default="/")
 @pfs_option
 @click.option("-R", "-r", "--recursive", is_flag=True, help="List subdirectories too.")
+@partition_option
+@header_option
 @json_option
-def ls(file: str, path: str, pfs: str | None, recursive: bool, as_json: bool) -> Status:
+def ls(
+    file: str,
+    path: str,
+    pfs: str | None,
+    recursive: bool,
+    as_json: bool,
+    partitions: Sequence[str] = (),
+    headers: Sequence[int] = (),
+) -> Status:
     """List a directory: type, mode, size and path."""
     from hammer2_oracle.cli.reports.image import entry_json, entry_text
 
-    with _opened(file) as (opened,):
+    with _opened([file], partitions, headers) as (opened,):
         chosen = opened.pfs(pfs)
         entries = [entry_json(chosen, it) for it in chosen.walk(path, recursive=recursive)]
     result = {"image": file, "pfs": chosen.name, "entries": entries}
-    return _finish(result, lambda _: map(entry_text, entries), any("damage" in it for it in entries), as_json)
+    return _finish(
+        result, lambda _: map(entry_text, entries), _status([opened], any("damage" in it for it in entries)), as_json
+    )
 
 
 @image.command()
 @image_argument
 @click.argument("path")
 @pfs_option
-def cat(file: str, path: str, pfs: str | None) -> None:
+@partition_option
+@header_option
+def cat(file: str, path: str, pfs: str | None, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> Status:
     """Print a file's verified bytes. Stop with status 1 before the first bad block."""
-    if sys.stdout is not None:
-        with _opened(file, progress=not sys.stdout.isatty()) as (opened,):
-            sys.stdout.buffer.writelines(opened.pfs(pfs).read(path))
+    if sys.stdout is None:
+        return Status.BAD_INPUT
+    with _opened([file], partitions, headers, progress=not sys.stdout.isatty()) as (opened,):
+        sys.stdout.buffer.writelines(opened.pfs(pfs).read(path))
+    return _status([opened], failed=False)
 
 
 @image.command()
 @image_argument
+@partition_option
+@header_option
 @json_option
-def fsck(file: str, as_json: bool) -> Status:
+def fsck(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> Status:
     """Verify every check code, and list bad blocks with their paths. Exit 0 if clean, 1 if damaged."""
     from hammer2_oracle.cli.reports.image import fsck_json, fsck_text
     from hammer2_oracle.image import integrity
 
-    with _opened(file, warn=False) as (opened,):
+    with _opened([file], partitions, headers, warn=False) as (opened,):
         report = integrity.fsck(opened)
-    return _finish(fsck_json(file, report), fsck_text, bool(report.findings), as_json)
+    status = {True: Status.AGREE, False: Status.DIFFER, None: Status.UNDECIDED}[report.clean]
+    return _finish(fsck_json(file, report), fsck_text, status, as_json)
 
 
 @image.command()
@@ -121,14 +187,33 @@ def fsck(file: str, as_json: bool) -> Status:
 @click.option(
     "--nmasters", type=click.IntRange(1, 255), help="Masters in the cluster, including those without an image."
 )
+@partition_option
+@header_option
 @json_option
-def compare(files: tuple[str, ...], pfs: str | None, nmasters: int | None, as_json: bool) -> Status:
+def compare(
+    files: tuple[str, ...],
+    pfs: str | None,
+    nmasters: int | None,
+    as_json: bool,
+    partitions: Sequence[str] = (),
+    headers: Sequence[int] = (),
+) -> Status:
     """Compare replicas, and show the quorum for each path that differs. Exit 0 if they agree, else 1."""
     from hammer2_oracle.cli.reports.image import compare_json, compare_text
     from hammer2_oracle.image import comparison
 
-    with _opened(*files) as images:
+    with _opened(files, partitions, headers) as images:
         result = comparison.compare(images, pfs, nmasters)
-    if len({Path(it).resolve() for it in files}) < len(files):
+    sources = {
+        (
+            Path(it.volume.members[0].device.name).resolve(),
+            it.volume.members[0].partition,
+            it.volume.current and it.volume.current.copy,
+        )
+        for it in images
+    }
+    if len(sources) < len(files):
         complain("warning: an image is given more than once, and votes each time")
-    return _finish(compare_json(files, result), compare_text, result.agree is False, as_json)
+    return _finish(
+        compare_json(files, result), compare_text, _status(images, result.agree is False, result.interrupted), as_json
+    )

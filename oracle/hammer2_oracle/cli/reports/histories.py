@@ -13,6 +13,9 @@ from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.cli.reports.check import show, summary
 from hammer2_oracle.history import History, Verdict, check_history, read_history
 from hammer2_oracle.history.budget import DEFAULT_MEGABYTES, DEFAULT_SECONDS
+from hammer2_oracle.history.checker import EXPLANATION_SECONDS
+from hammer2_oracle.history.initial import fitting_initial
+from hammer2_oracle.history.model import Value, literal
 from hammer2_oracle.history.reading import is_history
 from hammer2_oracle.history.report import VERDICTS, Report
 from hammer2_oracle.records.check import Tally, Watcher
@@ -37,14 +40,18 @@ class Histories:
     html: Path | None
     reports: list[Report] = field(default_factory=list)
     drawn: list[tuple[Report, History]] = field(default_factory=list)
+    initial: Value = None
+    found: bool = False
+    """Whether some file is a history, even a malformed one."""
 
     def take(self, watcher: Watcher, lines: Lines) -> bool:
         """Check a file if it is a history, and return whether it is. Ctrl-C keeps the verdict so far."""
         if not is_history(lines):
             return False
+        self.found = True
         compared = None if self.failed_cas is None else self.failed_cas == "compared"
-        history, verdict = read_history(lines, compared=compared), Verdict(None)
-        shown = 0
+        history, verdict = read_history(lines, compared=compared, initial=self.initial), Verdict(None)
+        shown, fitting = 0, list[Value]()
 
         def note(so_far: Verdict, share: float) -> None:
             nonlocal verdict, shown
@@ -55,8 +62,9 @@ class Histories:
 
         try:
             verdict = self._check(history, note)
+            fitting = fitting_initial(history, verdict, min(self.seconds, EXPLANATION_SECONDS))
         finally:
-            self.reports.append(Report.of(lines.file, history, verdict))
+            self.reports.append(Report.of(lines.file, history, verdict)._replace(fitting=tuple(fitting)))
             if self.html:
                 self.drawn.append((self.reports[-1], history))
         watcher.advance(lines.bytes_read - shown, 1)
@@ -91,7 +99,7 @@ class Histories:
             self._show()
             if tally.records:
                 show(tally, command, again)
-            elif status:
+            elif status and self.reports:
                 Screen().line(f"Reproduce with: {command or f'... | {again}'}")
         for file in tally.unreadable_places:
             complain(str(next(it for it in tally.unreadable if it.file == file)))
@@ -105,6 +113,7 @@ class Histories:
             "--time-limit": self.seconds != DEFAULT_SECONDS and self.seconds,
             "--memory-limit": self.megabytes != DEFAULT_MEGABYTES and self.megabytes,
             "--failed-cas": self.failed_cas,
+            "--initial": self.initial is not None and literal(self.initial),
             "--records": records,
         }
         names = [f"./{it}" if it.startswith("-") and it != "-" else it for it in files]
@@ -126,7 +135,7 @@ class Histories:
 
     def _draw(self) -> None:
         """Write the page, if one was requested."""
-        if self.html:
+        if self.html and self.drawn:
             from hammer2_oracle.history.timeline import page
 
             write_whole(self.html, page(self.drawn).encode())

@@ -4,9 +4,10 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from hammer2_oracle.image import Comparison, Damage, Difference, Entry, FsckReport, Image, Lost, Pfs
+from hammer2_oracle.image import Comparison, Damage, Difference, Entry, Finding, FsckReport, Image, Lost, Pfs
 from hammer2_oracle.image.comparison import KINDS
 from hammer2_oracle.image.layout import ZONE_BYTES
+from hammer2_oracle.image.partitions import WHOLE
 from hammer2_oracle.terminal.words import counted
 
 Json = dict[str, Any]
@@ -16,15 +17,17 @@ SUBTYPES: Final = {1: " snapshot", 2: " automatic snapshot"}
 def info_json(image: Image) -> Json:
     """Describe the headers and the PFSs."""
     volume, current = image.volume, image.volume.current
+    root = volume.members[0]
     headers = [
         {
             "index": it.copy,
             "offset": it.copy * ZONE_BYTES,
             "mirror_tid": it.mirror_tid,
             "freemap_tid": it.freemap_tid,
-            "valid": not it.problem,
+            "valid": it in root.valid,
             "sums": it.sums,
-            "problem": it.problem,
+            "problem": root.problem(it),
+            "unwritten": root.unwritten(it),
         }
         for it in volume.headers
     ]
@@ -34,6 +37,15 @@ def info_json(image: Image) -> Json:
         "version": current.version if current else None,
         "fsid": current.fsid.hex() if current else None,
         "current_header": current.copy if current else None,
+        "volumes": [
+            {
+                "file": it.device.name,
+                "partition": None if it.partition.name == WHOLE else it.partition.name,
+                "offset": it.partition.start,
+                "size": it.newest.volu_size,
+            }
+            for it in volume.members
+        ],
         "headers": headers,
         "pfs": [_pfs_json(it) for it in image.filesystems.values()],
         "damage": [str(it) for it in image.lost],
@@ -57,7 +69,14 @@ def _pfs_json(pfs: Pfs) -> Json:
 def info_text(info: Json) -> Iterator[str]:
     """Yield a line for the volume, each header and each PFS."""
     yield f"{info['image']}: HAMMER2 version {info['version'] or 'unknown'}, {info['size']:,} bytes"
+    for number, it in enumerate(info["volumes"]):
+        if it["partition"] or len(info["volumes"]) > 1:
+            place = f", partition {it['partition']} at byte {it['offset']:,}" if it["partition"] else ""
+            yield f"volume {number}: {it['file']}{place}, {it['size']:,} bytes"
     for it in info["headers"]:
+        if it["unwritten"]:
+            yield f"header {it['index']}: not written since the volume was grown"
+            continue
         state = "current" if it["index"] == info["current_header"] else it["problem"] or "valid"
         yield f"header {it['index']}: mirror_tid {it['mirror_tid']}, freemap_tid {it['freemap_tid']}, {state}"
     for it in info["pfs"]:
@@ -65,6 +84,8 @@ def info_text(info: Json) -> Iterator[str]:
         kind = it["type"] + SUBTYPES.get(it["subtype"], "")
         yield f"PFS {it['name']}: {kind}, cluster id {it['cluster_id']}, {numbers}"
     yield from (f"damaged: {it}" for it in info["damage"])
+    if info["damage"] and sum(it["valid"] for it in info["headers"]) > 1:
+        yield "image fsck looks for an older header whose tree is intact, which --header N reads"
 
 
 def entry_json(pfs: Pfs, entry: Entry | Lost) -> Json:
@@ -90,39 +111,51 @@ def entry_text(entry: Json) -> str:
 
 def fsck_json(name: str, report: FsckReport) -> Json:
     """Describe the bad blocks."""
-    bad = []
-    for damage, pfs, inum, affected in report.findings:
-        ref = damage.ref
-        block = {"type": ref.type_name, "key": ref.key, "offset": ref.offset, "bytes": ref.size} if ref else {}
-        paths = [{"path": path, "part": part} for path, part in affected.items()]
-        bad.append(
-            {"place": damage.place, **block, "reason": damage.reason, "pfs": pfs, "inum": inum, "affected": paths}
-        )
-    counts = {"blockrefs": report.blockrefs, "unchecked": report.unchecked}
     return {
         "image": name,
-        "clean": not (bad or report.interrupted),
-        "bad": bad,
-        **counts,
+        "clean": bool(report.clean),
+        "bad": [_finding_json(it) for it in report.findings],
+        "unsupported": [_finding_json(it) for it in report.unsupported],
+        "intact_header": report.intact_header,
+        "blockrefs": report.blockrefs,
+        "unchecked": report.unchecked,
         "interrupted": report.interrupted,
     }
 
 
+def _finding_json(finding: Finding) -> Json:
+    damage, pfs, inum, affected = finding
+    ref = damage.ref
+    block = {"type": ref.type_name, "key": ref.key, "offset": ref.offset, "bytes": ref.size} if ref else {}
+    paths = [{"path": path, "part": part} for path, part in affected.items()]
+    return {"place": damage.place, **block, "reason": damage.reason, "pfs": pfs, "inum": inum, "affected": paths}
+
+
 def fsck_text(report: Json) -> Iterator[str]:
-    """Yield each bad block with its paths, then the totals."""
+    """Yield each bad or unverified block with its paths, then the totals."""
+    unsupported = report.get("unsupported", [])
+    for it in unsupported:
+        yield from _finding_text(it)
     for it in report["bad"]:
-        block = f" ({it['type']} at {it['offset']:#x})" if "type" in it else ""
-        yield f"{it['place']}{block}: {it['reason']}"
-        for lost in it["affected"]:
-            yield f"    PFS {it['pfs']}: {lost['path']} {lost['part']}".rstrip()
+        yield from _finding_text(it)
         if it["pfs"] is None and it["place"].startswith("sroot"):
             yield "    / and everything below it, in each PFS stored there"
         elif it["pfs"] is not None and not it["affected"]:
             yield f"    PFS {it['pfs']}: no path was found to inode {it['inum'] or 'numbers in this block'}"
+    if (older := report.get("intact_header")) is not None:
+        yield f"The older tree of header {older} is intact, without the latest changes. Read it with --header {older}"
     verdict = "clean" if report["clean"] else "damaged" if report["bad"] else "undecided"
-    counts = f"{counted(report['blockrefs'], 'blockref')}, {counted(len(report['bad']), 'bad block')}"
-    unchecked = f", {report['unchecked']:,} without a check code" if report["unchecked"] else ""
-    yield f"{report['image']}: {verdict}; {counts}{unchecked}"
+    counts = [counted(report["blockrefs"], "blockref"), counted(len(report["bad"]), "bad block")]
+    others = {"without a check code": report["unchecked"], "with an unknown check method": len(unsupported)}
+    counts += [f"{count:,} {kind}" for kind, count in others.items() if count]
+    yield f"{report['image']}: {verdict}; {', '.join(counts)}"
+
+
+def _finding_text(finding: Json) -> Iterator[str]:
+    block = f" ({finding['type']} at {finding['offset']:#x})" if "type" in finding else ""
+    yield f"{finding['place']}{block}: {finding['reason']}"
+    for lost in finding["affected"]:
+        yield f"    PFS {finding['pfs']}: {lost['path']} {lost['part']}".rstrip()
 
 
 def compare_json(names: Sequence[str], result: Comparison) -> Json:
@@ -132,7 +165,8 @@ def compare_json(names: Sequence[str], result: Comparison) -> Json:
         "pfs": cluster.pfs,
         "agree": result.agree,
         "nodes": [
-            {"image": name} | (_pfs_json(it) if it else {}) for name, it in zip(names, cluster.members, strict=True)
+            {"image": names[cluster.images[node]]} | (_pfs_json(it) if it else {})
+            for node, it in enumerate(cluster.members)
         ],
         "nmasters": cluster.nmasters,
         "derivation": cluster.derivation,
@@ -155,8 +189,10 @@ def _difference_json(it: Difference) -> Json:
 
 def compare_text(report: Json) -> Iterator[str]:
     """Yield the nodes, the differences with the worst kind first, and the totals."""
+    labels = {it["name"] for it in report["nodes"] if "name" in it}
     for node, it in enumerate(report["nodes"]):
-        yield f"node {node}: {it['image']} ({it.get('type', 'no PFS')})"
+        label = f" {it['name']}" if "name" in it and len(labels) > 1 else ""
+        yield f"node {node}: {it['image']} ({it.get('type', 'no PFS')}{label})"
     yield f"{counted(report['nmasters'], 'master')}, quorum {report['quorum']} ({report['derivation']})"
     yield from report["problems"]
     totals = Counter(it["kind"] for it in report["differences"])

@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
@@ -21,6 +22,15 @@ DEADLOCK_FACTOR = 50
 GRACE_SECONDS = 10
 """Time that an interrupted step gets to report its partial results."""
 LIMITED = ("/bin/sh", "-c", 'ulimit -c 0; ulimit -S -t "$0" 2>/dev/null; exec "$@"')
+GUARDED = (
+    "/bin/sh",
+    "-c",
+    'exec 3<&0 </dev/null; (trap "" INT TERM HUP; (read _ <&3; kill -9 0) &) >/dev/null 2>&1; exec "$@" 3<&-',
+    "sh",
+)
+"""Leaves a shell in the group that kills it when standard input ends, as it does however this process dies."""
+FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
+"""Signals that say nothing about the step, unlike those of a crash."""
 
 
 class Running:
@@ -98,10 +108,10 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
     """Run a step, passing each line of its output to ``say``."""
     started, limit = time.monotonic(), max(LIMIT_FACTOR * step.cpu_budget, MINIMUM_SECONDS)
     process = subprocess.Popen(  # noqa: S603 - our own commands
-        [*LIMITED, str(limit), *step.argv],
+        [*GUARDED, *LIMITED, str(limit), *step.argv],
         cwd=step.directory,
         env=os.environ | {"PYTHONUNBUFFERED": "1"},
-        stdin=subprocess.DEVNULL,
+        stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -109,17 +119,23 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
         process_group=0,
     )
     summary, output, killed = "", list[str](), dict[str, list[str]]()
-    with process, stopper.watching(process, DEADLOCK_FACTOR * limit) as running:
+    with process, ThreadPoolExecutor(1) as pool, stopper.watching(process, DEADLOCK_FACTOR * limit) as running:
+        ended = pool.submit(os.wait4, process.pid, 0)
+        # The workers of a killed step would keep its output open.
+        ended.add_done_callback(lambda _: running.send(signal.SIGKILL))
         for line in process.stdout or ():
             output.append(line)
             evidence.note(line, killed)
             if line.strip() and not line.startswith("Reproduce with:") and not running.why:
                 summary = line.strip()
             say(line)
-        _, wait_status, usage = os.wait4(process.pid, 0)
+        _, wait_status, usage = ended.result()
         process.returncode = code = os.waitstatus_to_exitcode(wait_status)
     if running.why or code == -signal.SIGXCPU:
         status, remark = Status.UNDECIDED, running.why or f"stopped after {limit} s of CPU time"
+    elif -code in FROM_OUTSIDE:
+        cause = ", perhaps for lack of memory" if code == -signal.SIGKILL else ""
+        status, remark = Status.UNDECIDED, f"killed by {signal.Signals(-code).name}{cause}"
     else:
         status, remark = (Status(code), "") if code in WORDS else (Status.DIFFER, f"ended with {code}")
     return Result(

@@ -153,6 +153,30 @@ def test_an_unknown_exit_status_or_a_signal_is_a_failure(ending: str) -> None:
     assert result.summary.startswith("ended with")
 
 
+@pytest.mark.parametrize("name", ["SIGKILL", "SIGTERM", "SIGHUP"])
+def test_a_step_that_is_killed_from_outside_is_undecided(name: str) -> None:
+    number = signal.Signals[name].value
+    worker = "subprocess.Popen(['sleep', '6000'])"  # it keeps the step's output open
+    code = f"import os, signal, subprocess; {worker}; signal.signal(1, signal.SIG_DFL); os.kill(os.getpid(), {number})"
+    result = runner.run_steps([Step("killed", ("python", "-c", code), 60)])
+    ((case,),) = JUnitXml.fromstring(outputs.as_junit(result))
+    assert (result.status, case.result[0].type, case.is_failure) == (UNDECIDED, "undecided", False)
+    assert case.result[0].message.startswith(f"killed by {name}")
+
+
+def test_a_step_and_its_workers_end_with_the_process_that_started_them(tmp_path: Path) -> None:
+    lock, mark = tmp_path / "lock", tmp_path / "survived"
+    step = (
+        f"import fcntl, os, time; lock = open({str(lock)!r}, 'w'); fcntl.flock(lock, fcntl.LOCK_EX); "
+        f"os.fork() and os.kill(os.getppid(), 9); time.sleep(60); open({str(mark)!r}, 'w')"
+    )
+    start = f"from {process.__name__} import *; run(Step('s', ('python', '-c', {step!r}), 60), Stopper(), print)"
+    assert subprocess.run([sys.executable, "-c", start], check=False).returncode == -signal.SIGKILL
+    with lock.open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+    assert not mark.exists()
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("code", "factor", "status", "expected_summary"),

@@ -1,0 +1,69 @@
+"""Look for a linearization by a short depth-first search, which settles most correct histories of few clients.
+
+It can only confirm. Where it gives up, the beam search decides, at several times the cost for each operation.
+"""
+
+from collections import deque
+from collections.abc import Sequence
+from typing import Final
+
+from hammer2_oracle.history.budget import Budget
+from hammer2_oracle.history.model import Operation, Value, as_text
+
+EFFORT: Final = 300
+"""The most moves that can be saved up for one obstacle. Each completion that is passed earns MOVES."""
+MOVES: Final = 10
+PENDING_LIMIT: Final = 64
+REMEMBERED: Final = 4096
+
+
+def has_witness(operations: Sequence[Operation], initial: Value, budget: Budget) -> bool:
+    """Tell whether a linearization was found. Each operation must be certain or mutate. Raise LimitReached."""
+    moments = {it.start: number for number, it in enumerate(operations)}
+    moments |= {it.end: ~number for number, it in enumerate(operations) if it.outcome != "info"}
+    events = [moments[it] for it in sorted(moments)]
+    kinds = [it.outcome if it.outcome == "mismatch" else it.f for it in operations]
+
+    def observes(number: int, state: Value) -> bool:
+        """Tell whether an operation changes nothing and fits the state, so that it can be placed at once."""
+        if kinds[number] == "read":
+            return operations[number].value == state
+        return kinds[number] == "mismatch" and operations[number].expected != state
+
+    # A configuration is the next event, the value, and the operations that have begun but are not placed.
+    seen: set[tuple[int, Value, tuple[int, ...]]] = set()
+    choices: deque[tuple[int, Value, tuple[int, ...], int]] = deque(maxlen=REMEMBERED)
+    pending: tuple[int, ...] = ()
+    at, state, first, furthest, credit = 0, initial, 0, 0, EFFORT
+    while at < len(events):
+        event = events[at]
+        if event >= 0 or ~event not in pending:
+            if event >= 0 and not observes(event, state):
+                pending = (event, *pending)
+            if len(pending) > PENDING_LIMIT:
+                return False
+            at += 1
+            continue
+        if at > furthest:
+            furthest, credit = at, min(EFFORT, credit + MOVES)
+            if len(seen) > REMEMBERED:
+                seen.clear()
+        if (credit := credit - 1) < 0:
+            return False
+        budget.spend(2)
+        for turn, number in enumerate((~event, *pending)[first:], first + 1):
+            kind, it = kinds[number], operations[number]
+            if kind in {"read", "mismatch"} or (kind == "cas" and it.expected != state):
+                continue
+            after = as_text(state) + as_text(it.value) if kind == "append" else it.value
+            left = tuple([other for other in pending if other != number and not observes(other, after)])
+            if (at, after, left) not in seen:
+                seen.add((at, after, left))
+                choices.append((at, state, pending, turn))
+                state, pending, first = after, left, 0
+                break
+        else:
+            if not choices:
+                return False
+            at, state, pending, first = choices.pop()
+    return True

@@ -1,0 +1,43 @@
+"""The number of blocks that a command reads, and that reading fewer hides nothing."""
+
+import pytest
+
+from bench._volume import write_volume
+from hammer2_oracle.image import Image, fsck
+from hammer2_oracle.image.layout import name_hash
+from tests.support.image_kit import Disk, Sample
+
+
+def reads(path, action):
+    sizes = []
+    with Image(path, sizes.append) as image:
+        action(image)
+    return len(sizes)
+
+
+def test_the_name_hash_gives_the_keys_of_makefs(tmp_path):
+    for it in Sample("mx1", tmp_path).facts["trees"]["CL"]:
+        assert name_hash(it["path"].rpartition("/")[2].encode()) == int(it["dirent_key"], 16) & ~0x7FFF
+
+
+@pytest.mark.parametrize("name", ["07777.eml", "00001.eml"])
+def test_a_lookup_reads_only_the_blocks_on_its_way(name, tmp_path):
+    assert reads(Disk("bigdir2", tmp_path).path, lambda it: it.pfs().lookup(name)) < 15
+
+
+def test_snapshots_cost_only_their_roots(tmp_path):
+    without, with_40 = (reads(Disk(it, tmp_path).path, fsck) for it in ("nosnaps", "manysnaps"))
+    assert without < 1800
+    assert with_40 < without + 5 * 40
+
+
+def test_damage_that_snapshots_share_is_listed_for_each_without_a_walk_of_each(tmp_path):
+    disk = Disk(None, tmp_path)
+    write_volume(disk.path, 1000, snapshots=10)
+    with Image(disk.path) as image:
+        offset = image.pfs().lookup("/d0/f7").node.ref.offset
+    disk.write(offset, b"?")
+    with Image(disk.path) as image:
+        found = {it.pfs: it.affected for it in fsck(image).findings}
+        assert found == {name: {"/d0/f7": ""} for name in image.filesystems}
+    assert reads(disk.path, fsck) < 5000
