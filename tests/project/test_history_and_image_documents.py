@@ -21,7 +21,7 @@ def test_examples_print_the_documented_output(name, images, tmp_path, monkeypatc
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
     for image in images:
-        Disk(image, tmp_path, SAMPLES)
+        Disk(Path(image).name, tmp_path, SAMPLES / Path(image).parent)
     shown = examples(HOW_TO / name)
     assert len(shown) > 1
     for command, output in shown:

@@ -2,6 +2,7 @@
 
 import json
 import re
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -19,11 +20,9 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
         return None
     if text not in {"true", "false"} and not re.match(r'["\[({#]|[-+]?[0-9]', text):
         return text.removeprefix(":")
-    try:
-        if type(value := json.loads(text.removeprefix("+"))) in {int, str}:
-            return value  # type: ignore[no-any-return]
-    except (ValueError, RecursionError):
-        pass
+    with suppress(ValueError, RecursionError):
+        if isinstance(value := json.loads(text.removeprefix("+")), int | str) and not isinstance(value, bool):
+            return value
     raise click.BadParameter("expected an integer, null, a word, or a string in double quotes")
 
 
