@@ -26,7 +26,7 @@ TOKEN: Final = re.compile(
     re.DOTALL,
 )
 """A token that is cut short reaches the end of the text, so the next piece can complete it."""
-PLAIN: Final = f"{string.ascii_letters}{string.digits} \n,:{{}}[]()-_./?!*+<>=".encode()
+PLAIN: Final = f"{string.ascii_letters}{string.digits} \n,:{{}}[]()-_./?!*+<>=#".encode()
 SPACED: Final = [(b",", b" "), *((b"%c" % it, b" %c " % it) for it in b"\n{}[]()")]
 STRING: Final = re.compile(r'#?"((?:[^"\\]++|\\.)*+)"', re.DOTALL)
 ESCAPE: Final = re.compile(r"\\(u[0-9a-fA-F]{4}|[0-3][0-7]{2}|[0-7]{1,2}|.)", re.DOTALL)
@@ -43,11 +43,13 @@ class _Prefix(Enum):
 
     DISCARD = "#_"
     METADATA = "^"
-    TAG = "a tag or quote"
+    DESCRIBED = "metadata"
 
 
 PREFIXES: Final = {b"#_": _Prefix.DISCARD, b"^": _Prefix.METADATA, b"#^": _Prefix.METADATA}
-PREFIXES.update(dict.fromkeys((b"'", b"#'", b"@", b"`", b"~"), _Prefix.TAG))
+_SKIPPED: Final = object()
+"""A tag or quote. It does not change what its form means to a history."""
+QUOTES: Final = (b"'", b"#'", b"@", b"`", b"~", BYTE_ORDER_MARK)
 _TOO_LARGE: Final = 10**DIGIT_LIMIT
 
 
@@ -58,6 +60,7 @@ class _Invalid(Exception):
 def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
     """Yield each event with the number of its first line. Raise Unreadable."""
     atoms: dict[bytes, object] = dict(CONSTANTS)
+    skipped: set[bytes] = set(QUOTES)
     stack: list[tuple[bytes, list[Any], bool]] = []  # each open bracket, with the state of the collection around it
     items: list[Any] = []
     value: Any
@@ -83,7 +86,7 @@ def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
                 elif token in CLOSERS:
                     if not stack:
                         first, size = line, 0
-                        if not outer and token in b"[(" and set(waiting) <= {_Prefix.TAG}:
+                        if not outer and token in b"[(" and set(waiting) <= {_Prefix.DESCRIBED}:
                             outer, waiting = CLOSERS[token], []
                             continue
                     elif len(stack) == NESTING_LIMIT:
@@ -105,8 +108,12 @@ def edn_events(lines: Lines) -> Iterator[tuple[int, object]]:
                         items.append(value)
                     elif not waiting or _applied([value], waiting):
                         yield first, value
-                elif token[0] != 59 and token != BYTE_ORDER_MARK:  # 59 starts a comment
-                    items.append(value := _atom(token))
+                elif token not in skipped and token[0] != 59:  # 59 starts a comment
+                    if (value := _atom(token)) is _SKIPPED:
+                        if len(skipped) < CACHED_ATOMS:
+                            skipped.add(token)
+                        continue
+                    items.append(value)
                     line += token.count(b"\n")
                     if isinstance(value, _Prefix):
                         prefixed = bool(stack)
@@ -138,7 +145,7 @@ def _tokens(lines: Lines) -> Iterator[list[bytes]]:
 
 
 def _split(text: bytes) -> list[bytes]:
-    if not text.translate(None, PLAIN):  # the same tokens, four times as fast
+    if not (text.translate(None, PLAIN) or b"#{" in text or b"#_" in text):  # the same tokens, but faster
         for old, new in SPACED:
             text = text.replace(old, new)
         return [*filter(None, text.split(b" "))]
@@ -162,12 +169,12 @@ def _applied(items: list[Any], waiting: list[_Prefix]) -> list[Any]:
         if isinstance(it, _Prefix):
             waiting.append(it)
             continue
-        while waiting and waiting[-1] is _Prefix.TAG:
+        while waiting and waiting[-1] is _Prefix.DESCRIBED:
             waiting.pop()
         if not waiting:
             kept.append(it)
         elif waiting.pop() is _Prefix.METADATA:
-            waiting.append(_Prefix.TAG)  # the form that it describes must follow
+            waiting.append(_Prefix.DESCRIBED)
     return kept
 
 
@@ -217,7 +224,7 @@ def _atom(token: bytes) -> object:
             raise _Invalid(f"a number has more than {DIGIT_LIMIT:,} digits")
         return -number if sign == "-" else number
     elif re.match(r"#(?:[^\W\d]|:.)", text):
-        return _Prefix.TAG
+        return _SKIPPED
     elif OTHER_NUMBER.fullmatch(text) or not re.match(r"[-+]?[0-9]|[#:]", text):
         return Opaque(text)
     raise _Invalid(f"cannot read {text}")
@@ -234,5 +241,6 @@ def _unescaped(text: str) -> str:
 
     if "\\" not in text:
         return text
-    # Java writes a character beyond 16 bits as two escapes.
-    return ESCAPE.sub(character, text).encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")
+    # Java writes a character beyond 16 bits as two escapes. One of them alone stays an escape.
+    joined = ESCAPE.sub(character, text).encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")
+    return joined.encode(errors="backslashreplace").decode()

@@ -42,6 +42,7 @@ ATOMS = {
     '"two\nlines ; } #_"': "two\nlines ; } #_",
     r'"\"\\\n\u00e9\ud83d\ude00\101"': '"\\\né😀A',
     '""': "",
+    r'"\ud800"': r"\ud800",
     r"\}": "}",
     r"\"": '"',
     r"\newline": "\n",

@@ -15,7 +15,7 @@ from hammer2_oracle.history import History, Verdict, check_history, read_history
 from hammer2_oracle.history.budget import DEFAULT_MEGABYTES, DEFAULT_SECONDS
 from hammer2_oracle.history.checker import EXPLANATION_SECONDS
 from hammer2_oracle.history.initial import fitting_initial
-from hammer2_oracle.history.model import Value, literal
+from hammer2_oracle.history.model import Value
 from hammer2_oracle.history.reading import is_history
 from hammer2_oracle.history.report import VERDICTS, Report
 from hammer2_oracle.records.check import Tally, Watcher
@@ -113,7 +113,7 @@ class Histories:
             "--time-limit": self.seconds != DEFAULT_SECONDS and self.seconds,
             "--memory-limit": self.megabytes != DEFAULT_MEGABYTES and self.megabytes,
             "--failed-cas": self.failed_cas,
-            "--initial": self.initial is not None and literal(self.initial),
+            "--initial": self.initial is not None and json.dumps(self.initial),
             "--records": records,
         }
         names = [f"./{it}" if it.startswith("-") and it != "-" else it for it in files]
