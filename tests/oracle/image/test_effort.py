@@ -31,6 +31,15 @@ def test_snapshots_cost_only_their_roots(tmp_path):
     assert with_40 < without + 5 * 40
 
 
+def test_damage_in_a_file_that_a_changed_snapshot_shares_is_listed_for_both(tmp_path):
+    sample = Sample("baddata", tmp_path)
+    sample.edit_block("sroot[0]/1", 512, sample.read(sample.offset("sroot[0]/0") + 512, 512))
+    sample.edit_block("sroot[0]/1", 512 + 16, b"?")  # another mirror_tid
+    with Image(sample.path) as image:
+        found = {it.pfs: list(it.affected) for it in fsck(image).findings}
+    assert found == {"CL": ["/d1/d2/t100000"], "LOCAL": ["/d1/d2/t100000"]}
+
+
 def test_damage_that_snapshots_share_is_listed_for_each_without_a_walk_of_each(tmp_path):
     disk = Disk(None, tmp_path)
     write_volume(disk.path, 1000, snapshots=10)
