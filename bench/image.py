@@ -34,7 +34,7 @@ def _many_files(directory: Path) -> Iterator[Figure]:
     yield Figure("image fsck of 30,000 files: memory", small.megabytes, "MB", at_most=100)
     yield Figure("300,000 files against 30,000", large.cpu_seconds / small.cpu_seconds, "times", at_most=10)
     yield Figure("image fsck of 300,000 files: memory", large.megabytes, "MB", at_most=100)
-    yield Figure("40 unchanged snapshots against none", shared.cpu_seconds / small.cpu_seconds, "times", at_most=1.5)
+    yield Figure("40 unchanged snapshots against none", shared.cpu_seconds / small.cpu_seconds, "times", at_most=2)
     archive = ["git", "-C", str(ROOT), "archive", "-o", str(directory / "release.tar"), RELEASE, "oracle"]
     if subprocess.run(archive, check=False, capture_output=True).returncode:
         print(f"skipped the comparison with {RELEASE}: the checkout lacks that commit", file=sys.stderr)

@@ -10,6 +10,10 @@ from hammer2_cluster.core.program import quoted
 from hammer2_oracle.image.errors import ImageError
 from hammer2_oracle.image.layout import MAGIC
 
+PAGE_BYTES: Final = 2**14
+"""HAMMER2 packs small blocks of one kind into chunks of this size."""
+CACHED_PAGES: Final = 64
+
 FOREIGN: Final = {
     re.escape(MAGIC.to_bytes(8, "big")): "is big-endian; only little-endian images are supported",
     rb"\xfd7zXZ|\x1f\x8b|\x28\xb5\x2f\xfd|BZh|PK\x03|.{257}ustar": "is compressed or an archive; unpack it first",
@@ -30,24 +34,26 @@ class Device:
 
     def __init__(self, name: str) -> None:
         self.name = name
+        self._pages: dict[int, bytes] = {}
         try:
-            self.descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK)  # a FIFO must not block
+            self._descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK)  # a FIFO must not block
         except OSError as error:
             raise self.error(str(error.strerror)) from None
-        mode = os.fstat(self.descriptor).st_mode
+        mode = os.fstat(self._descriptor).st_mode
         if stat.S_ISDIR(mode) or stat.S_ISFIFO(mode):
             self.close()
             raise self.error(f"is a {'directory' if stat.S_ISDIR(mode) else 'pipe'}; expected a file or block device")
         self.length = 0
         """0 for a disk device that reports no length."""
         with suppress(OSError):
-            self.length = os.lseek(self.descriptor, 0, os.SEEK_END)
+            self.length = os.lseek(self._descriptor, 0, os.SEEK_END)
 
     def close(self) -> None:
         """Close the file."""
-        if self.descriptor >= 0:
-            os.close(self.descriptor)
-            self.descriptor = -1
+        if self._descriptor >= 0:
+            os.close(self._descriptor)
+            self._descriptor = -1
+            self._pages.clear()
 
     def error(self, reason: str) -> ImageError:
         """Return an error that names the file."""
@@ -56,8 +62,20 @@ class Device:
     def peek(self, offset: int, size: int) -> bytes:
         """Return the bytes that can be read. One unreadable header or table must not hide the others."""
         with suppress(OSError, OverflowError):
-            return os.pread(self.descriptor, size, offset)
+            return os.pread(self._descriptor, size, offset)
         return b""
+
+    def read(self, offset: int, size: int) -> bytes:
+        """Return a block, from a cached page if it is small. Raise OSError or OverflowError."""
+        start = offset % PAGE_BYTES
+        if size < PAGE_BYTES:
+            if (page := self._pages.get(offset - start)) is None:
+                if len(self._pages) == CACHED_PAGES:
+                    self._pages.clear()
+                page = self._pages[offset - start] = self.peek(offset - start, PAGE_BYTES)
+            if start + size <= len(page):  # a bad sector elsewhere in the page must not hide the block
+                return page[start : start + size]
+        return os.pread(self._descriptor, size, offset)
 
     def refuse_foreign(self) -> None:
         """Raise ImageError if the file starts like a format that is not read."""

@@ -219,11 +219,11 @@ class _Scan:
                 found = _Links()
                 self.blocks(self.tree.table(node, inode), pfs, inum, found)
                 found.close_directory()
-            elif not inode.embedded:
+            elif not inode.op_flags & 1:
                 self.blocks(self.tree.table(node, inode), pfs, inum, links)
             if key and self.notes == before:
                 self.clean[key] = found
-        if isinstance(found, _Links):
+        if not isinstance(found, int):
             links.add(found)
             found = DIRECTORY
         if inum < PACKED_INUMS:

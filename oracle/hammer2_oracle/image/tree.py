@@ -29,7 +29,6 @@ from hammer2_oracle.image.layout import (
     Blockref,
     BlockType,
     Inode,
-    decode_name,
 )
 from hammer2_oracle.image.volume import Volume
 
@@ -40,6 +39,9 @@ BRANCHES: Final = (BlockType.INDIRECT, BlockType.FREEMAP_NODE)
 _INODE, _INDIRECT, _DATA, _DIRENT, _FREEMAP_NODE, _FREEMAP_LEAF = map(
     int, BlockType
 )  # enum members are slow to look up
+_SLOTS: Final = [str(it) for it in range(BLOCK_BYTES // BLOCKREF.size)]
+_HEADER_SLOTS: Final = [f"{it}]" for it in range(4)]
+_unpack_blockref: Final = BLOCKREF.unpack_from
 _new: Final = tuple.__new__  # three times as fast as the constructor of a named tuple
 
 
@@ -95,10 +97,10 @@ class Tree:
         """Return the header's table for the VOLUME or the FREEMAP."""
         header = self.volume.current
         if scope is Scope.FREEMAP:
-            return _table(header.freemap, "freemap[%d]", scope, ALL_KEYS, ()) if header else []
+            return _table(header.freemap, "freemap[", scope, ALL_KEYS, ()) if header else []
         if not header:
             return [Damage("sroot", "no volume header is valid")]
-        return _table(header.sroot, "sroot[%d]", scope, ALL_KEYS, ()) or [Damage("sroot", "the super-root is missing")]
+        return _table(header.sroot, "sroot[", scope, ALL_KEYS, ()) or [Damage("sroot", "the super-root is missing")]
 
     def table(self, node: Node, inode: Inode | None = None) -> list[Node | Damage]:
         """Return the table of an inode or indirect block: misplaced entries first, then the others by key.
@@ -117,7 +119,7 @@ class Tree:
             else:
                 scope = _SUPERROOT if scope is _VOLUME else _PFS
             data, keys = b"" if inode.op_flags & 1 else inode.body, ALL_KEYS
-        return _table(data, place + "/%d", scope, keys, (*ancestors, ref.data_off & ~63))
+        return _table(data, place + "/", scope, keys, (*ancestors, ref.data_off & ~63))
 
     def leaves(self, table: list[Node | Damage], keys: range = ALL_KEYS) -> Iterator[Node | Damage]:
         """Yield the entries in a range of keys, descending through indirect blocks."""
@@ -147,12 +149,9 @@ class Tree:
                 raise node.damage(f"found inode {inode.inum} instead of {node.ref.key}")
         elif inode.objtype != DIRECTORY or inode.name_len > LONGEST_NAME:
             raise node.damage("the root inode is not a directory with a valid name")
-        if not inode.op_flags & 1:
-            limit = BLOCK_BYTES if inode.objtype == SYMLINK else 2**63 - 1
-        elif inode.objtype == DIRECTORY:
+        if (embedded := inode.op_flags & 1) and inode.objtype == DIRECTORY:
             raise node.damage("the directory has embedded data")
-        else:
-            limit = EMBEDDED_BYTES
+        limit = EMBEDDED_BYTES if embedded else BLOCK_BYTES if inode.objtype == SYMLINK else 2**63 - 1
         if inode.size > limit:
             raise node.damage(f"the size {inode.size:,} exceeds the limit of {limit:,}")
         return inode
@@ -165,7 +164,7 @@ class Tree:
         # 47 is the slash.
         if not length == len(name) <= LONGEST_NAME or name in {b"", b".", b".."} or 47 in name or 0 in name:
             raise node.damage("the directory entry has an invalid name")
-        return decode_name(name)
+        return name.decode("utf-8", "surrogateescape")
 
     def data(self, node: Node) -> bytes:
         """Read and decompress a block of a file."""
@@ -180,27 +179,30 @@ class Tree:
 
 
 def _table(data: bytes, place: str, scope: Scope, keys: range, ancestors: tuple[int, ...]) -> list[Node | Damage]:
-    entries = BLOCKREF.iter_unpack(data[: len(data[::128].rstrip(b"\0")) * 128])  # up to the last one with a type
     used = []
-    for slot, fields in enumerate(entries):
-        if fields[0]:
+    for slot, kind in enumerate(data[::128]):
+        if kind:
+            fields = _unpack_blockref(data, slot << 7)
             used.append((fields[3], slot, fields))
     used.sort()
+    slots = _SLOTS if ancestors else _HEADER_SLOTS
     misplaced: list[Node | Damage] = []
     placed: list[Node | Damage] = []
     end, low, high, too_deep = 0, keys.start, keys.stop, len(ancestors) > DEPTH_LIMIT
     for key, slot, fields in used:
         ref = _new(Blockref, fields)
-        span = 1 << ref.keybits
+        span = 1 << fields[2]
         # The right key of a misplaced entry is unknown, so no gap in this table can be taken for a hole.
-        if key < low or (stop := key + span) > high or key % span:
-            misplaced.append(Damage(place % slot, "the key range is misaligned or outside its parent's", ref, keys))
+        if key < low or (stop := key + span) > high or key & (span - 1):
+            misplaced.append(
+                Damage(place + slots[slot], "the key range is misaligned or outside its parent's", ref, keys)
+            )
             continue
         if key < end:
-            misplaced.append(Damage(place % slot, "the key range overlaps another", ref, keys))
+            misplaced.append(Damage(place + slots[slot], "the key range overlaps another", ref, keys))
             continue
         end = stop
-        node = _new(Node, (place % slot, ref, scope, range(key, stop), ancestors))
+        node = _new(Node, (place + slots[slot], ref, scope, range(key, stop), ancestors))
         if ref.data_off & ~63 in ancestors:
             placed.append(node.damage("cycle: the blockref points to a block above it"))
         elif too_deep:
@@ -221,9 +223,10 @@ def _decompressed(method: int, stored: bytes, limit: int) -> bytes:
             if length > len(stored) - 4:
                 raise ValueError("the lz4 data is longer than its block")
             try:
-                return bytes(lz4.block.decompress(stored[4 : 4 + length], limit))
+                data: bytes = lz4.block.decompress(stored[4 : 4 + length], limit)
             except lz4.block.LZ4BlockError:
                 raise ValueError(f"the lz4 data is invalid or expands beyond {limit:,} bytes") from None
+            return data
         case 3:
             stream = zlib.decompressobj()
             data = stream.decompress(stored, limit + 1)

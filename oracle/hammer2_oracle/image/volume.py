@@ -163,7 +163,7 @@ class Volume:
         if offset + size > end:
             raise _damage(place, ref, "the block lies outside the image")
         try:
-            data = os.pread(device.descriptor, size, offset + shift)
+            data = device.read(offset + shift, size)
         except (OSError, OverflowError) as error:
             raise _damage(place, ref, f"read error: {getattr(error, 'strerror', error)}") from None
         self._progress(size)

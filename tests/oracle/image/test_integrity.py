@@ -1,6 +1,8 @@
 """Damage is found, attributed to its paths, contained, and never read as data."""
 
+import errno
 import json
+import os
 import random
 import zlib
 from contextlib import suppress
@@ -92,6 +94,22 @@ def test_a_name_that_appears_twice_is_found(path, name, tmp_path):
     sample.edit_ref(sample.place(path, "DIRENT"), 64, name)
     sample.edit_ref(sample.place(path, "DIRENT"), 56, number(len(name.rstrip(b"\0")), 2))
     assert "appears twice" in run("fsck", sample.path).stdout
+
+
+def test_a_bad_sector_hides_only_its_own_block(tmp_path, monkeypatch):
+    sample, pread = Sample("mx1", tmp_path), os.pread
+    place = sample.place("/many/file003")
+
+    def failing(descriptor, size, offset):
+        if offset <= sample.offset(place) < offset + size:
+            raise OSError(errno.EIO, "bad sector")
+        return pread(descriptor, size, offset)
+
+    monkeypatch.setattr(os, "pread", failing)
+    with Image(sample.path) as image:
+        assert [(it.damage.place, it.damage.reason) for it in fsck(image).findings] == [
+            (place, "read error: bad sector")
+        ]
 
 
 def test_sha192_detects_a_change(tmp_path):
