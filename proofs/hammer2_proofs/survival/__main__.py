@@ -64,11 +64,13 @@ def prove_page(update: Update) -> str:
 def prove_link(update: Update, sizes: Iterable[int] = range(1, link.MOST_MASTERS + 1)) -> str:
     """Prove that the store's actions are steps of the page."""
     sizes = list(sizes)
-    for masters in sizes:
-        for obligation in link.Link(masters).obligations():
+    for masters, clients in (*((size, CLIENTS) for size in sizes), (3, CLIENTS + 1)):
+        for obligation in link.Link(masters, clients).obligations():
             update(text=obligation.name)
             require(obligation)
-    others = f"{SLAVES} slave, {CLIENTS} clients, {WRITES} distinct writes, {LOSSES} losses"
+    others = (
+        f"{SLAVES} slave, {CLIENTS} clients or {CLIENTS + 1} with 3 masters, {WRITES} distinct writes, {LOSSES} losses"
+    )
     return f"the store's {len(link.ACTIONS)} actions follow the page ({sizes[0]} to {sizes[-1]} masters, {others})"
 
 

@@ -39,8 +39,6 @@ from hammer2_spec.transition_system import Action, replaced
 
 MOST_MASTERS: Final = 8
 """HAMMER2's limit."""
-READER: Final = CLIENTS
-"""The page's client for hard reads."""
 ACTIONS: Final = {
     action.name: action
     for action in (*model.ACTIONS, model.BEGIN_AGAIN, model.LOSE_MEDIA, *model.SPACE)
@@ -70,21 +68,22 @@ def _brief(state: State) -> Iterator[str]:
 
 
 class Link:
-    """The obligations for one number of masters."""
+    """The obligations for one number of masters and of clients."""
 
-    def __init__(self, masters: int) -> None:
+    def __init__(self, masters: int, clients: int = CLIENTS) -> None:
         """Use the setup and the initial state of the store itself."""
-        control = Control([0] * (masters + SLAVES), masters, CLIENTS, writes=WRITES, replacements=LOSSES)
+        self.clients = clients
+        control = Control([0] * (masters + SLAVES), masters, self.clients, writes=WRITES, replacements=LOSSES)
         self.masters, self.setup = masters, control.setup
-        self._first = control.state, page.State((page.Master(),) * masters, (page.Client(),) * (CLIENTS + 1))
+        self._first = control.state, page.State((page.Master(),) * masters, (page.Client(),) * (self.clients + 1))
         self._lifter = Lifter({replaced: unbounded.replaced})
         self.state: Any = State(
-            tuple(any_record(f"node{i}", Node) for i in range(masters + SLAVES)),
-            tuple(any_record(f"client{c}", Client) for c in range(CLIENTS)),
+            tuple(any_record(f"node{i}", Node, clients) for i in range(masters + SLAVES)),
+            tuple(any_record(f"client{c}", Client, clients) for c in range(self.clients)),
         )._replace(known=any_bits("known", (1 << WRITES + LOSSES) - 1), begun=any_bits("begun", WRITES))  # type: ignore[arg-type]  # symbolic
         self.page: Any = any_like("page", self._first[1], masters)
-        self._sizes = {model.CLIENTS: CLIENTS, model.NODES: masters + SLAVES, model.MASTERS: masters}
-        self._c, self._i = any_bits("c", CLIENTS - 1), any_bits("i", masters + SLAVES - 1)
+        self._sizes = {model.CLIENTS: self.clients, model.NODES: masters + SLAVES, model.MASTERS: masters}
+        self._c, self._i = any_bits("c", self.clients - 1), any_bits("i", masters + SLAVES - 1)
 
     def without(self, mechanism: str) -> "Link":
         """Return the link of a protocol that lacks a mechanism."""
@@ -116,7 +115,7 @@ class Link:
         if action.name == "Read":
             instances = [(0, n, k) for n, k in combinations(range(self.masters), 2)]
         else:
-            instances = [(c, n, n) for c in range(CLIENTS) for n in range(self.masters)] * (len(action.over) == 2)
+            instances = [(c, n, n) for c in range(self.clients) for n in range(self.masters)] * (len(action.over) == 2)
         return (self._value(equal_tids_have_equal_writes, self.page, *instance) for instance in instances)
 
     def _plan(self, name: str, after: Any) -> Iterator[PageStep]:  # noqa: ANN401 - symbolic; one case for each action
@@ -151,7 +150,7 @@ class Link:
                     yield PageStep(conjunction(is_master, node.blank), page.refill, (i,))
                     yield PageStep(conjunction(is_master, negation(node.blank)), page.accept, (i,))
                 yield PageStep(is_master, page.flush, (i,))
-                for d in range(CLIENTS):
+                for d in range(self.clients):
                     had, has = (self._value(holds_reply, it, d) for it in (node, record_at(after.nodes, i)))
                     yield PageStep(conjunction(is_master, negation(had), has), page.confirm, (d, i))
             case "LoseMedia":
@@ -160,15 +159,16 @@ class Link:
                         equal(record_at(after.nodes, i).media_lost, loss), page.lose_disk, (i, WRITES + loss - 1)
                     )
             case "Read":
+                reader = self.clients  # the page has one more client, for hard reads
                 first: Any = 0
                 for n in reversed(range(self.masters)):
                     first = choose(self._value(has_new_write, self.setup, self.state, n), n, first)
-                yield PageStep(True, page.read, (READER, first))
+                yield PageStep(True, page.read, (reader, first))
                 tid = record_at(self.state.nodes, first).durable_tid
                 for n, other in enumerate(self.state.nodes[: self.masters]):
                     agrees = conjunction(negation(other.blank), equal(other.durable_tid, tid))
-                    yield PageStep(agrees, page.confirm, (READER, n))
-                yield PageStep(True, page.commit, (READER,))
+                    yield PageStep(agrees, page.confirm, (reader, n))
+                yield PageStep(True, page.commit, (reader,))
 
     def of_action(self, action: Action[Any, Any]) -> Obligation:
         """Return the obligation that an action raises nothing, and is matched by the page."""
@@ -240,7 +240,9 @@ class Link:
 
     @property
     def _size(self) -> str:
-        return f"{self.masters} master{'s' * (self.masters > 1)}"
+        return f"{self.masters} master{'s' * (self.masters > 1)}" + f", {self.clients} clients" * (
+            self.clients != CLIENTS
+        )
 
     def obligations(self) -> Iterator[Obligation]:
         """Yield the axiom of majorities, the base case, and an obligation for each action of the store."""

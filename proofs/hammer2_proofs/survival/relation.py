@@ -103,8 +103,8 @@ def known_writes_correspond(m: Setup, s: State, p: page.State) -> bool:
 
 
 def all_copies_are_whole(m: Setup, s: State, _p: page.State) -> bool:
-    """No copy is torn, and no slave counts as replaced."""
-    if any(node.incomplete or node.promised < 0 for node in s.nodes):
+    """No copy is torn, a pass belongs to a client, and no slave counts as replaced."""
+    if any(node.incomplete or node.promised < 0 or node.owner >= len(s.clients) for node in s.nodes):
         return False
     if any(records_of(m, node) != 0 for node in s.nodes[m.masters :]):
         return False

@@ -18,10 +18,10 @@ def any_bits(name: str, highest: int) -> Bits:
     return Bits({k: z3.Bool(f"{name}.{k}") for k in range(highest.bit_length())})
 
 
-def any_record(name: str, kind: Any) -> Any:  # noqa: ANN401 - Node or Client, with symbolic fields
+def any_record(name: str, kind: Any, clients: int) -> Any:  # noqa: ANN401 - Node or Client, with symbolic fields
     """Return an arbitrary node or client of the protocol."""
-    contents, clients = (1 << WRITES + LOSSES) - 1, (1 << CLIENTS) - 1
-    highest = {"replies": clients, "cut": clients, "owner": CLIENTS - 1, "media_lost": LOSSES}
+    contents, everyone = (1 << WRITES + LOSSES) - 1, (1 << clients) - 1
+    highest = {"replies": everyone, "cut": everyone, "owner": clients - 1, "media_lost": LOSSES}
     highest |= {"phase": max(Phase), "sync": max(Sync), "earlier_records": contents}
     highest |= {field: contents for field in kind._fields if field.endswith("content")}
     return kind(

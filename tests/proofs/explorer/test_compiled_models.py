@@ -232,6 +232,16 @@ def disturbed(layout: Layout, state: Any, rng: random.Random) -> Any:  # a state
     return layout.build(flat)
 
 
+def before_a_forgetful_acknowledgement(model: Model[Any, Any]) -> Any:
+    """Return a state that random walks seldom reach: a write is flushed on a majority after exactly one fault."""
+    steps = {action.name: action.step for action in model.actions}
+    state = model.initial[0]
+    run = [("Disconnect", 2), ("Begin", 0), ("Deliver", 0, 0), ("Deliver", 0, 1), ("Flush", 0), ("Flush", 1)]
+    for name, *indices in run:
+        state = steps[name](model.setup, state, *indices)
+    return state
+
+
 @cache
 def compare_random_states(name: str) -> tuple[frozenset[str], frozenset[str]]:
     """Compare both searches on random states, and return the violated invariants and the reached witnesses."""
@@ -239,8 +249,10 @@ def compare_random_states(name: str) -> tuple[frozenset[str], frozenset[str]]:
     rng = random.Random(SEEDS.get(name, 1))
     broken: set[str] = set()
     reached: set[str] = set()
-    for walk in walked(model, rng):
-        state = disturbed(kernels.layout, walk, rng)
+    states = [disturbed(kernels.layout, walk, rng) for walk in walked(model, rng)]
+    if name == "tampered":
+        states.append(before_a_forgetful_acknowledgement(model))
+    for state in states:
         one = replace(model, initial=(state,))
         try:
             expected = agreed(one, depth=1, kernels=kernels)
