@@ -8,15 +8,20 @@ from typing import Final
 import msgspec
 
 from hammer2_cluster.api.errors import StoreError
+from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, Timeouts
+from hammer2_cluster.core import host
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.device.file import FileDevice, sync_directory, sync_file
-from hammer2_cluster.network.address import Address, load_keys
-from hammer2_cluster.network.remote import RESEND_SECONDS, RemoteNode
+from hammer2_cluster.network.address import Address, key_files, load_keys
+from hammer2_cluster.network.remote import RESEND_SECONDS, Link, RemoteNode
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 
 NODE_FILE: Final = re.compile(r"([0-7])\.node")
 _MAX_FILE_BYTES: Final = 1 << 14
+_DEFAULT: Final = Timeouts(ANSWER_SECONDS, SYNC_SECONDS)
+_OBSERVER_SHARE: Final = 0.2
+"""An observer waits for this part of the timeout."""
 
 
 class _Entry(msgspec.Struct, forbid_unknown_fields=True):
@@ -35,21 +40,46 @@ def _read(path: Path) -> _Entry:
         raise DeviceError(f"{path}: {getattr(error, 'strerror', error)}; attach the node again") from None
 
 
-def _connect(entry: _Entry, directory: Path, *, observing: bool) -> RemoteNode:
-    from hammer2_cluster.network.sockets import SocketLink  # noqa: PLC0415 - local stores do not need ZeroMQ
+def settings_of(path: Path) -> tuple[object, ...]:
+    """Return all that a connection to the node of an N.node file depends on: the file, and its keys."""
+    try:
+        entry = _read(path)
+        keys = [] if entry.keys is None else key_files(path.parent / entry.keys, "client")
+        return msgspec.structs.astuple(entry), *(
+            (it.st_ino, it.st_mtime_ns, it.st_ctime_ns) for it in map(Path.stat, keys)
+        )
+    except (DeviceError, OSError, ValueError):
+        return ()
+
+
+def _waits(seconds: float) -> list[float]:
+    """Return the waits for a reply, which add up to so many seconds."""
+    waits: list[float] = []
+    while (left := seconds - sum(waits)) > 1e-9:
+        waits.append(min(left, RESEND_SECONDS[len(waits)] if len(waits) < len(RESEND_SECONDS) else sum(waits)))
+    return waits
+
+
+def _connect(entry: _Entry, directory: Path, node: int | None, observing: bool, timeouts: Timeouts) -> RemoteNode:
+    def socket_link() -> Link:
+        from hammer2_cluster.network.sockets import SocketLink  # noqa: PLC0415 - local stores do not need ZeroMQ
+
+        return SocketLink(address, keys, timeouts.answer)
 
     try:
-        address = Address.parse(entry.address)
-        link = SocketLink(address, load_keys(None if entry.keys is None else directory / entry.keys, "client", address))
-        resends = RESEND_SECONDS[:3] if observing else RESEND_SECONDS
-        return RemoteNode(link, bytes.fromhex(entry.cluster), observing=observing, resends=resends)
+        address, cluster = Address.parse(entry.address), bytes.fromhex(entry.cluster)
+        keys = load_keys(None if entry.keys is None else directory / entry.keys, "client", address)
     except ValueError as error:
         raise DeviceError(str(error)) from None
+    link = host.current().link(str(address), timeouts.answer, socket_link)
+    waits = _waits(timeouts.answer * (_OBSERVER_SHARE if observing else 1))
+    return RemoteNode(link, cluster, observing=observing, resends=waits, node=node, sync_seconds=timeouts.sync)
 
 
-def remote_node(path: Path, *, observing: bool) -> RemoteNode:
+def remote_node(path: Path, *, observing: bool, timeouts: Timeouts = _DEFAULT) -> RemoteNode:
     """Return the node that an N.node file names. Only an observer connects at once. Raises DeviceError."""
-    node = _connect(_read(path), path.parent, observing=observing)
+    number = int(match[1]) if (match := NODE_FILE.fullmatch(path.name)) else None
+    node = _connect(_read(path), path.parent, number, observing, timeouts)
     try:
         if observing:
             node.hello()
@@ -76,7 +106,7 @@ def attach(directory: Path, node: int, address: str, keys: Path | None) -> None:
     path = directory / f"{node}.node"
     entry = _Entry(address, _cluster_of(directory, path), None if keys is None else str(keys.absolute()))
     try:
-        with closing(_connect(entry, directory, observing=True)) as remote:
+        with closing(_connect(entry, directory, None, True, _DEFAULT)) as remote:
             state = remote.hello()
         if state.node != node:
             raise StoreError(f"{address} serves node {state.node}, not node {node}")

@@ -1,35 +1,32 @@
 """A replicated store of named files."""
 
 import math
-import time
+import weakref
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
-from typing import Final, NamedTuple
+from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
+from typing import Final
 
 from hammer2_cluster.api.connection import Change, Connection
 from hammer2_cluster.api.content import Content, measured
-from hammer2_cluster.api.errors import (
-    ClusterError,
-    DamagedError,
-    ExistsError,
-    NoSpaceError,
-    NotFoundError,
-    StoreError,
-    TimedOutError,
-)
+from hammer2_cluster.api.errors import ClusterError, DamagedError, NoSpaceError, NotFoundError, TimedOutError
+from hammer2_cluster.api.gate import Gate, Limit
+from hammer2_cluster.api.healing import Healer
 from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
-from hammer2_cluster.api.line import GROUP_FILE_BYTES, Line, Put
-from hammer2_cluster.api.pacing import STEPS_AT_CLOSE, STEPS_PER_BLOCK, STEPS_PER_WRITE, Pacer
+from hammer2_cluster.api.line import GROUP_FILE_BYTES, Put
+from hammer2_cluster.api.pacing import STEPS_AT_CLOSE, STEPS_PER_BLOCK, STEPS_PER_WRITE, Pacer, save_progress
 from hammer2_cluster.api.reader import Name, Reader, encoded
 from hammer2_cluster.api.repair import NodeReport, Repair
-from hammer2_cluster.api.timed_device import deadline
+from hammer2_cluster.core import host
 from hammer2_cluster.filesystem.directory import check_name
 from hammer2_cluster.filesystem.file_data import BLOCK_BYTES, must_fit
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.replicas import leading
-from hammer2_cluster.filesystem.view import View
+from hammer2_cluster.filesystem.view import View, copy_file
 from hammer2_spec.protocol.state import majority
 
+SMALL_FILE_BYTES: Final = 1 << 17
+"""A file up to this size is read in one turn. A larger one is read from frozen views."""
 Progress = Callable[[list[NodeReport]], None]
 
 
@@ -37,15 +34,6 @@ def check_timeout(seconds: float | None) -> None:
     """Raise ValueError unless this is a timeout."""
     if seconds is not None and not seconds >= 0:
         raise ValueError(f"a timeout is a number of seconds from 0 up, or None, not {seconds}")
-
-
-class _Limit(NamedTuple):
-    seconds: float
-    end: float
-
-    def poll(self) -> None:
-        if time.monotonic() >= self.end:
-            raise TimedOutError(f"timed out after {self.seconds:g} s")
 
 
 class Cluster(Reader):
@@ -56,78 +44,81 @@ class Cluster(Reader):
     """
 
     def __init__(self, connection: Connection, *, timeout: float | None = None, auto_resync: bool = True) -> None:
-        """Take over a connection. With ``auto_resync``, lagging nodes catch up after each write."""
+        """Take over a connection. With ``auto_resync``, nodes catch up after each write, and in the background."""
         self._connection: Final = connection
         self._timeout: Final = timeout
         self._auto_resync: Final = auto_resync
-        self._line: Final = Line()
+        self._gate: Final = Gate(connection)
         self._pacer: Final = Pacer()
-        self._is_busy = self._is_closed = False
+        self._closing: Final = host.current().event()
+        if auto_resync and connection.may_need_healing:
+            healer = Healer(connection.media, partial(nullcontext, self._gate), self._closing)
+            host.current().start_thread(healer.run, "resync")
+            weakref.finalize(self, self._gate.unless_inherited, self._closing.set)
 
     def close(self) -> None:
-        """Wait for the running operation and for lagging nodes, and release the images."""
-        with self._line.turn(math.inf):
-            try:
+        """Wait for running operations and for nodes that make progress, and release the images.
+
+        A node that is left behind appears in ``warnings``. In a forked child, this does not affect the parent.
+        """
+        self._gate.unless_inherited(self._closing.set)
+        self._gate.close(self._finish_copies)
+
+    def _finish_copies(self) -> None:
+        if self._pacer.has_deferred_work:
+            causes = {}
+            with suppress(ClusterError), self._gate.busy(self._limit(None)):
+                self._connection.open_session()  # another client may have ended the last one
+                self._catch_up(STEPS_AT_CLOSE)
                 if self._pacer.has_deferred_work:
-                    with suppress(ClusterError), self._busy(self._limit(None)):
-                        self._catch_up(STEPS_AT_CLOSE)
-            finally:
-                self._is_closed = True
-                self._connection.close()
+                    save_progress(engine := self._connection.engine, STEPS_PER_WRITE)
+                    causes = {n: engine.why(n) for n, worker in enumerate(engine.watchers) if worker.is_at_work}
+            self._connection.left_behind(causes)
 
     @property
     def warnings(self) -> dict[int, str]:
         """For each node that the last operation had to do without: the reason."""
         return dict(sorted(self._connection.warnings.copy().items()))
 
-    def _limit(self, timeout: float | None) -> _Limit:
+    def _limit(self, timeout: float | None) -> Limit:
         check_timeout(timeout)
-        seconds = next(it for it in (timeout, self._timeout, math.inf) if it is not None)
-        return _Limit(seconds, time.monotonic() + seconds)
-
-    @contextmanager
-    def _operation(self, timeout: float | None, *, writes: bool = True) -> Iterator[Connection]:
-        limit = self._limit(timeout)
-        with self._line.turn(limit.seconds), self._busy(limit, writes=writes):
-            yield self._connection
-
-    @contextmanager
-    def _busy(self, limit: _Limit, *, writes: bool = True) -> Iterator[None]:
-        connection = self._connection
-        if self._is_closed:
-            raise StoreError("the cluster is closed")
-        if writes and connection.read_only:
-            raise StoreError("the cluster was opened read-only")
-        self._is_busy, is_clean, connection.poll = True, False, limit.poll
-        try:
-            with deadline(limit.end), connection.operation():
-                yield
-                if not writes:
-                    connection.require_quorum()
-            is_clean = True
-        except (NotFoundError, ExistsError, DamagedError) as error:
-            connection.require_quorum()
-            is_clean = not isinstance(error, DamagedError)
-            raise
-        finally:
-            self._is_busy = False
-            connection.take_notes()
-            if not is_clean or time.monotonic() >= limit.end:  # a timeout may have cut a step short
-                connection.reset()
+        self._gate.require_own()
+        return Limit.of(next(it for it in (timeout, self._timeout, math.inf) if it is not None))
 
     @contextmanager
     def _view(self, timeout: float | None) -> Iterator[View]:
-        with self._operation(timeout, writes=False) as connection:
+        with self._gate.operation(self._limit(timeout), writes=False) as connection:
             yield connection.view()
 
-    def _commit(self, change: Change) -> None:
-        self._connection.write(change)
-        self._catch_up()
+    def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
+        pieces: list[bytes] = []
+        with self._gate.long_operation(self._limit(timeout), writes=False) as sharing:
+            view = self._connection.view()
+            if view.size_of(file := view.find(name, label)) <= SMALL_FILE_BYTES:
+                copy_file(view.replicas, file, pieces.append)
+            else:
+                sharing.download(file, view.tid, write)
+        for piece in pieces:  # after the turn, because the consumer may be slow
+            write(piece)
+
+    def _write(self, plan: Callable[[View], Change]) -> None:
+        """Commit the change that ``plan`` derives from a version, deriving it again if it is to build on another."""
+        connection = self._connection
+        view = connection.view()
+        planned = plan(view)
+
+        async def change(files: Filesystem) -> None:
+            tid = connection.base()
+            await (planned if tid == view.tid else plan(View(connection.volumes(tid), tid, connection.poll)))(files)
+
+        connection.write(change)
 
     def _catch_up(self, steps: int = STEPS_PER_WRITE) -> None:
         if self._auto_resync:
             try:
-                self._pacer.catch_up(self._connection.engine, steps)
+                self._pacer.catch_up(engine := self._connection.engine, steps)
+                if self._pacer.has_deferred_work and self._connection.has_other_clients:
+                    save_progress(engine, STEPS_PER_WRITE)
             except TimedOutError:  # the write is acknowledged; the next one resumes the copy from its checkpoint
                 self._connection.reset()
 
@@ -142,10 +133,10 @@ class Cluster(Reader):
         with measured(data, progress) as (size, pieces):
             put = Put(key, size, pieces, isinstance(data, bytes) and size <= GROUP_FILE_BYTES and progress is None)
             limit = self._limit(timeout)
-            with self._line.turn(limit.seconds, put) as is_my_turn:
+            with self._gate.line.turn(limit.seconds, put) as is_my_turn:
                 if is_my_turn:
-                    with self._busy(limit):
-                        with self._line.group(put) as group:
+                    with self._gate.busy(limit):
+                        with self._gate.line.group(put) as group:
                             self._put_group(group)
                         blocks = sum(1 + it.size // BLOCK_BYTES for it in group)
                         self._catch_up(STEPS_PER_WRITE + STEPS_PER_BLOCK * blocks)
@@ -153,16 +144,16 @@ class Cluster(Reader):
     def _put_group(self, group: list[Put]) -> None:
         """Commit puts as one version. If one of them is refused, leave the others to their own turns."""
         try:
-            self._put_all(group)
+            self._write(partial(self._plan_puts, group))
         except (NoSpaceError, DamagedError):
             if len(group) == 1:
                 raise
             del group[1:]
             self._connection.reset()
-            self._put_all(group)
+            self._write(partial(self._plan_puts, group))
 
-    def _put_all(self, group: list[Put]) -> None:
-        view, damaged = self._connection.view(), []
+    def _plan_puts(self, group: list[Put], view: View) -> Change:
+        damaged = []
         for put in group:
             with suppress(NotFoundError):
                 if not view.is_intact(old := view.find(put.name)):
@@ -175,7 +166,7 @@ class Cluster(Reader):
             for put in group:
                 await files.put(put.name, put.pieces(), put.size)
 
-        self._connection.write(change)
+        return change
 
     def _check_room(self, size: int) -> None:
         """Refuse a file that is too large before any image is written."""
@@ -191,41 +182,50 @@ class Cluster(Reader):
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
         """Remove a file, even a damaged one."""
-        with self._operation(timeout) as connection:
-            if (lost := connection.view().lost_range(encoded(name))) is not None:
-                self._commit(lambda files: files.remove_lost_table(*lost))
-                return
-            key = leading(connection.view().find(encoded(name))).key
-            self._commit(lambda files: files.replace_entry(key))
+
+        def plan(view: View) -> Change:
+            if (lost := view.lost_range(encoded(name))) is not None:
+                return lambda files: files.remove_lost_table(*lost)
+            key = leading(view.find(encoded(name))).key
+            return lambda files: files.replace_entry(key)
+
+        with self._gate.operation(self._limit(timeout)):
+            self._write(plan)
+            self._catch_up()
+
+    def _commit(self, change: Change, timeout: float | None) -> None:
+        with self._gate.operation(self._limit(timeout)) as connection:
+            connection.write(change)
+            self._catch_up()
 
     def snapshot(self, label: Name, *, timeout: float | None = None) -> None:
         """Freeze the present files under a label. Raises ExistsError if the label is taken."""
         check_name(encoded(label))
-        with self._operation(timeout):
-            self._commit(lambda files: files.snapshot(encoded(label)))
+        self._commit(lambda files: files.snapshot(encoded(label)), timeout)
 
     def delete_snapshot(self, label: Name, *, timeout: float | None = None) -> None:
         """Delete a snapshot."""
-        with self._operation(timeout):
-            self._commit(lambda files: files.remove_snapshot(encoded(label)))
+        self._commit(lambda files: files.remove_snapshot(encoded(label)), timeout)
 
     def status(self) -> Status:
         """Return the health of the store, without waiting for other operations."""
-        if not self._is_busy:
+        self._gate.require_own()
+        if not self._gate.is_busy:
             self._connection.settle(briefly=True)
-        with observed(self._connection.media, pause=COMMIT_SECONDS * self._is_busy) as (_, status):
+        may_commit = self._gate.is_busy or self._connection.has_other_clients
+        with observed(self._connection.media, pause=COMMIT_SECONDS * may_commit) as (_, status):
             return status
 
     def resync(self, *, timeout: float | None = None, progress: Progress | None = None) -> list[NodeReport]:
         """Bring every node present up to date, check every block, and repair damage."""
-        with self._operation(timeout) as connection, connection.writing_through():
-            return Repair(connection, progress).resync()
+        with self._gate.long_operation(self._limit(timeout), repairs=True) as sharing:
+            return Repair(self._connection, progress, sharing=sharing).resync()
 
     def replace(
         self, node: int, *, size: int | None = None, timeout: float | None = None, progress: Progress | None = None
     ) -> list[NodeReport]:
         """Give a node a new image and fill it. The old image is kept until the new one is complete."""
-        with self._operation(timeout) as connection, connection.writing_through():
-            repair = Repair(connection, progress)
+        with self._gate.long_operation(self._limit(timeout), repairs=True) as sharing:
+            repair = Repair(self._connection, progress, sharing=sharing)
             repair.swap(node, size)
             return repair.resync()

@@ -1,6 +1,7 @@
 """One client's engine on a store's media. After a failed operation it is discarded and rebuilt, as after a crash."""
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+import logging
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Final
@@ -8,7 +9,7 @@ from typing import Final
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, TimedOutError, UnknownOutcomeError
 from hammer2_cluster.api.media import Media, Opened
-from hammer2_cluster.api.timed_device import ANSWER_SECONDS
+from hammer2_cluster.core import host
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.device.device import BusyError, Device, DeviceError, DisconnectedError, WriteError
@@ -18,7 +19,7 @@ from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.network.turns import Turns
 from hammer2_cluster.replication.engine import Engine
-from hammer2_cluster.replication.failures import Cause
+from hammer2_cluster.replication.failures import DisabledError
 from hammer2_cluster.replication.scrub import scrub
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.runners.inline import Inline
@@ -31,8 +32,9 @@ from hammer2_spec.protocol.state import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 
 Change = Callable[[Filesystem], Awaitable[None]]
-_NOT_THE_DEVICE: Final = {cause.value for cause in Cause}
-"""Reasons for which the protocol disables a node whose device has reported no error."""
+FOLLOW_SECONDS: Final = 1.0
+"""How often a connection without failed nodes looks for new addresses, keys and images."""
+_LOG: Final = logging.getLogger(__name__)
 
 
 def peek(device: Device, confirmed_tid: int, node: int = 0) -> Volume:
@@ -74,11 +76,14 @@ class Connection:
         self._noted: object = None
         """The last notes of this engine, which need not be stored again."""
         self._writes_through = self._needs_all = False
+        self._fingerprint: Hashable = None
+        self._followed_at = 0.0
         self.reopen()
 
     def reopen(self) -> None:
         """Open the media again, to find nodes that have returned."""
-        self.close()
+        self._close()
+        self._fingerprint, self._followed_at = self.media.fingerprint(), host.now()
         self._opened = opened = self._stack.enter_context(self.media.open())
         self._queues = opened.queues()
         self._turns = Turns(self._queues)
@@ -86,6 +91,26 @@ class Connection:
             queue.writes_through, queue.poll = self._writes_through, lambda: self.poll()  # noqa: PLW0108 - it changes
         if not self._turns.remote:
             self._members = opened.members()
+
+    def _has_moved(self) -> bool:
+        """Return whether the store now names other addresses, keys or images than those that are open."""
+        self._followed_at = host.now()
+        return self.media.fingerprint() != self._fingerprint
+
+    def _failed(self) -> list[int]:
+        return [n for n, queue in self._queues.items() if queue.problem]
+
+    def _lacks_devices(self) -> bool:
+        return self._opened is None or self._opened.present() < len(self._opened.devices)
+
+    def remount(self, nodes: Iterable[int] | None = None) -> None:
+        """Mount anew, and try these nodes again if they have failed; by default all."""
+        wanted = {*(range(len(self._opened.devices) if self._opened else 0) if nodes is None else nodes)}
+        missing = {n for n, it in enumerate(self._opened.devices if self._opened else ()) if it is None}
+        if self._opened is None or wanted & missing or self._has_moved():
+            self.reopen()
+        else:
+            self._remount(wanted.intersection(self._failed()))
 
     def reset(self) -> None:
         """Drop the engine and the cached blocks."""
@@ -98,17 +123,28 @@ class Connection:
 
     def settle(self, *, briefly: bool = False) -> None:
         """Let lagging nodes write their queues. Unless ``briefly``, one that makes no progress is evicted."""
-        for n, queue in self._queues.items():
-            seconds = LATE_SECONDS if briefly or n in self._turns.remote or queue.problem else ANSWER_SECONDS
+        for queue in self._queues.values():
+            seconds = LATE_SECONDS if briefly or queue.problem else self.media.timeouts.answer
             if not queue.drain(seconds) and not briefly:
                 queue.evict(f"did not answer within {seconds:g} s")
 
     def close(self) -> None:
-        """Release the media."""
+        """Release the media. A node whose queued writes cannot be completed gets a warning."""
+        usable = {n: queue for n, queue in self._queues.items() if queue.backlog and not queue.problem}
+        self._close(lambda: self.left_behind({n: str(it.problem) for n, it in usable.items() if it.problem}))
+
+    def left_behind(self, causes: dict[int, str]) -> None:
+        """Warn of nodes that will lack the last version after ``close``."""
+        self.warnings.update({n: f"was left behind: {why}" for n, why in causes.items()})
+        for n, why in causes.items():
+            _LOG.warning("node %d was left behind: %s", n, why)
+
+    def _close(self, settled: Callable[[], None] = lambda: None) -> None:
         self.reset()
         try:
             self._turns.release()
             self.settle()
+            settled()
         finally:
             self._opened = self._members = None
             self._queues, self._turns = {}, Turns({})
@@ -135,7 +171,10 @@ class Connection:
         """Hold the remote nodes' locks. The engine is rebuilt if another client has written, or a node has returned."""
         self._holders = []
         try:
-            if returned := [n for n in self._queues if self._has_returned(n)]:
+            is_time = host.now() > self._followed_at + FOLLOW_SECONDS or self._lacks_devices() or self._failed()
+            if is_time and self._has_moved():
+                self.reopen()
+            elif returned := [n for n in self._queues if self._has_returned(n)]:
                 self._remount(returned)
             elif self._turns.remote and not (self._engine and self._turns.keep(*self._voters(self._engine), self.poll)):
                 self._remount(())
@@ -146,7 +185,7 @@ class Connection:
 
     def _voters(self, engine: Engine[Inline]) -> tuple[list[int], int]:
         """Return the masters that are mounted and usable, and how many form a majority."""
-        setup, failed = engine.control.setup, {n for n, queue in self._queues.items() if queue.problem}
+        setup, failed = engine.control.setup, self._failed()
         return [n for n in range(setup.masters) if engine.failures.is_mounted(n) and n not in failed], majority(setup)
 
     def _has_returned(self, n: int) -> bool:
@@ -170,7 +209,8 @@ class Connection:
         if self._holders and all(n in self._queues and self._queues[n].problem for n in self._holders):
             raise NoQuorumError(f"no quorum: {self._causes()}")
 
-    def _mounted(self) -> Members:
+    def members(self) -> Members:
+        """Return the nodes that belong to the store, after locking the remote ones."""
         if self._opened is None:
             self.reopen()
         if self._members is None:
@@ -183,7 +223,7 @@ class Connection:
     @property
     def devices(self) -> list[Device | None]:
         """The device of each node, or None if the node takes no part."""
-        return [None if why else device for device, _, why in zip(*self._mounted(), strict=True)]
+        return [None if why else device for device, _, why in zip(*self.members(), strict=True)]
 
     @property
     def engine(self) -> Engine[Inline]:
@@ -194,13 +234,27 @@ class Connection:
                 Inline(len(devices)),
                 devices,
                 clients=self._clients,
-                trouble=self._mounted().trouble,
+                trouble=self.members().trouble,
                 semantics=self._semantics,
                 must_settle=not self.read_only,
             )
             self._engine.failures.resumes_queues = False
         self._engine.runner.poll = self.poll
         return self._engine
+
+    def runs(self, engine: Engine[Inline]) -> bool:
+        """Return whether an engine is still this connection's."""
+        return self._engine is engine
+
+    @property
+    def has_other_clients(self) -> bool:
+        """Whether another client may write between two operations, which discards this one's engine."""
+        return bool(self._turns.remote)
+
+    @property
+    def may_need_healing(self) -> bool:
+        """Whether a node can fall behind and return while this connection can write. One node cannot (C08)."""
+        return self.media.is_shared and not self.read_only and len(self._opened.devices if self._opened else ()) > 1
 
     def confirmed_tid(self) -> int:
         """Return the highest tid that a medium has confirmed."""
@@ -225,12 +279,12 @@ class Connection:
             if type(error) is not UnavailableError:
                 raise
             volumes = self._engine.chains.volumes if self._engine else []
-            damage = [with_name(it.name, it.unreadable) for it in volumes if it and it.unreadable.endswith("is wrong")]
+            damage = [with_name(it.name, it.unreadable) for it in volumes if it and it.has_bad_check_code]
             causes = self._causes() or str(error)
             self.take_notes()
-            if not self._needs_all and (failed := [n for n, queue in self._queues.items() if queue.problem]):
+            if not self._needs_all and ((failed := self._failed()) or self._has_moved()):
                 self._needs_all = True  # an evicted node may be needed now, and one that cannot write can still be read
-                self._remount(failed)
+                self.remount(failed)
                 with self.writing_through():
                     self._with_quorum(operation, may_scrub=may_scrub)
             elif may_scrub and (damage or not volumes) and self.scrub():
@@ -255,6 +309,11 @@ class Connection:
         tid = next(tids[node.durable_tid] for n, node in enumerate(state.nodes) if quorum_answers(setup, state, n))
         self._holders = [n for n, node in enumerate(state.nodes) if node.connected and tids[node.durable_tid] == tid]
         return View(self.volumes(tid), tid, self.poll)
+
+    def base(self) -> int:
+        """During a change: return the tid of the version that it builds on."""
+        state, _, tids = self.engine.control.now
+        return tids[state.clients[0].prior_tid]
 
     def _await_quorum(self) -> None:
         async def nothing() -> None:
@@ -343,7 +402,11 @@ class Connection:
         self.warnings.update({n: f"had read errors: {why}" for n, why in unreadable.items()})
         for n, why in self._left_out().items():
             self.warnings[n] = f"{'was not written' if n in failed else 'takes no part'}: {why}"
-        refusing = {n: why for n, why in failed.items() if why not in _NOT_THE_DEVICE and not volumes[n].refused}
+        refusing = {
+            n: why
+            for n, why in failed.items()
+            if not (isinstance(volumes[n].failed, DisabledError) or volumes[n].refused)
+        }
         written = [n for n, it in enumerate(engine.control.state.nodes) if it.eligible]
         if (noted := (unreadable, refusing, written)) != self._noted:
             self._noted = noted

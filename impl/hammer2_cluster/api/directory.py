@@ -2,21 +2,22 @@
 
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.api import notes
-from hammer2_cluster.api.addresses import NODE_FILE, remote_node
+from hammer2_cluster.api.addresses import NODE_FILE, remote_node, settings_of
 from hammer2_cluster.api.errors import StoreError
 from hammer2_cluster.api.media import Media, Opened
-from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, TimedDevice
+from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, TimedDevice, Timeouts
+from hammer2_cluster.core import host
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import BusyError, Device, DeviceError
 from hammer2_cluster.device.file import FileDevice, sync_directory
-from hammer2_cluster.device.queued import QueuedDevice
+from hammer2_cluster.device.queued import SLICE_SECONDS, QueuedDevice
 from hammer2_cluster.filesystem.directory import FilesystemError
 from hammer2_cluster.local import Store
 from hammer2_cluster.network.remote import RemoteNode
@@ -28,6 +29,7 @@ from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 IMAGE: Final = re.compile(r"([0-7])\.img")
+MAX_TIMEOUT_SECONDS: Final = 86_400
 UNFINISHED: Final = ".unfinished"
 """The suffix of an image that init has not finished."""
 
@@ -49,24 +51,26 @@ def images(directory: Path) -> list[Path | None]:
 
 
 @contextmanager
-def _opened(directory: Path, *, must_write: bool, observing: bool, queued: bool) -> Iterator[Opened]:
+def _opened(
+    directory: Path, timeouts: Timeouts, *, must_write: bool, observing: bool, queued: bool
+) -> Iterator[Opened]:
     paths = images(directory)
     try:
-        failing = notes.kept(directory)
+        failing = notes.injected_failures(directory)
     except ValueError as error:
         raise StoreError(str(error)) from None
 
     def device_at(path: Path) -> Device:
         if NODE_FILE.fullmatch(path.name):
-            remote = remote_node(path, observing=observing)
+            remote = remote_node(path, observing=observing, timeouts=timeouts)
             return remote if observing else QueuedDevice(remote, remote.name)
         make = partial(_file, path, must_write, observing)
         if len(paths) == 1:
             return make()  # no thread (C08)
-        timed = TimedDevice(make, str(path))
+        timed = TimedDevice(make, str(path), answer_seconds=timeouts.answer, sync_seconds=timeouts.sync)
         if not queued:
             return timed
-        return QueuedDevice(timed.unwrap(), str(path), answer_seconds=ANSWER_SECONDS, sync_seconds=SYNC_SECONDS)
+        return QueuedDevice(timed.unwrap(), str(path), answer_seconds=timeouts.answer, sync_seconds=timeouts.sync)
 
     with ExitStack() as stack:
         opened = Opened([None] * len(paths), [notes.ABSENT.get(failing.get(n), "") for n in range(len(paths))])
@@ -87,7 +91,8 @@ def members_in(directory: Path, *, must_write: bool, observing: bool = False) ->
 
     must_write: False admits images that can only be read.
     """
-    with _opened(directory, must_write=must_write, observing=observing, queued=False) as opened:
+    timeouts = Timeouts(ANSWER_SECONDS, SYNC_SECONDS)
+    with _opened(directory, timeouts, must_write=must_write, observing=observing, queued=False) as opened:
         queues = opened.queues()
         for queue in queues.values():
             queue.writes_through = True
@@ -105,6 +110,21 @@ def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
         if must_write or observing or isinstance(error, BusyError):
             raise
         return FileDevice(path, writable=False)
+
+
+def _innermost(device: object) -> object:
+    while (below := getattr(device, "below", None)) is not None:
+        device = below
+    return device
+
+
+def _settings(path: Path | None) -> Hashable:
+    if path is None or NODE_FILE.fullmatch(path.name):
+        return path and settings_of(path)
+    with suppress(OSError):
+        status = path.stat()
+        return status.st_dev, status.st_ino, status.st_mode, status.st_size
+    return None
 
 
 def _is_read_only(path: Path) -> bool:
@@ -180,22 +200,56 @@ def in_words(error: Exception) -> str:
 class Directory(Media):
     """The images and node addresses in a directory."""
 
-    def __init__(self, path: Path, *, must_write: bool = True) -> None:
-        """Use the store at a path. Unless ``must_write``, read-only images take part."""
+    is_shared = True
+
+    def __init__(
+        self,
+        path: Path,
+        *,
+        must_write: bool = True,
+        answer_timeout: float | None = None,
+        sync_timeout: float | None = None,
+    ) -> None:
+        """Use the store at a path. Unless ``must_write``, read-only images take part. Raises ValueError."""
         self._path: Final = path
         self._must_write: Final = must_write
+        self.timeouts = Timeouts(
+            ANSWER_SECONDS if answer_timeout is None else answer_timeout,
+            SYNC_SECONDS if sync_timeout is None else sync_timeout,
+        )
+        if not all(0 < it <= MAX_TIMEOUT_SECONDS for it in self.timeouts):
+            raise ValueError(f"a node's timeout is above 0 and at most {MAX_TIMEOUT_SECONDS} seconds")
+        self._devices: list[Device | None] = []
         self._queues: dict[int, QueuedDevice] = {}
+        self._reported: dict[int, tuple[str, str]] = {}
+        """The faults of the nodes that keep their own, as of the last ``observe``."""
 
     @contextmanager
     def open(self) -> Iterator[Opened]:
         """See ``Media``."""
-        with _opened(self._path, must_write=self._must_write, observing=False, queued=True) as opened:
-            self._queues = opened.queues()
+        with _opened(self._path, self.timeouts, must_write=self._must_write, observing=False, queued=True) as opened:
+            self._devices, self._queues = opened.devices, opened.queues()
             yield opened
 
-    def observe(self) -> AbstractContextManager[Members]:
+    @contextmanager
+    def observe(self) -> Iterator[Members]:
         """See ``Media``."""
-        return members_in(self._path, must_write=False, observing=True)
+        with _opened(self._path, self.timeouts, must_write=False, observing=True, queued=False) as opened:
+            nodes = enumerate(map(_innermost, opened.devices))
+            self._reported = {n: it.faults for n, it in nodes if isinstance(it, RemoteNode) and it.faults}
+            yield opened.members()
+
+    def fingerprint(self) -> Hashable:
+        """See ``Media``: the images, the addresses, the keys and the injected failures."""
+        with suppress(StoreError):  # opening reports it
+            return *map(_settings, images(self._path)), *self._injected().items()
+        return None
+
+    def disown(self) -> None:
+        """See ``Media``."""
+        for device in map(_innermost, self._devices):
+            if isinstance(device, FileDevice):
+                device.close()
 
     def _is_remote(self, node: int) -> bool:
         return (self._path / f"{node}.node").exists()
@@ -203,8 +257,14 @@ class Directory(Media):
     def _at_remote(self, node: int, request: Callable[[RemoteNode], None]) -> None:
         queue = self._queues.get(node)
         if queue is None or not isinstance(queue.below, RemoteNode) or queue.problem is not None:
-            raise DeviceError(f"node {node} is unreachable; start it, or detach it to replace it with a local image")
-        queue.call(partial(request, queue.below)).result()
+            why = f" ({queue.problem})" if queue is not None and queue.problem else ""
+            raise DeviceError(
+                f"node {node} is unreachable{why}; start it, or detach it to replace it with a local image"
+            )
+        answer = queue.call(partial(request, queue.below))
+        while not answer.done():
+            host.current().wait([answer], SLICE_SECONDS)
+        answer.result()
 
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
         """See ``Media``. Raises StoreError."""
@@ -239,12 +299,15 @@ class Directory(Media):
 
     def _injected(self) -> dict[int, str]:
         with suppress(ValueError):  # opening reports it
-            return {n: f"told to fail: {how.value}" for n, how in notes.kept(self._path).items()}
+            return {n: f"told to fail: {how.value}" for n, how in notes.injected_failures(self._path).items()}
         return {}
 
     def notes(self, topic: str) -> dict[int, str]:
         """See ``Media``. Injected failures and missing permissions make a node unwritable, too."""
         noted = notes.remembered(self._path, topic)
+        if topic != notes.CAUSES:
+            noted |= {n: faults[topic == notes.UNREADABLE] for n, faults in self._reported.items()}
+            noted = {n: why for n, why in noted.items() if why}
         if topic != notes.UNWRITABLE:
             return noted
         denied = [n for n, path in enumerate(images(self._path)) if path and _is_read_only(path)]
@@ -252,6 +315,12 @@ class Directory(Media):
 
     def note(self, topic: str, news: dict[int, str], cleared: Iterable[int] = ()) -> None:
         """See ``Media``. An injected failure is no fault of the medium."""
+        cleared = {*cleared}
         if news and topic != notes.CAUSES:
             news = {n: news[n] for n in news.keys() - self._injected().keys()}
+        for n, queue in self._queues.items():
+            if topic != notes.CAUSES and isinstance(node := queue.below, RemoteNode) and (faults := node.faults):
+                if topic == notes.UNREADABLE and (n in news or n in cleared) and (n in news) != bool(faults[1]):
+                    queue.call(partial(node.note_damage, news.get(n, "")))
+                news = {m: why for m, why in news.items() if m != n}  # the node keeps its own faults
         notes.remember(self._path, topic, news, cleared)

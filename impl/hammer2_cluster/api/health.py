@@ -1,6 +1,5 @@
 """The health of a store, judged without locking or writing it."""
 
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
@@ -8,6 +7,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, DivergedError
 from hammer2_cluster.api.media import Media
+from hammer2_cluster.core import host
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.file_data import room_on
@@ -59,6 +59,15 @@ def missing_snapshots(view: View) -> dict[int, str]:
     """Return a message for each node that has the live tree and lacks a snapshot."""
     snapshots = view.catalog.snapshots.values()
     return {n: f"lacks the snapshot {shown(it.label)}" for it in snapshots for n in view.live if n not in it.copies}
+
+
+def damaged_nodes(store: Store) -> set[int]:
+    """Return the nodes of an assessed store with faults that only a check of every block repairs."""
+    damaged = {n for n, volume in enumerate(store.volumes) if volume is not None and volume.unreadable}
+    with suppress(DamagedError):
+        view = store.view()
+        damaged |= {n for n in missing_snapshots(view) if view.live[n].mirror_tid == view.tid}
+    return damaged
 
 
 def assess(store: Store, unwritable: dict[int, str], unreadable: dict[int, str]) -> Status:
@@ -119,7 +128,7 @@ def observed(
             except BadVolumeError:
                 status = Status(False, False, [NodeHealth(n, None, 0, why) for n, why in enumerate(members.trouble)])
             if left and not status.healthy:
-                time.sleep(pause)
+                host.current().sleep(pause)
                 if _generations(at_once(members_of(members.devices))) != _generations(members):
                     continue
             yield store, status

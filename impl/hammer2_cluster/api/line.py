@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hammer2_cluster.api.errors import StoreError, TimedOutError, UnknownOutcomeError
+from hammer2_cluster.core import host
 
 GROUP_FILE_BYTES: Final = 1 << 16
 """Larger files are committed alone."""
@@ -34,13 +35,14 @@ class Line:
 
     def __init__(self) -> None:
         """Start empty."""
-        self._changed: Final = threading.Condition()
+        self._changed: Final = host.current().condition()
         self._waiting: Final[deque[object]] = deque()
         self._owner: int | None = None
+        self._visitors: Final[list[int]] = []
 
     def _is_mine(self) -> bool:
         """Return whether the calling thread has the turn."""
-        return self._owner == threading.get_ident()
+        return self._owner == host.current().thread_id()
 
     @contextmanager
     def turn(self, seconds: float, put: Put | None = None) -> Iterator[bool]:
@@ -53,19 +55,19 @@ class Line:
                 self._waiting.append(me)
                 is_due = self._changed.wait_for(
                     lambda: (put is not None and put.is_done) or self._waiting[0] is me,
-                    min(seconds, threading.TIMEOUT_MAX),
+                    min(max(0, seconds), threading.TIMEOUT_MAX),
                 )
                 if not is_due:
                     self._waiting.remove(me)  # now, so that no group takes it after it was reported as refused
                     if put is not None and put.is_taken:
                         raise UnknownOutcomeError(
-                            f"unknown outcome, the change may still take effect: timed out after {seconds:g} s"
+                            f"unknown outcome, the change may still take effect: timed out after {seconds:.3g} s"
                         )
-                    raise TimedOutError(f"timed out after {seconds:g} s while another thread used the cluster")
+                    raise TimedOutError(f"timed out after {seconds:.3g} s while another thread used the cluster")
                 if put is not None and put.error is not None:
                     raise put.error
                 if put is None or not put.is_done:
-                    self._owner = threading.get_ident()
+                    self._owner = host.current().thread_id()
             yield self._is_mine()
         finally:
             with self._changed:
@@ -74,6 +76,25 @@ class Line:
                 if me in self._waiting:
                     self._waiting.remove(me)
                     self._changed.notify_all()
+
+    @contextmanager
+    def visit(self) -> Iterator[None]:
+        """Mark an operation that takes several turns, or that goes on after its turn."""
+        with self._changed:
+            self._visitors.append(me := host.current().thread_id())
+        try:
+            yield
+        finally:
+            with self._changed:
+                self._visitors.remove(me)
+                self._changed.notify_all()
+
+    def await_visitors(self) -> None:
+        """Wait for the end of such operations."""
+        with self._changed:
+            if self._is_mine() or host.current().thread_id() in self._visitors:
+                raise StoreError("a callback cannot close its cluster")
+            self._changed.wait_for(lambda: not self._visitors)
 
     @contextmanager
     def group(self, first: Put) -> Iterator[list[Put]]:

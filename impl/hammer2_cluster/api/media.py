@@ -1,10 +1,11 @@
 """Where a cluster keeps its nodes."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Final, NamedTuple
 
+from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, Timeouts
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
@@ -40,6 +41,18 @@ class Opened(NamedTuple):
 
 class Media(ABC):
     """The devices of a store, and the notes kept about them."""
+
+    is_shared = False
+    """Whether other processes can reach the devices, so that nodes may fail and return."""
+    timeouts = Timeouts(ANSWER_SECONDS, SYNC_SECONDS)
+
+    def fingerprint(self) -> Hashable:
+        """Return a value that changes when ``open`` would lead to other devices."""
+        return None
+
+    def disown(self) -> None:
+        """In a forked child, release the inherited copies of the open devices without affecting the parent."""
+        return
 
     @abstractmethod
     def open(self) -> AbstractContextManager[Opened]:
@@ -92,6 +105,10 @@ class Devices(Media):
     def observe(self) -> Iterator[Members]:
         """See ``Media``."""
         yield at_once(members_of([device and _read_only(device) for device in self.devices]))
+
+    def fingerprint(self) -> Hashable:
+        """See ``Media``."""
+        return tuple(map(id, self.devices))
 
     def new_device(self, size: int) -> Device:
         """Return an empty device for a replacement."""

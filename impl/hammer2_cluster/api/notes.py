@@ -43,7 +43,7 @@ _FAULTS: Final = {
 }
 
 
-def kept(directory: Path) -> dict[int, How]:
+def injected_failures(directory: Path) -> dict[int, How]:
     """Return the injected failures. Raises ValueError if their file is invalid."""
     path = directory / FILE
     try:
@@ -58,7 +58,7 @@ def kept(directory: Path) -> dict[int, How]:
 def change(directory: Path, node: int, how: How | None) -> None:
     """Inject a failure into a node, or end it with None. Raises OSError, ValueError."""
     with _alone(directory):
-        failures = {node: how.value for node, how in kept(directory).items()}
+        failures = {node: how.value for node, how in injected_failures(directory).items()}
         failures.pop(node, None)
         _write(directory / FILE, failures if how is None else failures | {node: how.value})
 
@@ -118,3 +118,7 @@ def struck(device: Device, how: How | None) -> Device:
         return device
     fault = _FAULTS[how]
     return FaultyDevice(device, faults=[Fault(fault.kind, fault.where)])
+
+
+# Released name.
+kept = injected_failures

@@ -1,5 +1,8 @@
 """Create, open, inspect and rescue stores."""
 
+import threading
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from os import PathLike
 from pathlib import Path
 
@@ -7,14 +10,17 @@ from hammer2_cluster.api import addresses
 from hammer2_cluster.api.cluster import Cluster, check_timeout
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory, initialize
+from hammer2_cluster.api.gate import Gate, Limit
+from hammer2_cluster.api.healing import Healer
 from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
-from hammer2_cluster.api.media import Devices
+from hammer2_cluster.api.media import Devices, Media
 from hammer2_cluster.api.reader import Rescue
 from hammer2_cluster.device.device import check_size
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.local import Store
 from hammer2_cluster.store.images import unique_id
 from hammer2_cluster.store.layout import INDIRECT_RADIX
+from hammer2_cluster.store.members import Members
 from hammer2_cluster.store.volume_header import check_geometry
 from hammer2_spec.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
@@ -47,16 +53,44 @@ def create(
 
 
 def open(  # noqa: A001 - like gzip.open
-    path: str | PathLike[str], *, timeout: float | None = None, read_only: bool = False
+    path: str | PathLike[str],
+    *,
+    timeout: float | None = None,
+    read_only: bool = False,
+    auto_resync: bool = True,
+    answer_timeout: float | None = None,
+    sync_timeout: float | None = None,
 ) -> Cluster:
     """Open the store in a directory, and lock its local images against other processes. Raises StoreError.
 
     timeout: the default for each operation in seconds, or None for no limit.
     read_only: refuse changes, and accept images that cannot be written.
+    auto_resync: bring lagging and damaged nodes up to date, after each write and in the background.
+    answer_timeout: a node that makes no progress for so many seconds counts as failed; by default 10.
+    sync_timeout: the same while a node syncs; by default 300.
     """
     check_timeout(timeout)
-    media = Directory(Path(path).absolute(), must_write=not read_only)
-    return Cluster(Connection(media, read_only=read_only), timeout=timeout)
+    media = Directory(
+        Path(path).absolute(), must_write=not read_only, answer_timeout=answer_timeout, sync_timeout=sync_timeout
+    )
+    return Cluster(Connection(media, read_only=read_only), timeout=timeout, auto_resync=auto_resync)
+
+
+def watch(media: Media, stop: threading.Event) -> None:
+    """Heal a store until ``stop`` is set. It is open only during a repair, so other processes can use its images."""
+    Healer(media, lambda: closing(Gate(Connection(media))), stop).run(first_pause=0)
+
+
+@contextmanager
+def inspected(media: Media) -> Iterator[Members]:
+    """Yield the nodes as they were at one moment, for reading every block. Raises ClusterError."""
+    with (
+        closing(Gate(Connection(media, read_only=True))) as gate,
+        gate.long_operation(Limit.of(), writes=False, repairs=True) as sharing,
+    ):
+        members = gate.connection.members()
+        with sharing.frozen(returns=False) as devices:
+            yield members._replace(devices=devices)
 
 
 def status(path: str | PathLike[str]) -> Status:

@@ -3,6 +3,7 @@
 Work is counted in steps, not seconds, which keeps runs reproducible.
 """
 
+from itertools import islice
 from typing import Final
 
 from hammer2_cluster.replication.engine import Engine
@@ -14,6 +15,17 @@ STEPS_PER_BLOCK: Final = 20
 STEPS_AT_CLOSE: Final = 20_000
 _SKIPS_PER_STEP: Final = 10
 """A pass compares every entry of the directory, which is cheaper than a step."""
+
+
+def save_progress(engine: Engine[Inline], steps: int | None = None) -> None:
+    """Run the workers until another client could continue their copies, or for at most so many steps."""
+    for worker in engine.watchers:
+        worker.ask_for_checkpoint(True)
+    for _ in islice(engine.runner.rounds(), steps):
+        if not any(worker.has_unsaved_work for worker in engine.watchers):
+            break
+    for worker in engine.watchers:
+        worker.ask_for_checkpoint(False)
 
 
 class Pacer:

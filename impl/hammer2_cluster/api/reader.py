@@ -72,8 +72,11 @@ class Reader(ABC):
             if progress is not None:
                 progress(len(piece))
 
+        self._copy(encoded(name), write, _label(snapshot), timeout)
+
+    def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
         with self._view(timeout) as view:
-            view.copy(encoded(name), write, _label(snapshot))
+            view.copy(name, write, label)
 
     def size(self, name: Name, *, snapshot: Name | None = None, timeout: float | None = None) -> int:
         """Return the size of a file in bytes."""

@@ -8,22 +8,26 @@ from typing import Final, NamedTuple
 import icontract
 
 from hammer2_cluster.api import notes
-from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.connection import Connection, peek
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, StoreError
 from hammer2_cluster.api.health import missing_snapshots
+from hammer2_cluster.api.sharing import Sharing, is_lost, volumes_on
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DeviceError
 from hammer2_cluster.filesystem.directory import about, printable, shown
 from hammer2_cluster.filesystem.fsck import fsck
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.replication.comparison import differences, files_on
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failures import ROOT, Cause
 from hammer2_cluster.replication.resync import is_out_of_sync
-from hammer2_cluster.replication.scrub import recount
+from hammer2_cluster.replication.scrub import is_damaged, recount
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.making import open_volume
-from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_spec.protocol.state import majority
 
 
@@ -49,12 +53,24 @@ class NodeReport(NamedTuple):
 class Repair:
     """One run of resync or replace."""
 
-    def __init__(self, connection: Connection, progress: Callable[[list[NodeReport]], None] | None = None) -> None:
-        """Reopen the media. ``progress`` is called now and then while blocks are copied."""
-        connection.reopen()
+    def __init__(
+        self,
+        connection: Connection,
+        progress: Callable[[list[NodeReport]], None] | None = None,
+        *,
+        sharing: Sharing | None = None,
+    ) -> None:
+        """Try all nodes again. ``progress`` is called now and then while blocks are copied."""
+        connection.remount()
         self._connection: Final = connection
+        self._sharing: Final = sharing or Sharing(connection, connection.poll)
         self._progress: Final = progress
         self._reports = [NodeReport(n, False, "", 0, 0, 0, 0, []) for n in range(len(connection.devices))]
+        self._counting: Engine[Inline] | None = None
+        """The engine whose work is not yet part of the reports."""
+        self._rounds = 0
+        self._audited: dict[int, bytes] = {}
+        """The volume id of each node that the last audit could read to the end."""
 
     def _in_sync(self) -> list[int]:
         engine = self._connection.engine
@@ -64,52 +80,78 @@ class Repair:
             if engine.failures.is_mounted(it.node) and not is_out_of_sync(engine.control, it.node)
         ]
 
+    def _added(self, engine: Engine[Inline]) -> list[NodeReport]:
+        """Return the reports with the work of an engine added."""
+        totals = []
+        for before, worker in zip(self._reports, engine.watchers, strict=True):
+            counts = (a + b for a, b in zip(before[3:7], astuple(worker.progress), strict=True))
+            passes, copied, removed, skipped = counts
+            dropped = [*before.removed_snapshots, *map(printable, worker.removed_snapshots)]
+            totals.append(NodeReport(before.node, False, "", passes, copied, removed, skipped, dropped))
+        return totals
+
     def _totals(self) -> list[NodeReport]:
         """Add the work of the present engine to that of the earlier ones."""
-        engine, in_sync, totals = self._connection.engine, self._in_sync(), []
-        for n, (before, worker) in enumerate(zip(self._reports, engine.watchers, strict=True)):
-            passes, copied, removed, skipped = (
-                a + b for a, b in zip(before[3:7], astuple(worker.progress), strict=True)
-            )
-            why = "" if n in in_sync else about(f"node {n}", engine.why(n))
-            dropped = [*before.removed_snapshots, *map(printable, worker.removed_snapshots)]
-            totals.append(NodeReport(n, not why, why, passes, copied, removed, skipped, dropped))
-        return totals
+        engine, in_sync = self._connection.engine, self._in_sync()
+        if self._counting not in (None, engine):
+            self._reports = self._added(deref(self._counting))
+        self._counting = engine
+        return [
+            it._replace(in_step=True) if n in in_sync else it._replace(why=about(f"node {n}", engine.why(n)))
+            for n, it in enumerate(self._added(engine))
+        ]
+
+    def _worked(self, engine: Engine[Inline]) -> None:
+        if engine is not self._counting:
+            self._totals()
+        if self._progress is not None and self._rounds % 100 == 0:
+            self._progress(self._totals())
+        self._rounds += 1
 
     def _catch_up(self, damaged: int | None = None) -> None:
         """Copy the last version to every node that lacks it, and recheck every block of a ``damaged`` one."""
         connection = self._connection
         connection.reset()
-        for _ in range(2):  # the first round mounts new media, which the second records and fills
-            connection.open_session()
-            self._run_workers()
+        self._sharing.catch_up(self._worked)
         engine = connection.engine
         if damaged is not None and {*self._in_sync()} > {damaged}:
             engine.failures.cannot_be_read(damaged, ROOT)
             engine.failures.disconnected(damaged, Cause.READ)
-            self._run_workers()
-        engine.run(0, engine.clients[0].session.leave_receipts, FAIL)
-        self._reports = self._totals()
+            for _ in engine.runner.rounds():  # in one turn: no checkpoint records which blocks were rechecked
+                self._worked(engine)
+            engine.run(0, engine.clients[0].session.leave_receipts, FAIL)
+        self._reports, self._counting = self._totals(), None
 
-    def _run_workers(self) -> None:
-        for count, _ in enumerate(self._connection.engine.runner.rounds()):
-            if self._progress is not None and count % 100 == 0:
-                self._progress(self._totals())
+    def _scrub(self) -> None:
+        """Rewrite damaged blocks. The search for them does not keep other clients out."""
+        self._connection.reset()
+        confirmed, has_damage = self._connection.confirmed_tid(), False
+        with self._sharing.frozen() as devices:
+            for device in filter(None, devices):
+                with suppress(BadVolumeError):
+                    volume = peek(device, confirmed)
+                    has_damage = has_damage or (at_once(is_damaged(volume, self._sharing.poll)) and not is_lost(device))
+        if has_damage:
+            self._connection.scrub()
 
     async def _first_problem(self, device: Device, confirmed: int) -> str:
         async for progress in fsck(device, confirmed):
-            self._connection.poll()
+            self._sharing.poll()
             if progress.problems:
                 return str(progress.problems[0])
         return ""
+
+    def _volume_ids(self) -> dict[int, bytes]:
+        return {n: it.newest.volume_id for n, it in enumerate(self._connection.members().found) if it is not None}
 
     def _audit(self) -> dict[int, str]:
         """Read every block of the nodes present, and return a problem for each faulty one."""
         connection = self._connection
         confirmed, files = connection.confirmed_tid(), {}
         problems = missing_snapshots(View(connection.volumes(confirmed)))
-        for n, device in enumerate(connection.devices):
-            if device is not None:
+        ids = self._volume_ids()
+        with self._sharing.frozen() as devices:
+            for n, device in ((n, it) for n, it in enumerate(devices) if it is not None):
                 try:
                     if problem := at_once(self._first_problem(device, confirmed)):
                         problems[n] = problem
@@ -117,6 +159,7 @@ class Repair:
                         files[n] = at_once(files_on(device, confirmed))
                 except (BadVolumeError, DeviceError) as error:
                     problems[n] = str(error)
+            self._audited = {n: it for n, it in ids.items() if not is_lost(devices[n])}
         for found in differences(files):
             problems |= {n: f"{shown(found.name)} differs between nodes" for group in found.groups[1:] for n in group}
         return problems
@@ -124,9 +167,9 @@ class Repair:
     def _fix(self) -> None:
         """Rewrite damaged blocks in place, recopy what remains damaged, and free leaked blocks."""
         connection = self._connection
-        connection.scrub()
+        self._scrub()
         self._catch_up()
-        faulty = sorted(self._audit().keys() & self._in_sync())
+        faulty = sorted(self._audit().keys() & self._audited.keys() & {it.node for it in self._reports if it.in_step})
         for n in faulty:
             self._catch_up(damaged=n)
         connection.reset()
@@ -137,18 +180,19 @@ class Repair:
     @icontract.ensure(lambda result: all(it.in_step != bool(it.why) for it in result), "a failure has a reason")
     def resync(self) -> list[NodeReport]:
         """Bring every node present up to date, and repair its damage. Raises UnavailableError."""
-        self._connection.scrub()  # first: a lagging node may hold the last good copy of a block
+        self._scrub()  # first: a lagging node may hold the last good copy of a block
         self._catch_up()
-        if problems := self._audit():
+        if (problems := self._audit()).keys() & self._audited.keys():
             self._fix()
             problems = self._audit()
         reports = [
             it._replace(in_step=False, why=problems[it.node]) if it.in_step and it.node in problems else it
             for it in self._reports
         ]
-        media, sound = self._connection.media, [it.node for it in reports if it.in_step]
+        same = {n for n, _ in self._audited.items() & self._volume_ids().items()}  # another client may replace a node
+        media, sound = self._connection.media, [it.node for it in reports if it.in_step and it.node in same]
         self._connection.reset()
-        media.note(notes.UNREADABLE, problems, sound)
+        media.note(notes.UNREADABLE, {n: problems[n] for n in problems.keys() & same}, sound)
         for topic in (notes.CAUSES, notes.UNWRITABLE):
             media.note(topic, {}, [it.node for it in self._reports if it.in_step])
         for n in sound:
@@ -158,17 +202,35 @@ class Repair:
     def _need_for(self, node: int) -> str:
         """Return why the other nodes cannot do without this one, or the empty string."""
         connection = self._connection
-        connection.open_session()
-        setup, others = connection.engine.control.setup, {*self._in_sync()} - {node}
-        if sum(n < setup.masters for n in others) < majority(setup):
+        if not (others := self._quorum_without(node)):
             return "no quorum without it"
-        view = connection.view()
-        rest = View({n: it for n, it in connection.volumes(view.tid).items() if n in others}, view.tid, connection.poll)
-        kept = rest.readable()
-        for (label, name), is_whole in view.readable().items():
+        tid = connection.view().tid
+        flushed = volumes_on(connection.devices, connection.volumes(tid))
+        with self._sharing.frozen() as devices:
+            volumes = volumes_on(devices, flushed)
+            kept = View({n: it for n, it in volumes.items() if n in others}, tid, self._sharing.poll).readable()
+            readable = View(volumes, tid, self._sharing.poll).readable()
+        for (label, name), is_whole in readable.items():
             if is_whole and not kept.get((label, name)):
                 return f"it has the only good copy of {shown(label + b'/' + name)}"
-        return ""
+        masters = {n for n in others if n < connection.engine.control.setup.masters}
+        return "" if masters <= self._quorum_without(node) else "the other nodes did not stay in sync"
+
+    def _quorum_without(self, node: int) -> set[int]:
+        """Return the other nodes that are in sync, or none if they are no majority of the masters."""
+        self._connection.open_session()
+        setup, others = self._connection.engine.control.setup, {*self._in_sync()} - {node}
+        return others if sum(n < setup.masters for n in others) >= majority(setup) else set()
+
+    def _require_own_medium(self, node: int) -> None:
+        """Refuse to empty a medium that belongs to another node, unless it is only a copy."""
+        devices, found, _ = self._connection.members()
+        if found[node] is None and (device := devices[node]) is not None:
+            with suppress(BadVolumeError, DeviceError):
+                header = at_once(generations(device)).newest
+                is_ours = any(it and it.newest.clid == header.clid for it in found)
+                if is_ours and header.slot != node and header.slot < len(found) and found[header.slot] is None:
+                    raise StoreError(f"the image of node {node} is that of node {header.slot}; give it back its name")
 
     @icontract.ensure(lambda self, node: node not in self._in_sync(), "the new medium has no vote yet")
     def swap(self, node: int, size: int | None) -> None:
@@ -176,6 +238,7 @@ class Repair:
         connection = self._connection
         if not 0 <= node < len(connection.devices):
             raise StoreError(f"there is no node {node}")
+        self._require_own_medium(node)
         try:
             self._check_size(size)
             setup = connection.engine.control.setup

@@ -1,14 +1,13 @@
 """Turn a device that hangs into one that fails. A system call cannot be interrupted, so it runs in a thread."""
 
 import math
-import threading
-import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from queue import Empty, SimpleQueue
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
+from hammer2_cluster.core import host
 from hammer2_cluster.device.device import Device, DeviceError, ReadError, WriteError
 from hammer2_cluster.filesystem.directory import TimedOutError
 from hammer2_cluster.store.chains import at_once
@@ -19,14 +18,23 @@ ANSWER_SECONDS: Final = 10.0
 """Long enough for a disk to spin up."""
 SYNC_SECONDS: Final = 300.0
 """A sync may have to write the system's whole page cache."""
-
-
 _DEADLINE: Final = ContextVar("deadline", default=math.inf)
+_HUNG: Final[dict[tuple[host.Host, str], int]] = {}
+"""The threads that hang in each device."""
+_MOST_HUNG: Final = 8
+"""A device is not opened again beyond this, or a monitor would lose a thread with every look."""
+
+
+class Timeouts(NamedTuple):
+    """How long a node, local or remote, may make no progress before it counts as failed, in seconds."""
+
+    answer: float
+    sync: float
 
 
 @contextmanager
 def deadline(end: float) -> Iterator[None]:
-    """Make this thread's device calls raise TimedOutError when ``time.monotonic()`` passes ``end``."""
+    """Make this thread's device calls raise TimedOutError when the monotonic clock passes ``end``."""
     token = _DEADLINE.set(end)
     try:
         yield
@@ -64,13 +72,17 @@ class TimedDevice:
         """The error message once it has hung."""
         self._due: float | None = None
         """When the call in progress counts as hung. It may have outlived its caller's deadline."""
-        self._calls: Final[SimpleQueue[Callable[[], Any] | None]] = SimpleQueue()
-        self._answers: Final[SimpleQueue[tuple[Any, BaseException | None]]] = SimpleQueue()
-        self._turn: Final = threading.Lock()
+        self._calls: Final[SimpleQueue[Callable[[], Any] | None]] = host.current().queue()
+        self._answers: Final[SimpleQueue[tuple[Any, BaseException | None]]] = host.current().queue()
+        self._turn: Final = host.current().lock()
         """Serializes the callers."""
         self._opened: Final[list[Device]] = []
         """The device below, once there is one."""
-        threading.Thread(target=self._serve, name=name, daemon=True).start()
+        self._key: Final = host.current(), name
+        self._is_counted = False
+        if _HUNG.get(self._key, 0) >= _MOST_HUNG:
+            raise DeviceError(f"{name}: did not answer within {answer_seconds:g} s")
+        host.current().start_thread(self._serve, name)
         try:
             self._ask(lambda: self._opened.append(make()), DeviceError, answer_seconds)
         except BaseException:
@@ -93,6 +105,8 @@ class TimedDevice:
                 self._answers.put((call(), None))
             except BaseException as error:  # noqa: BLE001 - it goes to the caller
                 self._answers.put((None, error))
+        if self._is_counted:
+            _HUNG[self._key] -= 1
         if self._hangs:
             for device in self._opened:
                 device.close()
@@ -106,7 +120,7 @@ class TimedDevice:
             raise kind(self._hangs)
         if self._due is not None:
             self._answer(self._due, kind, seconds)
-        self._due = time.monotonic() + seconds
+        self._due = host.now() + seconds
         self._calls.put(call)
         result, error = self._answer(self._due, kind, seconds)
         if error is not None:
@@ -115,11 +129,12 @@ class TimedDevice:
 
     def _answer(self, due: float, kind: type[DeviceError], seconds: float) -> tuple[Any, BaseException | None]:
         try:
-            answer = self._answers.get(timeout=max(0, min(due, _DEADLINE.get()) - time.monotonic()))
+            answer = self._answers.get(timeout=max(0, min(due, _DEADLINE.get()) - host.now()))
         except Empty:
             if _DEADLINE.get() < due:
                 raise TimedOutError(f"timed out while waiting for {self._name}") from None
             self._hangs = f"{self._name}: did not answer within {seconds:g} s"
+            self._is_counted, _HUNG[self._key] = True, _HUNG.get(self._key, 0) + 1
             raise kind(self._hangs) from None
         except BaseException:  # Ctrl-C: the late answer must not be taken for that of the next call
             self._hangs = f"{self._name}: was not waited for"
@@ -151,7 +166,7 @@ class TimedDevice:
         """See ``Device``. A hung device is closed by its thread."""
         if self._due is not None and not self._hangs:
             with suppress(DeviceError), deadline(math.inf):
-                self._answer(min(self._due, time.monotonic() + 1), DeviceError, 1)
+                self._answer(min(self._due, host.now() + 1), DeviceError, 1)
         if not self._hangs:
             self._below.close()
         self._calls.put(None)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from hammer2_cluster.core import host
 from hammer2_cluster.device.device import (
     MAX_BLOCK_BYTES,
     BusyError,
@@ -23,16 +24,8 @@ _NO_ROOM: Final = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG}
 
 
 def sync_file(file: int, *, data_only: bool = False) -> None:
-    """Make an open file durable. On macOS only F_FULLFSYNC empties the drive's cache. Raises OSError."""
-    if (full_sync := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
-        try:
-            fcntl.fcntl(file, full_sync)
-        except OSError as error:
-            if error.errno not in (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL):  # some filesystems lack it
-                raise
-        else:
-            return
-    (getattr(os, "fdatasync", os.fsync) if data_only else os.fsync)(file)
+    """Make an open file durable. Raises OSError."""
+    host.current().sync(file, data_only=data_only)
 
 
 def sync_directory(directory: Path) -> None:
@@ -55,9 +48,11 @@ class FileDevice:
         """
         self.path: Final = path
         self._absolute: Final = path.absolute()
+        self._host: Final = host.current()
+        self._process: Final = os.getpid()
         try:
             how = os.O_RDWR if writable else os.O_RDONLY
-            self._file = os.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
+            self._file = self._host.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
         except OSError as error:
             raise DeviceError(f"{path}: {error.strerror}") from None
         try:
@@ -112,7 +107,7 @@ class FileDevice:
         """Read a block."""
         check_block(self._size, offset, length)
         try:
-            data = os.pread(self._file, length, offset)
+            data = self._host.read(self._file, length, offset)
         except OSError as error:
             raise ReadError(f"{self.path}: block {offset:#x}: {error.strerror}") from None
         if len(data) != length:
@@ -125,7 +120,7 @@ class FileDevice:
         rest = memoryview(data)
         try:
             while rest:  # after a short write, the next call reports the error
-                written = os.pwrite(self._file, rest, offset + len(data) - len(rest))
+                written = self._host.write(self._file, rest, offset + len(data) - len(rest))
                 rest = rest[written:]
         except OSError as error:
             kind = FullError if error.errno in _NO_ROOM else WriteError
@@ -150,5 +145,8 @@ class FileDevice:
     def close(self) -> None:
         """Close the file and release its lock."""
         if self._file >= 0:
-            os.close(self._file)
-            self._file = -1
+            if os.getpid() == self._process:  # a forked child shares the lock, and must neither keep nor release it
+                with suppress(OSError):
+                    fcntl.flock(self._file, fcntl.LOCK_UN)
+            file, self._file = self._file, -1
+            self._host.close(file)

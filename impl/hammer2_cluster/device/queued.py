@@ -5,8 +5,6 @@ sent, like a node that was disconnected at that point. A session counts a node o
 """
 
 import math
-import threading
-import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
@@ -14,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar, runtime_checkable
 
+from hammer2_cluster.core import host
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.cache import BlockCache
 from hammer2_cluster.device.crash import Sync, Write
@@ -25,6 +24,7 @@ from hammer2_cluster.device.device import (
     ReadError,
     check_block,
 )
+from hammer2_cluster.device.frozen import Frozen, FrozenView
 
 Result = TypeVar("Result")
 
@@ -52,6 +52,18 @@ class Batching(Protocol):
 
     def idle(self) -> None:
         """Do periodic work while the queue is empty."""
+
+
+@runtime_checkable
+class Served(Batching, Protocol):
+    """A device that other clients write to as well, so that only its server can keep a view of it."""
+
+    batch_bytes: int
+    """How much to send in one call."""
+    can_freeze: bool
+
+    def freeze(self) -> Frozen:
+        """Return a view of the present content. Raises DeviceError."""
 
 
 @dataclass(slots=True, eq=False)
@@ -98,6 +110,8 @@ class QueuedDevice:
         """Called by the worker after a watched sync, a failure, or the last item."""
         self._limits: Final = answer_seconds, sync_seconds
         self._batching: Final = below if isinstance(below, Batching) else None
+        self._served: Final = below if isinstance(below, Served) else None
+        self._views: list[FrozenView] = []
         self._cache: Final = BlockCache(CACHE_BYTES)
         self._items: Final[deque[_Item]] = deque()
         self._running: list[_Item] = []
@@ -107,9 +121,9 @@ class QueuedDevice:
         self._writes = 0
         self._retry_at, self._pause = -math.inf, 0.0
         self._is_urgent = self._is_hung = self._is_stopped = self._closes_below = False
-        mutex = threading.RLock()
-        self._work: Final = threading.Condition(mutex)
-        self._changed: Final = threading.Condition(mutex)
+        mutex = host.current().lock()
+        self._work: Final = host.current().condition(mutex)
+        self._changed: Final = host.current().condition(mutex)
         self._start()
 
     # ---- Device
@@ -139,8 +153,8 @@ class QueuedDevice:
         self._require_usable()
         pending = [it.step for it in (*self._running, *self._items) if isinstance(it.step, Write)]
         writes, answer = self._writes, self._overtake(lambda: at_once(self.below.read(offset, length)))
-        late = (self._began if self._running else time.monotonic()) + LATE_SECONDS
-        self._wait(answer.done, lambda: time.monotonic() > late, "it is too slow")
+        late = (self._began if self._running else host.now()) + LATE_SECONDS
+        self._wait(answer.done, lambda: host.now() > late, "it is too slow")
         block = bytearray(answer.result())
         for start, data in pending:
             first, end = max(start, offset), min(start + len(data), offset + length)
@@ -189,9 +203,25 @@ class QueuedDevice:
         """Let the worker call a function after all that is queued. A DeviceError from it fails the queue."""
         done: Future[Result] = Future()
         with self._changed:
-            self._append(_Item(function, done))
-            self.send()
+            if self._is_stopped:
+                done.set_exception(DisconnectedError(f"{self.name}: closed"))
+            else:
+                self._append(_Item(function, done))
+                self.send()
         return done
+
+    @property
+    def can_freeze(self) -> bool:
+        """Whether ``freeze`` works."""
+        return self._served.can_freeze if self._served else self._batching is None
+
+    def freeze(self) -> Future[Frozen]:
+        """Return a view of the content after all that is queued. Only the worker may use it."""
+        return self.call(self._served.freeze if self._served else self._new_view)
+
+    def _new_view(self) -> Frozen:
+        self._views.append(view := FrozenView(self.below))
+        return view
 
     def watch_last_sync(self) -> Future[None]:
         """Send the queue, and return its last sync. Waking the caller for every sync would slow the worker down."""
@@ -210,7 +240,7 @@ class QueuedDevice:
                 self._work.notify()
             if self._running:
                 seconds = self._limits[isinstance(self._running[0].step, Sync)]
-                if time.monotonic() > self._began + seconds:
+                if host.now() > self._began + seconds:
                     self._is_hung = True
                     self._fail(DisconnectedError(f"{self.name}: did not answer within {seconds:g} s"))
 
@@ -219,7 +249,7 @@ class QueuedDevice:
         with self._changed:
             while self.backlog:
                 self.send(needed=True)
-                left = seconds + (self._began - time.monotonic() if self._running else 0)
+                left = seconds + (self._began - host.now() if self._running else 0)
                 if self.backlog and (self.has_lost_writes or left <= 0):
                     return False
                 if self.backlog:
@@ -228,7 +258,7 @@ class QueuedDevice:
 
     def may_resume(self) -> bool:
         """Return whether to try a failed device again. The pause between attempts doubles while failures recur."""
-        now = time.monotonic()
+        now = host.now()
         if self.problem is None or self.backlog or now < self._retry_at:
             return False
         recurs = now < self._retry_at + RETRY_SECONDS[1]
@@ -312,7 +342,7 @@ class QueuedDevice:
     # ---- the worker
 
     def _start(self) -> None:
-        threading.Thread(target=self._serve, name=self.name, daemon=True).start()
+        host.current().start_thread(self._serve, self.name)
 
     def _serve(self) -> None:
         while not self._is_stopped:
@@ -326,6 +356,8 @@ class QueuedDevice:
                     self._append(_Item(self._batching.idle))
             while self.advance():
                 pass
+        for view in self._views:
+            view.close()
         if self._closes_below:
             self.below.close()
 
@@ -359,10 +391,11 @@ class QueuedDevice:
         return True
 
     def _take(self) -> list[_Item]:
-        items, size, self._began = self._items, 0, time.monotonic()
-        while items and (not self._running or (self._batching and not callable(items[0].step) and size < BATCH_BYTES)):
+        items, size, self._began = self._items, 0, host.now()
+        most = self._served.batch_bytes if self._served else BATCH_BYTES
+        while items and (not self._running or (self._batching and not callable(items[0].step) and size < most)):
             self._running.append(item := items.popleft())
-            size += BATCH_BYTES if callable(item.step) else item.cost
+            size += most if callable(item.step) else item.cost
         return self._running
 
     def _perform(self, steps: list[Write | Sync | Callable[[], object]]) -> object:
@@ -371,7 +404,13 @@ class QueuedDevice:
         if self._batching is not None:
             self._batching.apply([step for step in steps if not callable(step)])
             return None
-        return at_once(self.below.write(*first) if isinstance(first, Write) else self.below.sync())
+        if not isinstance(first, Write):
+            return at_once(self.below.sync())
+        if self._views:
+            for view in self._views:
+                at_once(view.preserve(first.offset))
+            self._views = [view for view in self._views if view.is_open]
+        return at_once(self.below.write(*first))
 
 
 def queue_of(device: object) -> QueuedDevice | None:

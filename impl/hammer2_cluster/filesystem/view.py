@@ -36,6 +36,16 @@ def _name_of_gap(gap: Range) -> bytes:
     return UNNAMED + b"%x-0x%x" % gap
 
 
+def copy_file(replicas: Replicas, file: Copies, write: Callable[[bytes], object]) -> None:
+    """Pass a file to ``write`` block by block. Raises DamagedError."""
+
+    async def copy() -> None:
+        async for piece in replicas.pieces(file):
+            write(piece)
+
+    at_once(copy())
+
+
 class View:
     """One version. It is valid until the next write to the volumes."""
 
@@ -84,15 +94,15 @@ class View:
 
     def size(self, name: bytes, label: bytes | None = None) -> int:
         """Return the size of a file in bytes. Raises NotFoundError, DamagedError."""
-        return InodeData.read(at_once(self.replicas.inode(self.find(name, label)))).size
+        return self.size_of(self.find(name, label))
+
+    def size_of(self, file: Copies) -> int:
+        """Return the size of a file that ``find`` has returned. Raises DamagedError."""
+        return InodeData.read(at_once(self.replicas.inode(file))).size
 
     def copy(self, name: bytes, write: Callable[[bytes], object], label: bytes | None = None) -> None:
         """Pass a file to ``write`` block by block. Raises NotFoundError, DamagedError."""
-        at_once(self._copy(self.find(name, label), write))
-
-    async def _copy(self, file: Copies, write: Callable[[bytes], object]) -> None:
-        async for piece in self.replicas.pieces(file):
-            write(piece)
+        copy_file(self.replicas, self.find(name, label), write)
 
     def listing(self, label: bytes | None = None) -> Listing:
         """List the live files, or those of a snapshot. Raises NotFoundError, DamagedError."""
@@ -122,7 +132,7 @@ class View:
 
     def _is_whole(self, file: Copies) -> bool:
         try:
-            at_once(self._copy(file, len))
+            copy_file(self.replicas, file, len)
         except DamagedError:
             return False
         return True

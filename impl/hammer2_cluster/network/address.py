@@ -2,6 +2,8 @@
 
 import os
 import re
+import socket
+import struct
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
@@ -9,7 +11,7 @@ from typing import Final, Literal, NamedTuple
 from hammer2_cluster.device.file import sync_directory, sync_file
 
 Role = Literal["node", "client"]
-_ADDRESS: Final = re.compile(r"(?:\[([0-9A-Fa-f:.]+)\]:|([A-Za-z0-9][A-Za-z0-9.-]{0,252}):|:?)([0-9]{1,5})")
+_ADDRESS: Final = re.compile(r"(?:\[([0-9A-Fa-f:.]+)\]:|([A-Za-z0-9_][A-Za-z0-9._-]{0,252}):|:?)([0-9]{1,5})")
 _KEY: Final = re.compile(rb"[0-9a-zA-Z.\-:+=^!/*?&<>()\[\]{}@%$#]{40}")
 
 
@@ -37,6 +39,14 @@ class Address(NamedTuple):
             return ip_address(self.host).is_loopback
         except ValueError:
             return False
+
+    def resolved(self) -> "Address":
+        """Return the address with a numeric host, which is IPv4 if the name has both kinds. Raises ValueError."""
+        try:
+            found = socket.getaddrinfo(self.host, self.port, type=socket.SOCK_STREAM)
+        except (OSError, UnicodeError) as error:
+            raise ValueError(f"cannot resolve {self.host}: {getattr(error, 'strerror', error)}") from None
+        return self._replace(host=str(min(found, key=lambda it: it[0] != socket.AF_INET)[4][0]))
 
 
 class Keys(NamedTuple):
@@ -74,8 +84,28 @@ def load_keys(directory: Path | None, role: Role, address: Address) -> Keys | No
                 f"{address} is not a loopback address; make keys with 'node keys DIR', and pass --keys DIR"
             )
         return None
-    names = f"{role}.public", f"{role}.secret", f"{'client' if role == 'node' else 'node'}.public"
-    return Keys(*(_key(directory / name) for name in names))
+    import zmq  # noqa: PLC0415 - local stores do not need it
+
+    public, secret, _ = paths = key_files(directory, role)
+    keys = Keys(*map(_key, paths))
+    if zmq.curve_public(keys.secret) != keys.public:
+        raise ValueError(f"{secret} and {public} are not a pair; copy both again from the output of 'node keys DIR'")
+    return keys
+
+
+def key_files(directory: Path, role: Role) -> list[Path]:
+    """Return the files of one side's keys, in the order of ``Keys``."""
+    peer = "client" if role == "node" else "node"
+    return [directory / name for name in (f"{role}.public", f"{role}.secret", f"{peer}.public")]
+
+
+def _is_key(text: bytes) -> bool:
+    from zmq.utils import z85  # noqa: PLC0415 - local stores do not need it
+
+    try:
+        return bool(_KEY.fullmatch(text) and z85.decode(text))
+    except struct.error:  # five characters can exceed 32 bits
+        return False
 
 
 def _key(path: Path) -> bytes:
@@ -84,6 +114,6 @@ def _key(path: Path) -> bytes:
             key = file.read(100).removeprefix(b"\xef\xbb\xbf").strip()
     except OSError as error:
         raise ValueError(f"{path}: {error.strerror}") from None
-    if not _KEY.fullmatch(key):
+    if not _is_key(key):
         raise ValueError(f"{path}: is not a key; make keys with 'node keys DIR'")
     return key

@@ -8,12 +8,19 @@ from hammer2_cluster.device.device import MAX_BLOCK_BYTES
 from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, MAX_VOLUME_BYTES
 
 VERSION: Final = 1
+"""The version that every node and client speaks."""
+NEWEST_VERSION: Final = 2
+"""Adds ``Request.node``, ``Report``, ``Busy``, ``Note``, ``Freeze`` and ``Thaw``."""
+LAST_TICKET: Final = 2**63 - 2
+"""The ticket of a client that knows no node's clock yet. It waits behind all others."""
+MAX_CAUSE_LENGTH: Final = 500
 MAX_MESSAGE_BYTES: Final = 2 << 20
 LEASE_SECONDS: Final = 2.0
 """A node may give its lock to another client once the holder has been silent for this long."""
 
 Id = Annotated[bytes, msgspec.Meta(max_length=16)]
 Count = Annotated[int, msgspec.Meta(ge=0, lt=2**63 - 1)]
+Cause = Annotated[str, msgspec.Meta(max_length=MAX_CAUSE_LENGTH)]
 Offset = Annotated[int, msgspec.Meta(ge=0, le=MAX_VOLUME_BYTES)]
 
 
@@ -65,7 +72,7 @@ class Unlock(_Message, frozen=True):
 
 
 class Read(_Message, frozen=True):
-    """Read a block. An observer sends no token, and may see a commit in progress."""
+    """Read a block. The token is that of the lock or of a view. Without one, a commit may be seen in progress."""
 
     token: Id
     offset: Offset
@@ -93,7 +100,25 @@ class Retire(_Message, frozen=True):
     token: Id
 
 
-Question = Hello | Lock | Unlock | Read | Commit | Replace | Retire
+class Note(_Message, frozen=True):
+    """Report damage on the node, or with the empty string that a check has found none."""
+
+    unreadable: Cause
+
+
+class Freeze(_Message, frozen=True):
+    """Keep the present content readable without the lock. The answer has the token of this view."""
+
+    token: Id
+
+
+class Thaw(_Message, frozen=True):
+    """Drop a view."""
+
+    token: Id
+
+
+Question = Hello | Lock | Unlock | Read | Commit | Replace | Retire | Note | Freeze | Thaw
 
 
 class State(_Message, frozen=True):
@@ -106,7 +131,18 @@ class State(_Message, frozen=True):
     stamp: Id
     """Changes with every commit and every restart. While it stays the same, a client's cache is valid."""
     token: Id = b""
-    """Only in the answer to ``Lock``."""
+    """Only in the answers to ``Lock`` and ``Freeze``."""
+
+
+class Report(State, frozen=True):
+    """The ``State`` of version 2."""
+
+    clock: Count = 0
+    """The highest ticket that the node has seen. A client takes a higher one, so turns need no wall clock."""
+    unwritable: Cause = ""
+    """The error of a write that still fails."""
+    unreadable: Cause = ""
+    """The damage that a client has reported."""
 
 
 class Data(_Message, frozen=True):
@@ -125,7 +161,13 @@ class Refusal(_Message, frozen=True):
     cause: str
 
 
-Answer = State | Data | Refusal
+class Busy(Refusal, frozen=True):
+    """The refusal of ``Lock`` in version 2."""
+
+    clock: Count
+
+
+Answer = State | Report | Data | Refusal | Busy
 
 
 class Envelope(msgspec.Struct, frozen=True):
@@ -136,18 +178,25 @@ class Envelope(msgspec.Struct, frozen=True):
     """Grows with each request of a client. A reply repeats it, or has 0 if the request was unreadable."""
 
 
-class Request(Envelope, frozen=True, forbid_unknown_fields=True):
+class Request(Envelope, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """A question from a client. Only ``Hello`` may leave the cluster id empty."""
 
     client: Id
     cluster: Id
     question: Question
+    node: Count | None = None
+    """The node that is meant. Any other one refuses the request."""
 
 
 class Reply(Envelope, frozen=True):
     """An answer from a node."""
 
     answer: Answer
+
+
+def printable(cause: str) -> str:
+    """Return a peer's text without control characters, and within the limit."""
+    return "".join(it if it.isprintable() else "?" for it in cause[:MAX_CAUSE_LENGTH])
 
 
 encode: Final = msgspec.msgpack.encode

@@ -1,30 +1,52 @@
 """One node's answers to requests, apart from any transport.
 
-A client locks a majority of the nodes for each operation. Every grant has a new token and invalidates the last one, so
-a paused client or a delayed message cannot change a node that another client has seen. Safety needs no clock.
+A client locks a majority of the nodes for each operation. ``hammer2_spec.locking`` has the rules that make this safe.
 """
 
-import os
-import time
+import logging
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, assert_never
 
 import msgspec
 
-from hammer2_cluster.device.device import Device, DeviceError, FullError, ReadError, check_block
+from hammer2_cluster.core import host
+from hammer2_cluster.device.device import (
+    MIN_BLOCK_BYTES,
+    Device,
+    DeviceError,
+    DisconnectedError,
+    FullError,
+    ReadError,
+    WriteError,
+    check_block,
+)
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.network import messages as m
+from hammer2_cluster.network.faults import Faults
+from hammer2_cluster.network.views import Views
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.images import retire_image, swap_image
 from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, PROMISE_OFFSET, header_offset
 from hammer2_cluster.store.promises import read_promise, write_promise
 from hammer2_cluster.store.volume_header import BadVolumeError, VolumeHeader, generations
+from hammer2_spec import locking
 
 WAITING_SECONDS: Final = 0.25
 """A client keeps its place in line for this long after it last asked."""
 _CLIENTS: Final = 1024
 """How many clients' last requests are remembered. Tokens keep older repetitions harmless."""
+_REPEAT_SECONDS: Final = 10.0
+"""The same line is not logged again within this time."""
+_LOG: Final = logging.getLogger(__name__)
+
+
+def _new_id() -> int:
+    return int.from_bytes(host.current().random_bytes(16))
+
+
+def _on_wire(number: int) -> bytes:
+    return number.to_bytes(16)
 
 
 class _Refused(Exception):
@@ -35,7 +57,7 @@ class _Refused(Exception):
 class ServedNode:
     """A volume with a lock. Not thread-safe."""
 
-    def __init__(self, device: Device, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, device: Device, clock: Callable[[], float] = host.now) -> None:
         """Serve the volume on a device. Raises BadVolumeError, DeviceError."""
         self._device = device
         self._clock: Final = clock
@@ -43,15 +65,21 @@ class ServedNode:
         self._promised = at_once(read_promise(device))
         at_once(device.sync())  # a killed predecessor may have left writes in the page cache
         self.number: Final = self._header.slot
-        self._stamp = os.urandom(16)
-        self._holder = self._token = b""
-        self._ticket, self._heard = 0, 0.0
+        self._faults: Final = Faults(device.path if isinstance(device, FileDevice) else None)
+        self._views: Final = Views(clock)
+        self._state = locking.after_start(_new_id())
+        self._holder = b""
+        self._ticket, self._highest_ticket, self._heard = 0, 0, 0.0
+        self._written = PROMISE_OFFSET, MIN_BLOCK_BYTES
+        """The offset and length of the last write."""
+        self._logged = "", 0.0
         self._waiting: dict[bytes, tuple[int, float]] = {}
         """For each client that was refused the lock: its ticket, and when it last asked."""
         self._last: Final[dict[bytes, tuple[int, m.Answer | None]]] = {}
 
     def close(self) -> None:
         """Close the device."""
+        self._views.close()
         self._device.close()
 
     def handle(self, frame: bytes) -> bytes:
@@ -59,20 +87,34 @@ class ServedNode:
         number = 0
         try:
             if len(frame) > m.MAX_MESSAGE_BYTES:
-                return self.refusal(f"the message has {len(frame)} bytes, the limit is {m.MAX_MESSAGE_BYTES}")
+                return self._invalid(f"the message has {len(frame)} bytes, the limit is {m.MAX_MESSAGE_BYTES}", 0)
             envelope = msgspec.msgpack.decode(frame, type=m.Envelope)
             number = envelope.number
-            if envelope.version != m.VERSION:
-                return self.refusal(f"the node speaks protocol version {m.VERSION}, not {envelope.version}", number)
+            if not m.VERSION <= envelope.version <= m.NEWEST_VERSION:
+                versions = f"versions {m.VERSION} to {m.NEWEST_VERSION}"
+                return self._invalid(f"the node speaks protocol {versions}, not {envelope.version}", number)
             request = msgspec.msgpack.decode(frame, type=m.Request)
         except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
-            return self.refusal(f"malformed message: {error!s:.200}", number)
-        return m.encode(m.Reply(m.VERSION, number, self._once(request)))
+            return self._invalid(f"malformed message: {error!s:.200}", number)
+        return m.encode(m.Reply(request.version, number, self._once(request)))
+
+    def _invalid(self, cause: str, number: int) -> bytes:
+        self._log(m.Refusal("invalid", cause))
+        return self.refusal(cause, number)
+
+    def _log(self, refusal: m.Refusal) -> None:
+        """Log a disk error or a refusal. Waiting for the lock is routine."""
+        if refusal.reason != "busy" and (refusal.cause != self._logged[0] or self._clock() > self._logged[1]):
+            self._logged = refusal.cause, self._clock() + _REPEAT_SECONDS
+            if refusal.reason in ("fenced", "invalid"):
+                _LOG.warning("refused a request: %s", m.printable(refusal.cause))
+            else:
+                _LOG.error("disk error: %s", refusal.cause)
 
     @staticmethod
     def refusal(cause: str, number: int = 0) -> bytes:
         """Return the reply to an invalid message."""
-        return m.encode(m.Reply(m.VERSION, number, m.Refusal("invalid", cause)))
+        return m.encode(m.Reply(m.NEWEST_VERSION, number, m.Refusal("invalid", cause)))
 
     def _once(self, request: m.Request) -> m.Answer:
         """Answer a request, without performing it again if the network repeats it."""
@@ -90,6 +132,10 @@ class ServedNode:
             answer = m.Refusal("full" if isinstance(error, FullError) else reason, str(error))
         except (ValueError, BadVolumeError) as error:
             answer = m.Refusal("invalid", str(error))
+        if isinstance(answer, m.Refusal):
+            self._log(answer)
+            if answer.reason == "busy" and request.version > m.VERSION:
+                answer = m.Busy(answer.reason, answer.cause, self._highest_ticket)
         if request.client == self._holder:
             self._heard = self._clock()
         self._last.pop(request.client, None)
@@ -102,53 +148,83 @@ class ServedNode:
         question, mine = request.question, self._header.clid
         if request.cluster != mine and (request.cluster or not isinstance(question, m.Hello)):
             raise _Refused("invalid", f"the node belongs to cluster {mine.hex()}, not {request.cluster.hex()}")
+        if request.node not in (None, self.number):
+            raise _Refused("invalid", f"it is node {self.number}, not node {request.node}; attach both again")
         if isinstance(question, m.Hello | m.Lock) and isinstance(self._device, FileDevice):
             self._device.require_in_place()
         token = b""
         match question:
             case m.Hello():
-                pass
+                at_once(self._faults.check_again(self._device))
             case m.Lock():
                 token = self._lock(request.client, question.ticket)
             case m.Unlock():
                 self._unlock(request.client, question)
             case m.Read():
-                if question.token:
-                    self._require_lock(question.token)
-                return m.Data(at_once(self._device.read(question.offset, question.length)))
+                return m.Data(self._read(question))
             case m.Commit():
                 self._commit(question)
             case m.Replace():
                 self._replace(self._image(question.token), question.size)
             case m.Retire():
                 retire_image(self._image(question.token).path)
+            case m.Note():
+                self._faults.note_damage(question.unreadable)
+            case m.Freeze():
+                self._require_lock(question.token)
+                self._views.add(token := _on_wire(_new_id()), self._device)
+            case m.Thaw():
+                self._views.drop(question.token)
             case _:
                 assert_never(question)
-        return m.State(mine, self.number, self._device.size, self._promised, self._stamp, token)
+        state = mine, self.number, self._device.size, self._promised, _on_wire(self._state.stamp), token
+        if request.version == m.VERSION:
+            return m.State(*state)
+        return m.Report(*state, self._highest_ticket, self._faults.unwritable, self._faults.unreadable)
 
     def _lock(self, client: bytes, ticket: int) -> bytes:
         now = self._clock()
         if self._holder == client:  # even if it is refused now
-            self._holder = self._token = b""
+            self._release()
+        if ticket != m.LAST_TICKET:
+            self._highest_ticket = max(self._highest_ticket, ticket)
         self._waiting = {it: wait for it, wait in self._waiting.items() if now < wait[1] + WAITING_SECONDS}
         self._waiting[client] = ticket, now
         is_held = bool(self._holder) and now < self._heard + m.LEASE_SECONDS
         if is_held or ticket > min(self._waiting.values())[0]:
             raise _Refused("busy", "in use by another client")
+        if self._holder:
+            silent = now - self._heard
+            _LOG.warning(
+                "client %.8s takes the lock from %.8s, silent for %.1f s", client.hex(), self._holder.hex(), silent
+            )
         del self._waiting[client]
-        self._holder, self._token, self._ticket = client, os.urandom(16), ticket
-        return self._token
+        self._holder, self._ticket, self._state = client, ticket, locking.after_grant(self._state, _new_id())
+        return _on_wire(self._state.token)
+
+    def _release(self) -> None:
+        self._holder, self._state = b"", locking.after_release(self._state)
 
     def _unlock(self, client: bytes, question: m.Unlock) -> None:
         if self._holder == client:  # needs no token, whose grant may have been lost
-            self._holder = self._token = b""
+            self._release()
             self._waiting[client] = self._ticket, self._clock()
         if not question.waits:
             self._waiting.pop(client, None)
 
     def _require_lock(self, token: bytes) -> None:
-        if not token or token != self._token:
+        if not locking.admits(self._state, int.from_bytes(token)):
             raise _Refused("fenced", "the lock has passed to another client, or the node has restarted")
+
+    def _read(self, read: m.Read) -> bytes:
+        if (view := self._views.get(read.token)) is None:
+            if read.token:
+                self._require_lock(read.token)
+            return at_once(self._device.read(read.offset, read.length))
+        try:
+            return at_once(view.read(read.offset, read.length))
+        except DisconnectedError as error:
+            raise _Refused("fenced", str(error)) from None
 
     def _commit(self, commit: m.Commit) -> None:
         self._require_lock(commit.token)
@@ -157,9 +233,15 @@ class ServedNode:
         for step in commit.steps:
             self._validate(step)
         if commit.steps:
-            self._stamp = os.urandom(16)
-        for step in commit.steps:
-            at_once(self._perform(step))
+            self._state = locking.after_write(self._state, _new_id())
+        try:
+            for step in commit.steps:
+                at_once(self._perform(step))
+        except WriteError as error:
+            self._faults.write_failed(error, self._written)
+            raise
+        if self._faults.unwritable and any(isinstance(step, m.Header) for step in commit.steps):
+            self._faults.write_succeeded()
 
     def _validate(self, step: m.Step) -> None:
         if isinstance(step, m.Promise) and step.epoch < self._promised:
@@ -176,14 +258,19 @@ class ServedNode:
     async def _perform(self, step: m.Step) -> None:
         match step:
             case m.Promise():
+                await self._before_writing(PROMISE_OFFSET, MIN_BLOCK_BYTES)
                 await write_promise(self._device, step.epoch)
                 self._promised = step.epoch
-            case m.Block():
-                await self._device.write(step.offset, step.data)
-            case m.Header():
-                await self._device.write(header_offset(step.place), step.data)
+            case m.Block() | m.Header():
+                offset = step.offset if isinstance(step, m.Block) else header_offset(step.place)
+                await self._before_writing(offset, len(step.data))
+                await self._device.write(offset, step.data)
             case m.Barrier():
                 await self._device.sync()
+
+    async def _before_writing(self, offset: int, length: int) -> None:
+        self._written = offset, length
+        await self._views.preserve(offset)
 
     def _image(self, token: bytes) -> FileDevice:
         self._require_lock(token)
@@ -193,7 +280,10 @@ class ServedNode:
 
     def _replace(self, old: FileDevice, size: int) -> None:
         swap_image(old.path, self.number, size, self._header)
-        self._stamp, self._device, self._promised = os.urandom(16), FileDevice(old.path), 0
+        self._views.close()
+        self._faults.write_succeeded()
+        self._faults.note_damage("")
+        self._state, self._device, self._promised = locking.after_write(self._state, _new_id()), FileDevice(old.path), 0
         self._header = at_once(generations(self._device)).newest
         with suppress(OSError):
             old.close()

@@ -1,13 +1,13 @@
 """A client's connection to one node."""
 
-import os
-import time
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Final, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeVar
 
 import msgspec
 
+from hammer2_cluster.core import host
 from hammer2_cluster.device.crash import Sync, Write
 from hammer2_cluster.device.device import (
     BusyError,
@@ -17,18 +17,24 @@ from hammer2_cluster.device.device import (
     ReadError,
     WriteError,
 )
+from hammer2_cluster.device.frozen import Frozen
+from hammer2_cluster.device.queued import BATCH_BYTES
 from hammer2_cluster.network import messages as m
 from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, PROMISE_OFFSET
 from hammer2_cluster.store.promises import promised_in
+from hammer2_spec import locking
 
 Expected = TypeVar("Expected", m.State, m.Data)
 
 RESEND_SECONDS: Final = (0.25, 0.75, 1.0, 2.0, 2.0, 4.0)
-"""The wait for a reply after each sending of a request. Then the node counts as unreachable."""
+"""The waits for a reply. After each, a probe asks whether the request was lost. Then the node counts as unreachable."""
+BATCH_SECONDS: Final = 0.4
+"""Commits are cut into messages that take about this long, so that a slow link shows progress and keeps its lease."""
+_FIRST_BATCH_BYTES: Final = 1 << 16
 HOLDER_SECONDS: Final = 0.1
 """How long a mounted client waits for another client's lock before it gives up its caches."""
 RETRY_SECONDS: Final = 0.003
-"""The pause between two requests for a lock."""
+"""The shortest pause between two requests for a lock."""
 _ERRORS: Final[dict[m.Reason, type[DeviceError]]] = {
     "busy": BusyError,
     "read": ReadError,
@@ -52,52 +58,123 @@ class Link(Protocol):
         """Disconnect."""
 
 
+def lock_pause(waited: float) -> float:
+    """Return the pause before the next request for a lock, after so many seconds of waiting."""
+    return min(max(RETRY_SECONDS, waited / 10), 20 * RETRY_SECONDS)
+
+
 class RemoteNode:
     """A node behind a link, as a read-only device that takes whole commits. Not thread-safe."""
 
     def __init__(
-        self, link: Link, cluster: bytes = b"", *, observing: bool = False, resends: Sequence[float] = RESEND_SECONDS
+        self,
+        link: Link,
+        cluster: bytes = b"",
+        *,
+        observing: bool = False,
+        resends: Sequence[float] = RESEND_SECONDS,
+        node: int | None = None,
+        sync_seconds: float = 0,
     ) -> None:
-        """Connect to a node of this cluster. An observer reads without the lock."""
+        """Connect to a node of this cluster, and to no other than ``node``. An observer reads without the lock.
+
+        sync_seconds: the wait for a request that syncs, if longer than ``resends``. The link must notice a dead peer.
+        """
         self.name: Final = link.name
         self._link: Final = link
         self._cluster: Final = cluster
+        self._node: Final = node
         self._observing: Final = observing
         self._resends: Final = resends
-        self._client: Final = os.urandom(16)
-        self._number = self._epoch = 0
-        self._token = self._stamp = b""
+        self._sync_seconds: Final = sync_seconds
+        self._client: Final = host.current().random_bytes(16)
+        self._prober: Final = host.current().random_bytes(16)
+        """Probes come from another client id, so that they overtake no request."""
+        self._version = m.NEWEST_VERSION
+        self._number = self._epoch = self._stamp = 0
+        self._token = b""
         self._is_in_line = False
         self.used_at = 0.0
-        """The time of the last request that was not a renewal."""
+        """The time at which the last request ended, or infinity during one. Renewals and views do not count."""
         self.is_client_active: Callable[[], bool] = lambda: True
         """Whether to renew the lease."""
         self.size = 0
         """In bytes; known after ``hello`` or ``lock``."""
+        self.batch_bytes = _FIRST_BATCH_BYTES
+        self.clock: int | None = None
+        """The highest ticket that the node is known to have seen."""
+        self.report: m.Report | None = None
+        """The last state of a node that speaks version 2."""
+        self.can_freeze = False
 
-    def _ask(self, question: m.Question, expected: type[Expected]) -> Expected:
-        if not isinstance(question, m.Commit) or question.steps:
-            self.used_at = time.monotonic()
+    def _frame(self, number: int, client: bytes, question: m.Question) -> bytes:
+        node = self._node if self._version > m.VERSION else None
+        return m.encode(m.Request(self._version, number, client, self._cluster, question, node))
+
+    def _send(self, question: m.Question, client: bytes) -> int:
         self._number += 1
-        frame = m.encode(m.Request(m.VERSION, self._number, self._client, self._cluster, question))
-        for seconds in self._resends:
-            self._link.send(frame)
+        self._link.send(self._frame(self._number, client, question))
+        return self._number
+
+    def _waits(self, question: m.Question) -> Iterator[float]:
+        yield from self._resends
+        steps = question.steps if isinstance(question, m.Commit) else ()
+        if isinstance(question, m.Replace | m.Retire) or any(isinstance(it, m.Barrier | m.Promise) for it in steps):
+            waited = sum(self._resends)
+            while waited < self._sync_seconds:  # few probes, because a syncing node reads none
+                yield min(waited, self._sync_seconds - waited)
+                waited *= 2
+
+    def _exchange(self, question: m.Question) -> m.Reply:
+        """Send a question, and again only if a later probe is answered first: then it, or its reply, was lost."""
+        number = first_probe = self._send(question, self._client)
+        for attempt, seconds in enumerate(self._waits(question)):
+            if attempt:
+                self._send(m.Hello(), self._prober)
             while (received := self._link.receive(seconds)) is not None:
                 try:
                     reply = msgspec.msgpack.decode(received, type=m.Reply)
                 except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
                     raise DisconnectedError(f"{self.name}: malformed reply: {error!s:.200}") from None
-                if reply.number in (0, self._number):
-                    return self._checked(reply.answer, expected)
-        raise DisconnectedError(f"{self.name}: did not answer within {sum(self._resends):g} s")
+                if reply.number in (0, number):
+                    return reply
+                if first_probe < reply.number <= self._number:
+                    first_probe = self._number
+                    self._link.send(self._frame(number, self._client, question))
+        raise DisconnectedError(f"{self.name}: did not answer within {sum(self._waits(question)):g} s")
 
-    def _checked(self, answer: m.Answer, expected: type[Expected]) -> Expected:
+    def _ask(self, question: m.Question, expected: type[Expected]) -> Expected:
+        try:
+            reply = self._exchange(question)
+            if isinstance(reply.answer, m.Refusal) and m.VERSION <= reply.version < self._version:
+                self._version, self.report, self.can_freeze = reply.version, None, False
+                reply = self._exchange(question)
+        except DisconnectedError:
+            self._version = m.NEWEST_VERSION  # the node may come back upgraded
+            raise
+        answer = reply.answer
+        if isinstance(answer, m.Report | m.Busy):
+            self.clock = answer.clock
+        elif reply.version == m.VERSION:
+            self.clock = host.current().time_ns()  # as the other clients of such a node do
         if isinstance(answer, m.Refusal):
-            cause = "".join(it if it.isprintable() else "?" for it in answer.cause[:500])
-            raise _ERRORS.get(answer.reason, DisconnectedError)(f"{self.name}: {cause}")
+            raise _ERRORS.get(answer.reason, DisconnectedError)(f"{self.name}: {m.printable(answer.cause)}")
         if not isinstance(answer, expected):
             raise DisconnectedError(f"{self.name}: malformed reply: expected {expected.__name__}")
+        if isinstance(answer, m.State) and self._node not in (None, answer.node):  # version 1 cannot refuse this
+            self.unlock()
+            raise DisconnectedError(f"{self.name}: it is node {answer.node}, not node {self._node}; attach both again")
+        if isinstance(answer, m.Report):
+            self.report, self.can_freeze = answer, True
         return answer
+
+    def _use(self, question: m.Question, expected: type[Expected]) -> Expected:
+        """Ask on behalf of an operation, which keeps the leases of all its nodes meanwhile."""
+        self.used_at = math.inf
+        try:
+            return self._ask(question, expected)
+        finally:
+            self.used_at = host.now()
 
     def hello(self) -> m.State:
         """Return the node's state. Raises DeviceError."""
@@ -111,27 +188,25 @@ class RemoteNode:
         With ``unchanged`` it waits briefly for the holder, which may only be reading: a failure costs the caches.
         """
         self._token, self._is_in_line = b"", True
-        state, end = None, time.monotonic() + HOLDER_SECONDS
+        state, began = None, host.now()
         while state is None:
             try:
-                state = self._ask(m.Lock(ticket), m.State)
+                state = self._use(m.Lock(ticket), m.State)
             except BusyError:
-                if not unchanged or time.monotonic() >= end:
+                if not unchanged or host.now() >= began + HOLDER_SECONDS:
                     raise
-                time.sleep(RETRY_SECONDS)
-        if unchanged and state.stamp != self._stamp:
+                host.current().sleep(lock_pause(host.now() - began))
+        stamp = int.from_bytes(state.stamp)
+        if unchanged and not locking.is_unchanged(self._stamp, stamp):
             raise BusyError(f"{self.name}: another client has written to it, or it has restarted")
-        self._token, self._stamp, self._epoch, self.size = state.token, state.stamp, state.promised, state.size
+        self._token, self._stamp, self._epoch, self.size = state.token, stamp, state.promised, state.size
 
     def unlock(self, *, waits: bool = False) -> None:
         """Release the lock without waiting for the reply: if the message is lost, the lease runs out."""
         if self._is_in_line:
-            self._number += 1
             self._token, self._is_in_line = b"", waits
             with suppress(DeviceError):
-                self._link.send(
-                    m.encode(m.Request(m.VERSION, self._number, self._client, self._cluster, m.Unlock(waits)))
-                )
+                self._send(m.Unlock(waits), self._client)
 
     def _held(self) -> bytes:
         if not self._token:
@@ -140,38 +215,61 @@ class RemoteNode:
 
     def apply(self, steps: Sequence[Write | Sync]) -> None:
         """Send writes and syncs as one commit. Raises DeviceError."""
-        typed = [*map(_typed, steps)]
+        typed, began = [*map(_typed, steps)], host.now()
         self._epoch = max([self._epoch, *(step.epoch for step in typed if isinstance(step, m.Promise))])
         try:
-            self._commit(typed)
+            self._stamp = int.from_bytes(self._use(m.Commit(self._held(), self._epoch, typed), m.State).stamp)
         except DisconnectedError:
             raise
         except WriteError:
-            self._commit([])  # learn the new stamp, so that the next operation need not mount again
+            self._renew()  # learn the new stamp, so that the next operation need not mount again
             raise
+        if (size := sum(len(it.data) for it in steps if isinstance(it, Write))) >= _FIRST_BATCH_BYTES // 2:
+            fitting = size * BATCH_SECONDS / max(host.now() - began, 1e-6)
+            self.batch_bytes = int(max(_FIRST_BATCH_BYTES // 2, min(fitting, 4 * self.batch_bytes, BATCH_BYTES)))
 
-    def _commit(self, steps: list[m.Step]) -> None:
-        self._stamp = self._ask(m.Commit(self._held(), self._epoch, steps), m.State).stamp
+    def _renew(self) -> None:
+        self._stamp = int.from_bytes(self._ask(m.Commit(self._held(), self._epoch, []), m.State).stamp)
 
     def idle(self) -> None:
         """Renew the lease during a long operation. Raises DeviceError."""
         if self._token and self.is_client_active():
-            self._commit([])
+            self._renew()
 
     def replace(self, size: int) -> None:
         """Let the node switch to an empty image. Raises DeviceError."""
-        self._ask(m.Replace(self._held(), size), m.State)
+        self._use(m.Replace(self._held(), size), m.State)
 
     def retire(self) -> None:
         """Let the node delete its replaced image. Raises DeviceError."""
-        self._ask(m.Retire(self._held()), m.State)
+        self._use(m.Retire(self._held()), m.State)
+
+    @property
+    def faults(self) -> tuple[str, str] | None:
+        """Why the node is unwritable and why it is damaged, if it reports its faults. Either may be empty."""
+        return self.report and (m.printable(self.report.unwritable), m.printable(self.report.unreadable))
+
+    def note_damage(self, cause: str) -> None:
+        """Tell the node of its damage, or with the empty string that it has none. Raises DeviceError."""
+        self._ask(m.Note(cause[: m.MAX_CAUSE_LENGTH]), m.State)
+
+    def freeze(self) -> Frozen:
+        """Return a view that the node keeps, and that needs no lock. Raises DeviceError."""
+        token = self._use(m.Freeze(self._held()), m.State).token
+        return _View(
+            lambda offset, length: self._data(self._ask(m.Read(token, offset, length), m.Data), offset, length),
+            lambda: self._send(m.Thaw(token), self._client),
+        )
+
+    def _data(self, answer: m.Data, offset: int, length: int) -> bytes:
+        if len(answer.data) != length:
+            raise ReadError(f"{self.name}: block {offset:#x}: {len(answer.data)} bytes instead of {length}")
+        return answer.data
 
     async def read(self, offset: int, length: int) -> bytes:
         """Read a block. Raises ReadError."""
-        data = self._ask(m.Read(b"" if self._observing else self._held(), offset, length), m.Data).data
-        if len(data) != length:
-            raise ReadError(f"{self.name}: block {offset:#x}: {len(data)} bytes instead of {length}")
-        return data
+        answer = self._use(m.Read(b"" if self._observing else self._held(), offset, length), m.Data)
+        return self._data(answer, offset, length)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:  # noqa: ARG002 - the Device protocol
         """Raise WriteError: changes go through ``apply``."""
@@ -184,6 +282,18 @@ class RemoteNode:
         """Release the lock, and disconnect."""
         self.unlock()
         self._link.close()
+
+
+class _View(NamedTuple):
+    fetch: Callable[[int, int], bytes]
+    thaw: Callable[[], object]
+
+    async def read(self, offset: int, length: int) -> bytes:
+        return self.fetch(offset, length)
+
+    def close(self) -> None:
+        with suppress(DeviceError):
+            self.thaw()
 
 
 def _typed(step: Write | Sync) -> m.Step:

@@ -1,5 +1,6 @@
 """The ZeroMQ transport, with CURVE authentication and encryption where there are keys."""
 
+import os
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
@@ -16,7 +17,8 @@ from hammer2_cluster.network.node import ServedNode
 
 MAX_FRAME_BYTES: Final = 8 * MAX_MESSAGE_BYTES
 """A peer that announces more is disconnected before anything is buffered."""
-_QUEUED_MESSAGES: Final = 16
+_QUEUED_MESSAGES: Final = 32
+_MAX_MILLISECONDS: Final = 2**31 - 1
 _HANDSHAKE_FAILED: Final = (
     zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL | zmq.EVENT_HANDSHAKE_FAILED_AUTH
 )
@@ -37,8 +39,13 @@ def _socket(
 class SocketLink:
     """A client's link. It connects when it first sends, and again after a failure."""
 
-    def __init__(self, address: Address, keys: Keys | None = None) -> None:
-        """Prepare a link to the node at an address."""
+    def __init__(self, address: Address, keys: Keys | None = None, silent_seconds: float = 10) -> None:
+        """Prepare a link to the node at an address. It fails if the node's process is silent for so many seconds.
+
+        ZeroMQ answers heartbeats in a thread of its own, so a node that waits for a sync is not silent.
+        """
+        self._silent_ms: Final = round(min(1000 * silent_seconds, _MAX_MILLISECONDS))
+        self._process = os.getpid()
         self.name = str(address)
         self._address: Final = address
         self._keys: Final = keys
@@ -49,7 +56,12 @@ class SocketLink:
 
     def _connected(self) -> "tuple[zmq.Socket[bytes], zmq.Socket[bytes]]":
         if self._sockets is None:
-            socket = _socket(zmq.Context.instance(), zmq.DEALER, self._address, self._keys)
+            try:
+                address = self._address.resolved()
+            except ValueError as error:
+                raise self._failure(str(error)) from None
+            socket = _socket(zmq.Context.instance(), zmq.DEALER, address, self._keys)
+            socket.heartbeat_ivl, socket.heartbeat_timeout = self._silent_ms // 4 + 1, self._silent_ms + 1
             self._sockets = socket, socket.get_monitor_socket(addr=f"inproc://monitor-{id(self)}-{time.monotonic_ns()}")
             self._has_connected = self._has_shaken_hands = False
             self._poller = zmq.Poller()
@@ -57,11 +69,12 @@ class SocketLink:
                 self._poller.register(one, zmq.POLLIN)
             if self._keys is not None:
                 socket.curve_serverkey = self._keys.peer
-            socket.connect(f"tcp://{self._address}")
+            socket.connect(f"tcp://{address}")
         return self._sockets
 
     def send(self, frame: bytes) -> None:
         """See ``Link``."""
+        self._forget_if_inherited()
         with suppress(DisconnectedError):  # a failure since the last request only calls for a new connection
             while self._sockets is not None and zmq.POLLIN & cast("int", self._sockets[1].get(zmq.EVENTS)):
                 self._note_event(self._sockets[1])
@@ -70,6 +83,11 @@ class SocketLink:
                 self._connected()[0].send(frame, zmq.NOBLOCK)
         except zmq.ZMQError as error:
             raise self._failure(error.strerror) from None
+
+    def _forget_if_inherited(self) -> None:
+        """After a fork, the connection is the parent's."""
+        if self._process != os.getpid():
+            self._process, self._sockets = os.getpid(), None
 
     def receive(self, seconds: float) -> bytes | None:
         """See ``Link``."""
@@ -107,6 +125,7 @@ class SocketLink:
 
     def close(self) -> None:
         """See ``Link``. The last message, usually an unlock, gets a moment to leave."""
+        self._forget_if_inherited()
         if self._has_shaken_hands and self._sockets is not None:
             self._sockets[0].poll(20)
         self._disconnect(0)
@@ -121,17 +140,21 @@ def serve(
     is_stopped: Callable[[], bool] = bool,
 ) -> None:
     """Answer requests until stopped. Raises DisconnectedError if the address cannot be used."""
+    try:
+        numeric = address.resolved()
+    except ValueError as error:
+        raise DisconnectedError(f"cannot listen on {address}: {error}") from None
     with ExitStack() as stack:
         context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         stack.callback(context.destroy, 0)
-        socket, gate = _socket(context, zmq.ROUTER, address, keys), context.socket(zmq.REP)
+        socket, gate = _socket(context, zmq.ROUTER, numeric, keys), context.socket(zmq.REP)
         monitor = socket.get_monitor_socket(_HANDSHAKE_FAILED)
         stack.callback(socket.disable_monitor)
         try:
             if keys is not None:
                 gate.bind("inproc://zeromq.zap.01")
                 socket.curve_server, socket.zap_domain = True, b"hammer2"
-            socket.bind(f"tcp://{address}")
+            socket.bind(f"tcp://{numeric}")
         except zmq.ZMQError as error:
             raise DisconnectedError(f"cannot listen on {address}: {zmq.strerror(error.errno or 0)}") from None
         listening(address._replace(port=int(socket.getsockopt_string(zmq.LAST_ENDPOINT).rpartition(":")[2])))

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import Any, Final, Generic, NamedTuple, TypeVar, cast
 
+from hammer2_cluster.core import host
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.objects import Chain, Cluster, Pfs
 from hammer2_cluster.core.retry import RetryPolicy
@@ -179,7 +180,7 @@ class Engine(Generic[Scheduler]):
         self.watchers = [self._watch(n, pmp) for n in range(len(self.devices))]
 
     def _connect_queues(self) -> None:
-        progress = threading.Event()
+        progress = host.current().event()
 
         def await_media() -> bool:
             for queue in self.queues.values():

@@ -52,6 +52,10 @@ class Cause(Enum):
     REPLACED = "its medium is new"
 
 
+class DisabledError(WriteError):
+    """The protocol has taken a node out of service, although its device reported no error."""
+
+
 def point_above(chain: Chain) -> Point:
     """Return the inode above a failed chain, since its parent is flagged too (L1388-1390), or the root itself."""
     keys: list[int] = []
@@ -340,6 +344,6 @@ class Failures:
     in_step = mark_in_sync  # the released name
 
     def _disable(self, n: int, cause: Cause) -> None:
-        deref(self._chains.volumes[n]).fail(WriteError(cause.value))
+        deref(self._chains.volumes[n]).fail(DisabledError(cause.value))
         self._enqueue(n, cause, ROOT)
         self._shared.disconnect(n)

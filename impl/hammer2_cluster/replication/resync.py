@@ -148,6 +148,8 @@ class Resync:
         """False from the time the target is full until it is in sync. No checkpoints are written then."""
         self._unsaved = 0
         """Blocks that were copied since the last checkpoint."""
+        self.owes_checkpoint = False
+        """Set to ask for a checkpoint before the next block. It is cleared once the copy so far is durable."""
         self._reads_all = False
         """Whether this run has met damage, and reads from all nodes."""
         self.on: Final = on
@@ -578,7 +580,7 @@ class Resync:
 
     async def _copy_one(self, path: Path, copies: Copies, found: Found | None) -> bool:
         """Copy one element without those below it. Return False if no source has a good copy."""
-        if self._has_room and self._unsaved >= self._checkpoint_every:
+        if self._has_room and self._unsaved >= (1 if self.owes_checkpoint else self._checkpoint_every):
             # Before a copy, so that its ancestors are written again once they are complete and have their tids.
             state, _, tids = self.control.now
             root, tid = self._root(), tids[state.nodes[self.target].snapshot_tid]
@@ -588,7 +590,7 @@ class Resync:
                 await checkpoint.save(root, path, tid)
 
             await self._at(self.target, save)
-            self._unsaved = 0
+            self._unsaved, self.owes_checkpoint = 0, False
         entry = leading(copies)
         if (content := await self._replicas((*path, entry.key)).content(copies)) is None:
             self._must_have_heard_all()

@@ -48,6 +48,15 @@ class SynchronizationThread:
         """Whether it will do nothing until there is new activity."""
         return self.has_given_up or not (self.is_at_work or self._may_go_on())
 
+    def ask_for_checkpoint(self, is_wanted: bool) -> None:
+        """Let the copy save its progress soon, so that another client can continue it."""
+        self._resync.owes_checkpoint = is_wanted
+
+    @property
+    def has_unsaved_work(self) -> bool:
+        """Whether it is at work, and has not yet written the checkpoint that was asked for."""
+        return self.is_at_work and self._resync.owes_checkpoint
+
     @property
     def progress(self) -> Progress:
         """The progress of the present or the last resync."""

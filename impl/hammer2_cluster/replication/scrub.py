@@ -33,6 +33,11 @@ async def _walk(volume: Volume, poll: Callable[[], None] = lambda: None) -> list
     return [(entry, is_good[entry.data_off]) for entry in entries]
 
 
+async def is_damaged(volume: Volume, poll: Callable[[], None]) -> bool:
+    """Return whether a volume has a block that ``scrub`` would try to rewrite."""
+    return not all(is_good for _, is_good in await _walk(volume, poll))
+
+
 def _candidates(entry: Entry, damaged: bytes, donor: bytes) -> Iterator[bytes]:
     yield donor
     for size in _SPLICES if damaged and entry.type != BrefType.DATA else ():

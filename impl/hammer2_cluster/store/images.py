@@ -5,6 +5,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
+from hammer2_cluster.core import host
 from hammer2_cluster.device.device import Device, DeviceError, WriteError
 from hammer2_cluster.device.file import FileDevice, sync_directory
 from hammer2_cluster.store.chains import at_once
@@ -19,7 +20,7 @@ OLD: Final = ".old"
 
 def unique_id() -> bytes:
     """Return 16 random bytes."""
-    return uuid.uuid4().bytes
+    return uuid.UUID(bytes=host.current().random_bytes(16), version=4).bytes
 
 
 def format_like(device: Device, node: int, peer: VolumeHeader) -> None:

@@ -46,6 +46,8 @@ class Volume:
         """The error that stopped all writing (L1395-1401): the changes in memory can no longer all be stored."""
         self.unreadable = ""
         """The first unreadable or damaged block, and its error."""
+        self.has_bad_check_code = False
+        """Whether a block was read, and was not what was written. Another node's copy can repair that."""
         self.pfs: Final[dict[int, Pfs]] = {}
         """The mounted PFSs, by the key of their root under the super-root."""
         self.detached: Final[set[StoredChain]] = set()
@@ -232,6 +234,7 @@ class Volume:
             raise ReadError(f"an entry says block {entry.data_off:#x}, which is none")
         data = bytearray(await self.device.read(entry.offset, entry.length))
         good = matches(entry.methods, entry.check, data)
+        self.has_bad_check_code |= not good
         return data, Error.NONE if good else Error.CHECK
 
     async def write_behind(self) -> None:

@@ -66,7 +66,7 @@ FIXED: Final = frozenset(
 LEFT_OUT: Final = {
     StoredChain: {"id"},  # only for messages
     Cluster: {"id"},  # only for messages
-    Volume: {"_next_id", "waiting", "device", "name", "unreadable"},  # for messages, or constant
+    Volume: {"_next_id", "waiting", "device", "name", "unreadable", "has_bad_check_code"},  # for messages, or constant
     Resync: {"progress", "on", "_pmp", "_chains", "control", "failures"},  # statistics, or constant
     Watcher: {"trouble", "_resync", "_on", "_control", "_failures", "is_within_bounds"},  # for messages, or constant
     Session: {"_on", "_journal", "_control", "_failures"},  # constant

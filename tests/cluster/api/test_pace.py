@@ -101,7 +101,7 @@ def test_queued_write_is_acknowledged_if_the_barrier_is_disabled(monkeypatch):
 @contextmanager
 def puts_in_line(cluster, media, puts):
     """Yield the futures of puts that have all waited behind another one."""
-    line = cluster._line._waiting  # noqa: SLF001 - the only sign that a thread has arrived
+    line = cluster._gate.line._waiting  # noqa: SLF001 - the only sign that a thread has arrived
     for gate in media.devices:
         gate.open.clear()
     with ThreadPoolExecutor(1 + len(puts)) as pool:

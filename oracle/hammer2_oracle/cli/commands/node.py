@@ -7,7 +7,6 @@ from typing import Final
 import click
 
 from hammer2_oracle.terminal.ending import Ending
-from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.status import Status
 
 FIRST_PORT: Final = 7400
@@ -31,25 +30,31 @@ def node() -> None:
 )
 @keys_option
 def serve(image: Path, listen: str | None, keys: Path | None) -> Status:
-    """Serve an image from 'store init' until Ctrl-C. Prints the address once it is listening."""
+    """Serve an image from 'store init' until Ctrl-C. Prints the address, and logs faults on standard error."""
     from hammer2_cluster.device.device import DeviceError
     from hammer2_cluster.device.file import FileDevice
     from hammer2_cluster.network import sockets
     from hammer2_cluster.network.address import Address, load_keys
     from hammer2_cluster.network.node import ServedNode
     from hammer2_cluster.store.volume_header import BadVolumeError
+    from hammer2_oracle.cli.store.log import logged
 
     try:
         address = Address.parse(str(FIRST_PORT) if listen is None else listen)
         own_keys = load_keys(keys, "node", address)
-        with closing(FileDevice(image)) as device, closing(ServedNode(device)) as served, suppress(KeyboardInterrupt):
+        with (
+            closing(FileDevice(image)) as device,
+            closing(ServedNode(device)) as served,
+            logged() as log,
+            suppress(KeyboardInterrupt),
+        ):
             if listen is None:
                 address = address._replace(port=FIRST_PORT + served.number)
 
             def listening(bound: Address) -> None:
                 click.echo(f"node {served.number} is listening on {bound}")
 
-            sockets.serve(served, address, own_keys, listening, complain)
+            sockets.serve(served, address, own_keys, listening, log.warning)
     except BadVolumeError as error:
         raise Ending(Status.BAD_INPUT, f"{image}: {error}") from None
     except (ValueError, DeviceError) as error:

@@ -19,10 +19,17 @@ snapshot_option = click.option("--snapshot", "label", metavar="LABEL", help="Rea
 
 @click.group
 @semantics_option("repaired-2")
+@click.option(
+    "--answer-timeout", type=float, metavar="SECONDS", help="A node without progress has failed.  [default: 10]"
+)
+@click.option("--sync-timeout", type=float, metavar="SECONDS", help="The same while it syncs.  [default: 300]")
 @click.pass_context
-def store(ctx: click.Context, semantics: Semantics) -> None:
+def store(
+    ctx: click.Context, semantics: Semantics, answer_timeout: float | None = None, sync_timeout: float | None = None
+) -> None:
     """Run a real cluster. DIR holds an image for each node (0.img, 1.img, ...), or its address from 'attach'."""
     ctx.obj = semantics
+    ctx.meta["timeouts"] = {"answer_timeout": answer_timeout, "sync_timeout": sync_timeout}
 
 
 @store.command

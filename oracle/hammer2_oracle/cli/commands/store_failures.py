@@ -58,11 +58,19 @@ def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Stat
 
 @click.command
 @directory_argument
+@click.option("--watch", is_flag=True, help="Keep healing nodes as they return, until Ctrl-C or SIGTERM.")
 @json_option
 @a_store_command
-def resync(directory: Path, as_json: bool) -> Status:
+def resync(directory: Path, as_json: bool, watch: bool = False) -> Status:
     """Copy what changed to every node, check every block, and repair damage. Status 1 if a node is left faulty."""
-    return _resynchronized(directory, as_json)
+    if not watch:
+        return _resynchronized(directory, as_json)
+    if as_json:
+        raise click.UsageError("--watch writes a log; leave out --json")
+    from hammer2_oracle.cli.store.resync import keep_healing
+
+    keep_healing(directory)
+    return Status.AGREE
 
 
 def _resynchronized(directory: Path, as_json: bool, replaced: int | None = None, size: int | None = None) -> Status:

@@ -35,13 +35,13 @@ def a_store_command(function: Callable[P, Status]) -> Callable[P, Status]:
 
     @wraps(function)
     def run(*args: P.args, **kwargs: P.kwargs) -> Status:
-        from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
+        from hammer2_cluster.api.errors import ClusterError, UnknownOutcomeError
 
         try:
             return function(*args, **kwargs)
         except UnknownOutcomeError as error:
             raise Ending(Status.UNDECIDED, str(error)) from None
-        except StoreError as error:
+        except ClusterError as error:
             raise Ending(Status.BAD_INPUT, str(error)) from None
 
     return run

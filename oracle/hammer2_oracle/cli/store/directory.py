@@ -9,6 +9,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import IO
 
+import click
+
 from hammer2_cluster.api.addresses import NODE_FILE
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
@@ -49,10 +51,19 @@ def named_errors(directory: Path) -> Iterator[None]:
         raise StoreError(f"{directory}: {in_words(error)}") from None
 
 
+def media_in(directory: Path, *, must_write: bool = True) -> Directory:
+    """Return the store in a directory, with the timeouts of the command line. Raises StoreError."""
+    context = click.get_current_context(silent=True)
+    try:
+        return Directory(directory, must_write=must_write, **(context.meta.get("timeouts", {}) if context else {}))
+    except ValueError as error:
+        raise StoreError(str(error)) from None
+
+
 @contextmanager
 def cluster_in(directory: Path, semantics: Semantics = REPAIRED_2, *, read_only: bool = False) -> Iterator[Cluster]:
     """Open a store for one command, and name the nodes that it did without. Raises StoreError."""
-    connection = Connection(Directory(directory, must_write=not read_only), semantics, read_only=read_only)
+    connection = Connection(media_in(directory, must_write=not read_only), semantics, read_only=read_only)
     with Cluster(connection, auto_resync=False) as cluster, named_errors(directory):
         yield cluster
         connection.settle()

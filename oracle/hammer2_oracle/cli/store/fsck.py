@@ -5,13 +5,15 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.api import notes
+from hammer2_cluster.api.opening import inspected
+from hammer2_cluster.api.sharing import is_lost
 from hammer2_cluster.device.device import Device, ReadError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.fsck import Kind, damaged_headers, fsck, used_bytes
 from hammer2_cluster.replication.comparison import Difference, differences, files_on
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import BadVolumeError
-from hammer2_oracle.cli.store.directory import Counter, byte_progress, members_in, name_in_json
+from hammer2_oracle.cli.store.directory import Counter, byte_progress, media_in, name_in_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
 
@@ -44,7 +46,7 @@ async def _check(node: int, device: Device, confirmed: int, counter: Counter) ->
 
 def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
     """Check every node, and compare those at the same version. Unreadable blocks are noted. Raises StoreError."""
-    with members_in(directory, must_write=False) as members:
+    with inspected(media := media_in(directory, must_write=False)) as members:
         confirmed, nodes, files = members.confirmed_tid, [], {}
         for node, (device, _, trouble) in enumerate(zip(*members, strict=True)):
             if device is None or trouble:
@@ -53,8 +55,8 @@ def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
             with byte_progress(f"fsck of node {node}", at_once(used_bytes(device, confirmed))) as counter:
                 checked, unreadable = at_once(_check(node, device, confirmed, counter))
             nodes.append(checked)
-            if unreadable and node not in notes.kept(directory):
-                notes.remember(directory, notes.UNREADABLE, {node: unreadable[0]})
+            if unreadable and not is_lost(device):
+                media.note(notes.UNREADABLE, {node: unreadable[0]})
             with suppress(BadVolumeError, ReadError):  # reported above
                 files[node] = at_once(files_on(device, confirmed))
         return nodes, list(differences(files))

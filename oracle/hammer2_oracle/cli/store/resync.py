@@ -1,9 +1,13 @@
 """``hammer2-cluster store resync`` and ``store replace``."""
 
+import threading
+from contextlib import suppress
 from pathlib import Path
 
+from hammer2_cluster.api.opening import watch
 from hammer2_cluster.api.repair import NodeReport
-from hammer2_oracle.cli.store.directory import cluster_in
+from hammer2_oracle.cli.store.directory import cluster_in, images, media_in
+from hammer2_oracle.cli.store.log import logged
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_proofs.support.progress import progress_display
 
@@ -33,6 +37,17 @@ def _in_words(node: Node) -> str:
     room = f"; snapshots removed to make room: {', '.join(node.removed_snapshots)}" if node.removed_snapshots else ""
     counts = f"{node.copied} blocks copied, {node.removed} removed, {node.skipped} skipped"
     return f"node {node.node}: {state}, {counts}{room}"
+
+
+def keep_healing(directory: Path) -> None:
+    """Heal a store until Ctrl-C, and log the work. Raises StoreError if there is no store."""
+    images(directory)
+    media = media_in(directory)
+    with logged() as log:
+        with suppress(KeyboardInterrupt):
+            log.info("watching %s", directory)
+            watch(media, threading.Event())
+        log.info("stopped")
 
 
 def show(nodes: list[Node]) -> None:

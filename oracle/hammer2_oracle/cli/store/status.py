@@ -6,14 +6,13 @@ from pathlib import Path
 import click
 
 from hammer2_cluster.api import notes
-from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.errors import StoreError
 from hammer2_cluster.api.health import COMMIT_SECONDS, Status, assess, observed
 from hammer2_cluster.api.notes import How
 from hammer2_cluster.filesystem.directory import printable
 from hammer2_cluster.local import NodeStatus, Store
 from hammer2_cluster.store.members import in_one_line
-from hammer2_oracle.cli.store.directory import name_in_json
+from hammer2_oracle.cli.store.directory import media_in, name_in_json
 from hammer2_oracle.decision.explanation import access_in_words, explain, quorum_tid
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
@@ -35,7 +34,7 @@ def configuration_of(nodes: list[NodeStatus]) -> Configuration:
 
 def show(directory: Path, semantics: Semantics, as_json: bool) -> bool:
     """Print the status of a store, and return whether it is healthy. Raises StoreError if no node opens."""
-    media = Directory(directory)
+    media = media_in(directory)
     with observed(media, semantics, COMMIT_SECONDS) as (store, health):
         if store is None:
             raise StoreError(f"{directory}: {in_one_line([node.problem for node in health.nodes])}")
@@ -43,7 +42,7 @@ def show(directory: Path, semantics: Semantics, as_json: bool) -> bool:
             if trouble:
                 complain(f"node {node} takes no part: {trouble}")
         missed, unreadable = media.notes(notes.CAUSES), media.notes(notes.UNREADABLE)
-        report(store, semantics, as_json, notes.kept(directory), missed, unreadable, health)
+        report(store, semantics, as_json, notes.injected_failures(directory), missed, unreadable, health)
         return health.healthy
 
 
@@ -101,8 +100,8 @@ def report(
             "focus_why": focus_why,
             "error": verdict.error,
             "queue": queue,
-            "readable": bool(verdict.flags & CLUSTER_RDOK) and health.readable,
-            "writable": bool(verdict.flags & CLUSTER_WROK) and health.writable,
+            "readable": health.readable,
+            "writable": health.writable,
             "healthy": health.healthy,
             "conflict": health.conflict or None,
         }
@@ -119,8 +118,12 @@ def report(
     screen.line(f"quorum    {explanation.quorum_why}")
     screen.line(f"focus     {format_focus(verdict.focus)}: {focus_why}", "bold")
     access = access_in_words(explanation)
-    if verdict.flags & CLUSTER_WROK and not health.writable:
-        access = "read only: too few masters can write" if health.readable else "none"
+    if not health.readable:
+        access = "none" if verdict.flags & CLUSTER_RDOK else access
+    elif not health.writable:
+        access = "read only: too few masters can write"
+    elif not verdict.flags & CLUSTER_WROK:
+        access = "read and write, after the next command has copied the last version to a majority"
     screen.line(f"access    {access}")
     waiting = ", ".join(f"node {entry['node']}" for entry in queue)
     screen.line(f"queue     {f'{waiting}, from the root' if waiting else 'nothing to resynchronize'}")
