@@ -345,6 +345,15 @@ class QueuedDevice:
         host.current().start_thread(self._serve, self.name)
 
     def _serve(self) -> None:
+        try:
+            self._work_until_stopped()
+        finally:
+            for view in self._views:
+                view.close()
+        if self._closes_below:
+            self.below.close()
+
+    def _work_until_stopped(self) -> None:
         while not self._is_stopped:
             with self._work:
                 has_work = self._work.wait_for(
@@ -356,10 +365,6 @@ class QueuedDevice:
                     self._append(_Item(self._batching.idle))
             while self.advance():
                 pass
-        for view in self._views:
-            view.close()
-        if self._closes_below:
-            self.below.close()
 
     def advance(self) -> bool:
         """Perform the next call on the device, and return False if there is none. Only the worker calls this."""

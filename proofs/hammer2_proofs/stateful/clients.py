@@ -97,11 +97,15 @@ class Clients:
         """Let random events happen, including those of the resync workers, then pause the clients."""
         self._runner.paused.clear()
         for _ in range(events):
-            if not (possible := [event for event in self._runner.events() if event.what != "tick"]):
+            if possible := self._possible():
+                self._runner.take(self._chance.choice(possible))
+            elif not self._runner.await_media():
                 break
-            self._runner.take(self._chance.choice(possible))
         self._runner.paused.update(CLIENTS)
         self._check()
+
+    def _possible(self) -> list[Event]:
+        return [event for event in self._runner.events() if event.what != "tick"]
 
     def interleave(self) -> None:
         """Sometimes let another node or client move during a call of a device."""
@@ -117,6 +121,9 @@ class Clients:
             runner.cancel(c)
         runner.stalled.clear()
         runner.happened.clear()
+        while (events := runner.events()) or runner.await_media():
+            if self._possible() or (events and not runner.await_media()):  # a tick must not overtake the media
+                runner.take(self._pick(runner.events()))
         runner.settle(self._pick)
         self._check()
         state, _, tids = engine.control.now

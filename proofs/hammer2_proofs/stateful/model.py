@@ -17,8 +17,14 @@ def require(condition: object, message: str) -> None:
         raise Violation(message)
 
 
+Frozen = frozenset[tuple[tuple[str, str], bytes]]
+Outcome = bool | Frozen
+"""Whether a change succeeded, or the contents that a read has met."""
+READ: Final = "read"
+
+
 class Change(NamedTuple):
-    """One request to change the store."""
+    """One request to the store. One of the kind READ looks at a file, or without a name at everything."""
 
     number: int
     kind: str
@@ -29,6 +35,10 @@ class Change(NamedTuple):
     def other(self) -> str:
         """The new name in a rename."""
         return "bb" if self.name == "aa" else "aa"
+
+    def met(self, contents: Frozen) -> Frozen:
+        """Return the part of the contents that this read looks at."""
+        return frozenset(it for it in contents if it[0] == ("", self.name)) if self.name else contents
 
     def applied(self, before: Contents) -> Contents | None:
         """Return the contents after this change, or None if it fails as not found or existing."""
@@ -51,9 +61,9 @@ class Change(NamedTuple):
 
 
 class _State(NamedTuple):
-    contents: frozenset[tuple[tuple[str, str], bytes]]
-    done: frozenset[tuple[Change, bool]]
-    """The open changes that have had their turn, and whether each succeeded."""
+    contents: Frozen
+    done: frozenset[tuple[Change, Outcome]]
+    """The open requests that have had their turn, each with its outcome."""
 
 
 class Model:
@@ -70,6 +80,11 @@ class Model:
         """Return all contents that the store may have."""
         return [dict(contents) for contents in {state.contents for state in self._states}]
 
+    @property
+    def undecided(self) -> int:
+        """The number of requests that may yet take effect."""
+        return len(self._open)
+
     def begin(self, change: Change) -> None:
         """Allow a change to take effect from now on."""
         self._open[change] = frozenset(self._unknown)
@@ -78,12 +93,14 @@ class Model:
     def _expand(self) -> None:
         waiting = [*self._states]
         for contents, done in waiting:  # grows meanwhile
-            settled = [it for change, succeeded in done if succeeded for it in self._open.get(change, ())]
+            settled = [it for change, outcome in done if outcome is True for it in self._open.get(change, ())]
             for change in self._open.keys() - {change for change, _ in done} - {*settled}:
-                after = change.applied(dict(contents))
-                state = _State(
-                    contents if after is None else frozenset(after.items()), done | {(change, after is not None)}
-                )
+                if change.kind == READ:
+                    state = _State(contents, done | {(change, change.met(contents))})
+                elif (after := change.applied(dict(contents))) is None:
+                    state = _State(contents, done | {(change, False)})
+                else:
+                    state = _State(frozenset(after.items()), done | {(change, True)})
                 if state not in self._states:
                     self._states.add(state)
                     waiting.append(state)
@@ -117,8 +134,20 @@ class Model:
 
     def unknown(self, change: Change) -> None:
         """Record that a change may take effect until a later one is acknowledged."""
-        self._unknown.add(change)
+        if change.kind == READ:
+            self._close(change)
+        elif change in self._open:
+            self._unknown.add(change)
+
+    def returned(self, read: Change, matches: Callable[[Contents], bool], seen: object) -> None:
+        """Record the result of a read that took time: it must match the contents at some moment since it began."""
+
+        def is_possible(state: _State) -> bool:
+            return any(it == read and not isinstance(met, bool) and matches(dict(met)) for it, met in state.done)
+
+        self._keep(is_possible, f"read {seen}, which the acknowledged changes rule out")
+        self._close(read)
 
     def observed(self, matches: Callable[[Contents], bool], seen: object) -> None:
-        """Record a read."""
+        """Record a look at the store that took no time."""
         self._keep(lambda state: matches(dict(state.contents)), f"read {seen}, which the acknowledged changes rule out")

@@ -6,6 +6,7 @@ from itertools import product
 from random import Random
 from typing import Final, NamedTuple
 
+from hammer2_proofs.stateful.deployment import LAYOUTS
 from hammer2_proofs.stateful.system import System
 
 SHAPES: Final = ((3, 0), (3, 0), (3, 1), (4, 0), (2, 1), (5, 0), (1, 1))
@@ -16,7 +17,9 @@ _SIZES = (700, 8, 3000, 66_000)
 _ALL_BUT_ONE = (0b11110, 0b11101, 0b11011)
 """Sets of nodes whose damage leaves a single good copy."""
 
-RULES: Final[dict[str, tuple[Sequence[object], ...]]] = {
+Rules = dict[str, tuple[Sequence[object], ...]]
+
+LOCAL_RULES: Final[Rules] = {
     "change": (("put", *_KINDS), _NAMES, _SIZES),
     "begin": ((*_KINDS, "overwrite", "rename"), _NAMES, range(200), _SIZES),
     "lock": (_EITHER, range(40)),
@@ -34,7 +37,34 @@ RULES: Final[dict[str, tuple[Sequence[object], ...]]] = {
     "resync": (),
     "replace": (_NODES,),
 }
+"""The rules that need one client and no network."""
+_CLIENTS, _WAITS = range(3), (0, 0.0005, 0.002, 0.004, 0.01, 0.3, 30)
+_MOST_SIZES = (*_SIZES, 700, 140_000)
+RULES: Final[Rules] = LOCAL_RULES | {
+    "change": (("put", *_KINDS), _NAMES, _MOST_SIZES, _CLIENTS),
+    "read": (_CLIENTS,),
+    "resync": (_CLIENTS, (1e9, 1e9, *_WAITS)),
+    "replace": (_NODES, _CLIENTS, (1e9, 1e9, *_WAITS)),
+    "start": (_CLIENTS, ("get", "remove", "put", *_KINDS), _NAMES, _MOST_SIZES, _WAITS, (None, None, None, 0.003, 1)),
+    "burst": (_CLIENTS, (700, 700, 8), _WAITS),
+    "churn": (_CLIENTS,),
+    "download": (_CLIENTS, _NAMES, (0, 0.01, 3), _WAITS),
+    "status": (_CLIENTS,),
+    "idle": ((0.001, 0.1, 2.5, 5),),
+    "slow_disk": (_NODES, (0.01, 0.01, 0.7, 12), _EITHER),
+    "crash": (_NODES, ("power", "power", "kill", "protocol"), (0, 0, 0.002, 3)),
+    "away": (_NODES,),
+    "reopen": (_CLIENTS, _EITHER),
+    "pause": (_NODES, _EITHER, (0.3, 2.5, 2.5, 15)),
+    "skew": (range(8), (0.25, 0.9, 4)),
+    "link": (_CLIENTS, (1, 2, 4, 3, 5, 6, 31), ("requests", "replies", "lossy", "slow", "fine")),
+    "swap": (_NODES, _NODES),
+    "attach": (),
+    "rot_block": (_NODES, ("header", "reserved", "tree", "tree"), range(64)),
+    "recover": (),
+}
 """The methods of ``System``, each with the values of its arguments."""
+_WORK: Final = ("change", "change", "start", "start", "burst", "read", "download")
 
 Step = tuple[str, tuple[object, ...]]
 
@@ -57,13 +87,13 @@ SMALL: Final[tuple[Step, ...]] = (
     ("resync", ()),
     ("replace", (2,)),
 )
-"""Every rule with fixed arguments, for the exhaustive search."""
+"""The local rules with fixed arguments, for the exhaustive search."""
 
 
 class Program(NamedTuple):
     """One run of the machine."""
 
-    setup: tuple[int, int, int]
+    setup: tuple[int, int, int] | tuple[int, int, int, str]
     """The arguments of ``System``."""
     steps: tuple[Step, ...]
 
@@ -115,8 +145,19 @@ def exhaustive(depth: int) -> Iterator[Program]:
 
 
 def drawn(seed: int, length: int = 14) -> Program:
-    """Return a random program. It uses a random subset of the rules, so that rare combinations get their turn."""
+    """Return a random program for a local store, from a random subset of the local rules."""
     chance = Random(seed)  # noqa: S311 - reproducible, not secret
-    rules = ["change", "change", "change", "fail", *chance.sample([*RULES], 6)]
-    steps = tuple((rule, tuple(map(chance.choice, RULES[rule]))) for rule in chance.choices(rules, k=length))
+    rules = ["change", "change", "change", "fail", *chance.sample([*LOCAL_RULES], 6)]
+    steps = tuple((rule, tuple(map(chance.choice, LOCAL_RULES[rule]))) for rule in chance.choices(rules, k=length))
     return Program((*chance.choice(SHAPES), seed), steps)
+
+
+def swarm(seed: int, length: int = 16) -> Program:
+    """Return a random program for any layout. The seed chooses the faults that are on, so rare ones get their turn."""
+    chance = Random(seed)  # noqa: S311 - reproducible, not secret
+    layout = chance.choice(("network", "network", *LAYOUTS))
+    usable = [it for it in RULES if layout != "local" or it not in ("crash", "link", "swap", "attach")]
+    rules = [*chance.sample(_WORK, 4), "change", *chance.sample(usable, chance.randint(2, 6))]
+    rules = [it for it in rules if it != "churn" or chance.random() < 0.3]
+    steps = tuple((rule, tuple(map(chance.choice, RULES[rule]))) for rule in chance.choices(rules, k=length))
+    return Program((*chance.choice((*SHAPES, *SHAPES, (3, 0), (1, 0))), seed, layout), steps)

@@ -1,4 +1,4 @@
-"""Disks in memory with a volatile write cache, on one power supply."""
+"""Released classes that the simulation no longer uses: disks in memory, and a queue without its thread."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -14,8 +14,8 @@ from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import PROMISE_OFFSET
 from hammer2_cluster.store.promises import read_promise
+from hammer2_proofs.stateful.drives import SIZE
 
-SIZE: Final = 1 << 20
 _SMALL_QUEUE_BYTES: Final = 1 << 15
 """A lagging node overflows such a queue within a few changes."""
 
