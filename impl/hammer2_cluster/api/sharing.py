@@ -105,11 +105,21 @@ class Sharing:
             connection.open_session()
             while not self._copy_slice(engine := connection.engine, worked):
                 self.leave()
+                self._await_queues(engine)
                 host.current().sleep(rest)
                 self.enter()
                 if not connection.runs(engine):
                     connection.open_session()
         connection.engine.run(0, connection.engine.clients[0].session.leave_receipts, FAIL)
+
+    def _await_queues(self, engine: Engine[Inline]) -> None:
+        """Wait until the nodes have taken the last slice, or have failed."""
+        written = [queue.call(bool) for queue in engine.queues.values() if not queue.problem]
+        while written := [it for it in written if not it.done()]:
+            self.poll()
+            host.current().wait(written, SLICE_SECONDS)
+            for queue in engine.queues.values():
+                queue.send()
 
     def _copy_slice(self, engine: Engine[Inline], worked: Callable[[Engine[Inline]], None]) -> bool:
         """Run the workers for a slice, and return whether they are done.
@@ -121,12 +131,16 @@ class Sharing:
             return sum(worker.progress.copied for worker in engine.watchers)
 
         began, before, end = host.now(), copied(), None
-        for _ in engine.runner.rounds():
-            worked(engine)
-            if end is None and copied() != before:
-                end = host.now() + max(SLICE_SECONDS, host.now() - began)
-            if end is not None and host.now() >= end:
-                save_progress(engine)
+        engine.waits_for_copies = True
+        try:
+            for _ in engine.runner.rounds():
                 worked(engine)
-                return False
-        return True
+                if end is None and copied() != before:
+                    end = host.now() + max(SLICE_SECONDS, host.now() - began)
+                if end is not None and host.now() >= end:
+                    save_progress(engine)
+                    worked(engine)
+                    return False
+            return True
+        finally:
+            engine.waits_for_copies = False

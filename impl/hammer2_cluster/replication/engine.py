@@ -45,7 +45,7 @@ from hammer2_cluster.store.promises import EPOCH_BITS, SOFT_WRITE, read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_cluster.store.write_digest import Journal
-from hammer2_spec.protocol.state import majority
+from hammer2_spec.protocol.state import majority, syncing
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
@@ -125,6 +125,8 @@ class Engine(Generic[Scheduler]):
         self._must_settle: Final = must_settle
         self._evidence = Evidence()
         self.grace: Final = grace
+        self.waits_for_copies = False
+        """Whether a slow target sets the pace of its resync. Otherwise it is evicted, so that no write waits."""
         self.devices: Final = [
             None if device is None else self._port(device, node)
             for device, node in zip(devices, self.runner.nodes, strict=True)
@@ -199,6 +201,8 @@ class Engine(Generic[Scheduler]):
 
     def _is_spare(self, node: int) -> bool:
         """Return whether a majority of the masters is in sync and keeps up without this node."""
+        if self.waits_for_copies and syncing(self.control.state.nodes[node]):
+            return False
         masters = self.control.state.nodes[: self.control.setup.masters]
         lagging = {n for n, it in self.queues.items() if it.problem or it.backlog > it.limit // 2} | {node}
         tids = [it.durable_tid for n, it in enumerate(masters) if it.connected and not it.blank and n not in lagging]
