@@ -18,17 +18,17 @@ class NodeLock(NamedTuple):
 
 def after_start(new_stamp: int) -> NodeLock:
     """A node starts unlocked and with a new stamp, because a crash may have changed its content."""
-    return NodeLock(0, new_stamp)
+    return NodeLock(token=0, stamp=new_stamp)
 
 
 def after_grant(lock: NodeLock, new_token: int) -> NodeLock:
     """A grant invalidates the previous one, whose holder may only be paused."""
-    return NodeLock(new_token, lock.stamp)
+    return lock._replace(token=new_token)
 
 
 def after_release(lock: NodeLock) -> NodeLock:
     """A release invalidates the grant."""
-    return NodeLock(0, lock.stamp)
+    return lock._replace(token=0)
 
 
 def admits(lock: NodeLock, token: int) -> bool:
@@ -38,7 +38,7 @@ def admits(lock: NodeLock, token: int) -> bool:
 
 def after_write(lock: NodeLock, new_stamp: int) -> NodeLock:
     """Every write changes the stamp, even one that fails."""
-    return NodeLock(lock.token, new_stamp)
+    return lock._replace(stamp=new_stamp)
 
 
 def is_unchanged(seen_stamp: int, stamp: int) -> bool:

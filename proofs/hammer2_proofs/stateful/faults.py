@@ -87,6 +87,13 @@ class Faults(Operations):
             self._pass(seconds)
             self.site.start_nodes()
 
+    def restart_nodes(self, loses_power: bool) -> None:
+        """Restart all served nodes, while the clients keep running."""
+        if self.site.served and self._disturb():
+            for n in self.site.served:
+                self.site.stop_node(n, loses_power=loses_power)
+            self.site.start_nodes()
+
     def away(self, node: int) -> None:
         """Switch a served node off or on, or plug a local disk in again, while the clients keep running."""
         n = node % len(self._nodes)

@@ -5,7 +5,17 @@ from contextlib import ExitStack, contextmanager
 from typing import Final
 
 from hammer2_cluster.api import health
+from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.directory import Directory
+from hammer2_cluster.api.healing import Healer
+from hammer2_cluster.api.line import Line
+from hammer2_cluster.device.frozen import FrozenView
+from hammer2_cluster.device.queued import QueuedDevice
+from hammer2_cluster.network.node import ServedNode
+from hammer2_cluster.network.remote import RemoteNode
+from hammer2_cluster.network.turns import Turns
+from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.api.repair import Repair
 from hammer2_cluster.filesystem import catalog
 from hammer2_cluster.filesystem.replicas import Replicas
@@ -15,7 +25,7 @@ from hammer2_cluster.replication.resync import Resync
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store import flush, promises
 from hammer2_proofs.schedules.injected_bugs import edited
-from hammer2_proofs.stateful.programs import Program, drawn
+from hammer2_proofs.stateful.programs import Program, swarm
 from hammer2_proofs.stateful.system import System
 from hammer2_spec.protocol import reading, state
 
@@ -54,9 +64,46 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "a write is acknowledged while its sync is queued": (
         (Barrier, "reached", "if not any(self._queues):", "if True:"),
     ),
+    "the client leaves out the last barrier of a commit": (
+        (RemoteNode, "apply", "map(_typed, steps)", "map(_typed, steps[: len(steps) - isinstance(steps[-1], Sync)])"),
+    ),
+    "a read does not wait until its version is on the media": (
+        (Session, "read", "if not await self._is_on_media(", "if False and not await self._is_on_media("),
+    ),
+    "a restarted node reuses its stamp": ((ServedNode, "__init__", "after_start(_new_id())", "after_start(1)"),),
+    "the snapshot copy shares blocks by key and tid alone": (
+        (SnapshotCopy, "share", "(file, identity(entry))", "(entry.key, entry.mirror_tid)"),
+        (SnapshotCopy, "_element", "entry.key if is_inode else parent, identity(entry)", "entry.key, entry.mirror_tid"),
+    ),
+    "the snapshot copy does not count its references": (
+        (SnapshotCopy, "_count_references", "volume.freemap.hold(entry.data_off)", "pass"),
+    ),
+    "a group commits only its first put": (
+        (Cluster, "_plan_puts", "for put in group:\n            await", "for put in group[:1]:\n            await"),
+    ),
+    "a group that failed acknowledges its other puts": ((Line, "group", "if is_done and put in group and", "if"),),
+    "a retried change does not read again": ((Cluster, "_write", "if tid == view.tid", "if True"),),
+    "an idle cluster does not heal": ((Healer, "_heal", "if tid < newest", "if False"),),
+    "an open client keeps its old addresses": ((Connection, "_has_moved", "return self.media", "return False and self.media"),),
+    "status does not ask the nodes for their faults": ((Directory, "notes", "self._reported.items()", "()"),),
+    "a commit leaves the stamp as it was": ((ServedNode, "_commit", "if commit.steps:", "if False:"),),
+    "one unchanged node validates the caches": ((Turns, "keep", "self._draw_ticket()", "self._draw_ticket(); needed = 1"),),
+    "a request acts on whichever node has the address": (
+        (ServedNode, "_answer", "if request.node not in", "if False and request.node not in"),
+        (RemoteNode, "_ask", "self._node not in (None, answer.node)", "False"),
+    ),
+    "a node performs an overtaken request": ((ServedNode, "_once", "if request.number < last:", "if False:"),),
+    "a node accepts any token": ((ServedNode, "_require_lock", "if not locking", "if False and not locking"),),
+    "a read misses the queued writes": ((QueuedDevice, "_fetch", "for start, data in pending:", "for start, data in ():"),),
+    "the block cache outlives another client's write": (
+        (QueuedDevice, "drop_cache", "self._cache.clear()", "pass"),
+        (QueuedDevice, "resume", "self._cache.clear()", "pass"),
+    ),
+    "a queue goes on after a failed write": ((QueuedDevice, "advance", " or not batch[0].is_awaited", ""),),
+    "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
 }
 
-FOUND_BY: Final = dict(zip(BUGS, (0, 0, 17, 19, 1, 1, 63, 4, 494, 36, 173, 1328, 37, 34, 18, 15, 0), strict=True))
+FOUND_BY: Final = {}
 """For each bug, the seed of a random program that has found it. Trying that one first saves the search."""
 
 
@@ -71,7 +118,7 @@ def injected(bug: str) -> Iterator[None]:
 
 def first_failure(bug: str, seeds: Iterable[int]) -> Program | None:
     """Return the first random program that fails with the bug and passes without it."""
-    for program in map(drawn, seeds):
+    for program in map(swarm, seeds):
         System(*program.setup).close()  # caches the first images before the bug can affect them
         with injected(bug):
             fails = program.failure() is not None

@@ -53,6 +53,7 @@ RULES: Final[Rules] = LOCAL_RULES | {
     "idle": ((0.001, 0.1, 2.5, 5),),
     "slow_disk": (_NODES, (0.01, 0.01, 0.7, 12), _EITHER),
     "crash": (_NODES, ("power", "power", "kill", "protocol"), (0, 0, 0.002, 3)),
+    "restart_nodes": (_EITHER,),
     "away": (_NODES,),
     "reopen": (_CLIENTS, _EITHER),
     "pause": (_NODES, _EITHER, (0.3, 2.5, 2.5, 15)),
@@ -156,7 +157,7 @@ def swarm(seed: int, length: int = 16) -> Program:
     """Return a random program for any layout. The seed chooses the faults that are on, so rare ones get their turn."""
     chance = Random(seed)  # noqa: S311 - reproducible, not secret
     layout = chance.choice(("network", "network", *LAYOUTS))
-    usable = [it for it in RULES if layout != "local" or it not in ("crash", "link", "swap", "attach")]
+    usable = [it for it in RULES if layout != "local" or it not in ("crash", "restart_nodes", "link", "swap", "attach")]
     rules = [*chance.sample(_WORK, 4), "change", *chance.sample(usable, chance.randint(2, 6))]
     rules = [it for it in rules if it != "churn" or chance.random() < 0.3]
     steps = tuple((rule, tuple(map(chance.choice, RULES[rule]))) for rule in chance.choices(rules, k=length))

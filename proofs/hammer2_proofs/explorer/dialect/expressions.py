@@ -259,7 +259,7 @@ class Expressions(Signatures, ABC):
             case ast.Call(func=ast.Name(id=("max" | "min") as name), args=[first, second], keywords=[]):
                 return Scalar(f"{name}({self._integer(scope, first)}, {self._integer(scope, second)})", False)
             case ast.Call(func=ast.Name(id=name), args=[], keywords=keywords) if (
-                scope.constants.get(name) in self.record_classes
+                self._is_record(scope.constants.get(name))
             ):
                 record: Any = scope.constants[name]
                 defaults = {

@@ -63,6 +63,12 @@ class Signatures:
         self.setup_places, _ = setup_vector(model.setup)
         self._names: set[str] = set()
 
+    def _is_record(self, thing: Any) -> bool:  # noqa: ANN401 - an annotation or a global
+        """Return whether this is a record of the state, or another NamedTuple of plain ints."""
+        if not (isinstance(thing, type) and issubclass(thing, tuple)) or thing in (self.state_class, self.setup_class):
+            return False
+        return thing in self.record_classes or {*get_type_hints(thing).values()} == {int}
+
     def _head(self, scope: Scope, name: str, parameters: Iterable[str], result: str) -> str:
         """Return the first line of a generated function."""
         typed = [part for parameter in parameters for part in self._typed(scope, parameter)]
@@ -106,7 +112,7 @@ class Signatures:
             return Result("bool")
         if isinstance(annotation, type) and issubclass(annotation, int):
             return Result("int")
-        if annotation in self.record_classes:
+        if self._is_record(annotation):
             return Result("record", annotation)
         raise scope.refusal(tree, f"the result {annotation} is not of the dialect")
 
@@ -129,7 +135,7 @@ class Signatures:
         if isinstance(annotation, type) and issubclass(annotation, int):
             scope.locals[name] = Scalar(name, False)
             return name, "int", ()
-        if annotation in self.record_classes:
+        if self._is_record(annotation):
             fields = self._used(scope, name, annotation)
             scope.locals[name] = RecordValue(annotation, {f: f"{name}__{f}" for f in fields})
             return name, "record", fields
