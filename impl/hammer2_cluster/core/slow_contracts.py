@@ -1,12 +1,68 @@
 """Contracts that are checked at run time only if the environment variable ICONTRACT_SLOW is set.
 
-They are on small, frequently called functions, and `make verify` has CrossHair confirm them for all arguments.
+They are on small, frequently called functions, and `make verify` has CrossHair confirm them for all arguments. icontract
+declares them, but its matching of arguments to conditions costs far more than such a function. So that matching is done
+once here, and icontract runs only to report a violation.
 """
 
-from functools import partial
+import functools
+import inspect
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any, NoReturn, TypeVar, cast
 
 import icontract
 
-require = partial(icontract.require, enabled=icontract.SLOW)
-ensure = partial(icontract.ensure, enabled=icontract.SLOW)
-snapshot = partial(icontract.snapshot, enabled=icontract.SLOW)
+Function = TypeVar("Function", bound=Callable[..., Any])
+
+
+def _violated(contract: Any, values: dict[str, object]) -> NoReturn:  # noqa: ANN401 - icontract does not export its class
+    """Let icontract evaluate a condition that has failed, and raise its error."""
+    names = [*inspect.signature(contract.condition).parameters]
+    arguments = {name: values[name] for name in names}
+    raise icontract._checkers._create_violation_error(contract, arguments)  # noqa: SLF001 - it has no public form
+
+
+def _compiled(checker: Function) -> Function:
+    """Return a function that checks the same contracts as an icontract checker."""
+    function, declared = inspect.unwrap(checker), cast("Any", checker)
+    signature = inspect.signature(function)
+    scope: dict[str, object] = {"_function": function, "_violated": _violated, "_Old": SimpleNamespace}
+
+    def call(callee: Callable[..., object]) -> str:
+        scope[name := f"_{len(scope)}"] = callee
+        return f"{name}({', '.join(f'{it}={it}' for it in inspect.signature(callee).parameters)})"
+
+    def check(contract: Any) -> str:  # noqa: ANN401 - as above
+        scope[name := f"_{len(scope)}"] = contract
+        return f"if not {call(contract.condition)}: _violated({name}, locals())"
+
+    parameters = [it.replace(annotation=it.empty, default=it.empty) for it in signature.parameters.values()]
+    prefix, wait = ("async ", "await ") if inspect.iscoroutinefunction(function) else ("", "")
+    old = ", ".join(f"{it.name}={call(it.capture)}" for it in declared.__postcondition_snapshots__)
+    lines = [
+        f"{prefix}def checked{inspect.Signature(parameters)}:",
+        *(check(contract) for group in declared.__preconditions__ for contract in group),
+        *[f"OLD = _Old({old})"] * bool(old),
+        f"result = {wait}_function({', '.join(f'{it}={it}' for it in signature.parameters)})",
+        *map(check, declared.__postconditions__),
+        "return result",
+    ]
+    exec("\n    ".join(lines), scope)  # noqa: S102 - the text holds only parameter names
+    checked = cast("Any", scope["checked"])
+    checked.__defaults__, checked.__kwdefaults__ = function.__defaults__, function.__kwdefaults__
+    return cast("Function", functools.update_wrapper(checked, checker))
+
+
+def _slow(kind: Callable[..., Callable[[Any], Any]]) -> Callable[..., Callable[[Function], Function]]:
+    def declare(*arguments: object, **options: object) -> Callable[[Function], Function]:
+        if not icontract.SLOW:
+            return lambda function: function
+        return lambda function: _compiled(kind(*arguments, **options, enabled=True)(function))
+
+    return declare
+
+
+require = _slow(icontract.require)
+ensure = _slow(icontract.ensure)
+snapshot = _slow(icontract.snapshot)

@@ -16,6 +16,7 @@ from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.media import Opened
+from hammer2_cluster.api.opening import watch
 from hammer2_cluster.core import host
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, DeviceError
@@ -89,7 +90,9 @@ class Deployment:
         self.network: Final = Network(self.scheduler)
         self.drives: Final = Drives(chance)
         self.auto_resync: Final = auto_resync
-        self.served: Final = [n for n in range(len(images)) if layout == "network" or (layout == "mixed" and n % 3 != 1)]
+        self.served: Final = [
+            n for n in range(len(images)) if layout == "network" or (layout == "mixed" and n % 3 != 1)
+        ]
         self.gone: Final[set[int]] = set()
         """Nodes whose machine is off, or whose disk is unplugged."""
         self.old_nodes: Final[set[int]] = set()
@@ -144,7 +147,8 @@ class Deployment:
             thread = process.spawn(lambda: results.append(function()))
             require(self.scheduler.run(LONGEST_SECONDS, lambda: thread.greenlet.dead), "a command never ends")
         finally:
-            self._commands.remove(process)
+            if process in self._commands:
+                self._commands.remove(process)
             process.kill()
         return results[0] if results else None
 
@@ -226,6 +230,12 @@ class Deployment:
         connection.patience = RetryPolicy(again=False, ticks=10_000)
         self.clients[c].opened = connection, Cluster(connection, auto_resync=self.auto_resync)
 
+    def start_watcher(self) -> None:
+        """Start ``resync --watch`` in place of the first client. It runs until the power is cut."""
+        self.kill_client(0)
+        self._commands.append(process := Process(self.network, self.drives))
+        process.spawn(lambda: watch(Directory(self.directory(0)), process.event()))
+
     def kill_client(self, c: int) -> None:
         """Kill a client's process."""
         if (client := self.clients.pop(c, None)) is not None:
@@ -238,8 +248,8 @@ class Deployment:
     def cut_power(self) -> None:
         """Stop every process, and lose the caches of all drives."""
         self.drives.fuse = None
-        for process in self._commands:
-            process.kill()
+        while self._commands:
+            self._commands.pop().kill()
         for c in [*self.clients]:
             self.kill_client(c)
         for n in [*self.nodes]:

@@ -125,6 +125,8 @@ class Drives:
         """Start without drives."""
         self._chance: Final = chance
         self._by_inode: Final[dict[int, Drive]] = {}
+        self.sync_seconds: Final = chance.choice((0.001, 0.03))
+        """The longest that a sync takes on a healthy drive."""
         self.fuse: int | None = None
         """Writes and syncs left until the power fails."""
         self.on_power_cut: Callable[[], None] = lambda: None

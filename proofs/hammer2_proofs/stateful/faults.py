@@ -105,11 +105,13 @@ class Faults(Operations):
         """Let a client close the store, or kill it, and start it again."""
         c = client % self.site.client_count
         if self._disturb():
-            if not kill:
-                self._end_calls()
-                self._call(c, lambda _, cluster: cluster.close())
-            self.site.kill_client(c)
+            (self.site.kill_client if kill else self._close_client)(c)
             self.site.start_clients()
+
+    def _close_client(self, c: int) -> None:
+        self._end_calls()
+        self._call(c, lambda _, cluster: cluster.close())
+        self.site.kill_client(c)
 
     def pause(self, which: int, is_node: bool, seconds: float) -> None:
         """Stop a node's or a client's process for a time, which may be longer than a lease."""

@@ -9,19 +9,18 @@ from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.healing import Healer
-from hammer2_cluster.api.line import Line
+from hammer2_cluster.api.repair import Repair
 from hammer2_cluster.device.frozen import FrozenView
 from hammer2_cluster.device.queued import QueuedDevice
+from hammer2_cluster.filesystem import catalog
+from hammer2_cluster.filesystem.replicas import Replicas
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.network.remote import RemoteNode
 from hammer2_cluster.network.turns import Turns
-from hammer2_cluster.replication.sessions import Session
-from hammer2_cluster.api.repair import Repair
-from hammer2_cluster.filesystem import catalog
-from hammer2_cluster.filesystem.replicas import Replicas
 from hammer2_cluster.replication import restores
 from hammer2_cluster.replication.barrier import Barrier
 from hammer2_cluster.replication.resync import Resync
+from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store import flush, promises
 from hammer2_proofs.schedules.injected_bugs import edited
@@ -81,20 +80,33 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "a group commits only its first put": (
         (Cluster, "_plan_puts", "for put in group:\n            await", "for put in group[:1]:\n            await"),
     ),
-    "a group that failed acknowledges its other puts": ((Line, "group", "if is_done and put in group and", "if"),),
+    "a group that failed acknowledges its other puts": (
+        (
+            Cluster,
+            "_put_group",
+            "except (NoSpaceError, DamagedError):",
+            "except ClusterError:\n        if len(group) == 1:\n            raise\n    except KeyError:",
+        ),
+    ),
     "a retried change does not read again": ((Cluster, "_write", "if tid == view.tid", "if True"),),
     "an idle cluster does not heal": ((Healer, "_heal", "if tid < newest", "if False"),),
-    "an open client keeps its old addresses": ((Connection, "_has_moved", "return self.media", "return False and self.media"),),
+    "an open client keeps its old addresses": (
+        (Connection, "_has_moved", "return self.media", "return False and self.media"),
+    ),
     "status does not ask the nodes for their faults": ((Directory, "notes", "self._reported.items()", "()"),),
     "a commit leaves the stamp as it was": ((ServedNode, "_commit", "if commit.steps:", "if False:"),),
-    "one unchanged node validates the caches": ((Turns, "keep", "self._draw_ticket()", "self._draw_ticket(); needed = 1"),),
+    "one unchanged node validates the caches": (
+        (Turns, "keep", "self._draw_ticket()", "self._draw_ticket(); needed = 1"),
+    ),
     "a request acts on whichever node has the address": (
         (ServedNode, "_answer", "if request.node not in", "if False and request.node not in"),
         (RemoteNode, "_ask", "self._node not in (None, answer.node)", "False"),
     ),
     "a node performs an overtaken request": ((ServedNode, "_once", "if request.number < last:", "if False:"),),
     "a node accepts any token": ((ServedNode, "_require_lock", "if not locking", "if False and not locking"),),
-    "a read misses the queued writes": ((QueuedDevice, "_fetch", "for start, data in pending:", "for start, data in ():"),),
+    "a read misses the queued writes": (
+        (QueuedDevice, "_fetch", "for start, data in pending:", "for start, data in ():"),
+    ),
     "the block cache outlives another client's write": (
         (QueuedDevice, "drop_cache", "self._cache.clear()", "pass"),
         (QueuedDevice, "resume", "self._cache.clear()", "pass"),

@@ -92,7 +92,9 @@ class Operations(Run):
     def _require_excuse(self, must_work: bool, what: str, error: ClusterError, connection: Connection) -> None:
         # A node that was evicted for its lag, while the others had a quorum, is one more failure.
         queues = connection._queues.values()  # noqa: SLF001 - the API has no word for an eviction
-        is_evicted = isinstance(error, UnknownOutcomeError) and any(it.problem and not it.has_lost_writes for it in queues)
+        is_evicted = isinstance(error, UnknownOutcomeError) and any(
+            it.problem and not it.has_lost_writes for it in queues
+        )
         require(not (must_work and self._must_work()) or is_evicted, f"{what}: {error}")
 
     def download(self, client: int, name: str, pause: float, wait: float) -> None:

@@ -12,8 +12,6 @@ from hammer2_proofs.stateful import network, primitives
 from hammer2_proofs.stateful.drives import Drive, Drives
 from hammer2_proofs.stateful.scheduler import Killed, Thread
 
-_SYNC_SECONDS: Final = 1e-3
-
 
 class Process(Host):
     """Its clock has an origin and a rate of its own. Once it is dead, it has no further effect."""
@@ -166,7 +164,8 @@ class Process(Host):
     def sync(self, file: int, *, data_only: bool) -> None:  # noqa: ARG002 - only images are modelled
         """See ``Host``. Names in directories and the small files beside the images are durable at once."""
         if file in self._files:
-            self._drive(file, _SYNC_SECONDS * self.scheduler.chance.random() + self._files[file].sync_seconds).sync()
+            usual = self._drives.sync_seconds * self.scheduler.chance.random()
+            self._drive(file, usual + self._files[file].sync_seconds).sync()
 
     def link(self, address: str, seconds: float, real: Callable[[], Link]) -> Link:  # noqa: ARG002 - no sockets
         """See ``Host``."""

@@ -38,18 +38,19 @@ LOCAL_RULES: Final[Rules] = {
     "replace": (_NODES,),
 }
 """The rules that need one client and no network."""
-_CLIENTS, _WAITS = range(3), (0, 0.0005, 0.002, 0.004, 0.01, 0.3, 30)
+_CLIENTS, _WAITS = range(3), (0, 0.0005, 0.002, 0.01, 0.05, 0.3, 30)
 _MOST_SIZES = (*_SIZES, 700, 140_000)
 RULES: Final[Rules] = LOCAL_RULES | {
     "change": (("put", *_KINDS), _NAMES, _MOST_SIZES, _CLIENTS),
     "read": (_CLIENTS,),
     "resync": (_CLIENTS, (1e9, 1e9, *_WAITS)),
     "replace": (_NODES, _CLIENTS, (1e9, 1e9, *_WAITS)),
-    "start": (_CLIENTS, ("get", "remove", "put", *_KINDS), _NAMES, _MOST_SIZES, _WAITS, (None, None, None, 0.003, 1)),
+    "start": (_CLIENTS, ("get", "remove", "put", *_KINDS), _NAMES, _MOST_SIZES, _WAITS, (None, None, 0.003, 0.05, 1)),
     "burst": (_CLIENTS, (700, 700, 8), _WAITS),
     "churn": (_CLIENTS,),
     "download": (_CLIENTS, _NAMES, (0, 0.01, 3), _WAITS),
     "status": (_CLIENTS,),
+    "command": (_CLIENTS, ("fsck", "fsck", "list", "rescue")),
     "idle": ((0.001, 0.1, 2.5, 5),),
     "slow_disk": (_NODES, (0.01, 0.01, 0.7, 12), _EITHER),
     "crash": (_NODES, ("power", "power", "kill", "protocol"), (0, 0, 0.002, 3)),
@@ -66,6 +67,7 @@ RULES: Final[Rules] = LOCAL_RULES | {
 }
 """The methods of ``System``, each with the values of its arguments."""
 _WORK: Final = ("change", "change", "start", "start", "burst", "read", "download")
+_NETWORK: Final = ("crash", "restart_nodes", "away", "link", "swap", "attach")
 
 Step = tuple[str, tuple[object, ...]]
 
@@ -157,8 +159,9 @@ def swarm(seed: int, length: int = 16) -> Program:
     """Return a random program for any layout. The seed chooses the faults that are on, so rare ones get their turn."""
     chance = Random(seed)  # noqa: S311 - reproducible, not secret
     layout = chance.choice(("network", "network", *LAYOUTS))
-    usable = [it for it in RULES if layout != "local" or it not in ("crash", "restart_nodes", "link", "swap", "attach")]
+    usable = [it for it in RULES if it not in _NETWORK] + [*_NETWORK] * {"local": 0, "mixed": 1, "network": 3}[layout]
     rules = [*chance.sample(_WORK, 4), "change", *chance.sample(usable, chance.randint(2, 6))]
     rules = [it for it in rules if it != "churn" or chance.random() < 0.3]
-    steps = tuple((rule, tuple(map(chance.choice, RULES[rule]))) for rule in chance.choices(rules, k=length))
+    steps: tuple[Step, ...] = (("read", (1,)),) * chance.randrange(2)  # a client starts with or without caches
+    steps += tuple((rule, tuple(map(chance.choice, RULES[rule]))) for rule in chance.choices(rules, k=length))
     return Program((*chance.choice((*SHAPES, *SHAPES, (3, 0), (1, 0))), seed, layout), steps)

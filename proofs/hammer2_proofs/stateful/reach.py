@@ -1,72 +1,86 @@
-"""List the replication functions that neither the state machine nor the schedule explorer calls."""
+"""Compare the lines of hammer2_cluster that the simulation runs with those that real use runs."""
 
 import inspect
-import math
 import sys
-from collections.abc import Iterator
+import tempfile
+import threading
+from collections import defaultdict
+from collections.abc import Callable
 from pathlib import Path
-from types import CodeType, FrameType
-from typing import Final
+from types import FrameType
+from typing import Any, Final
 
-from hammer2_cluster import replication
-from hammer2_proofs.schedules.scenarios import STANDARD
-from hammer2_proofs.schedules.search import search
-from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, drawn
+import click
+
+import hammer2_cluster
+from hammer2_proofs.stateful import workload
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, swarm
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
+from hammer2_spec._compat import forward_released_names
 
-_PACKAGE: Final = Path(replication.__file__).parent
-_PROGRAMS: Final = 200
-NOT_CALLED_BY_COMMANDS: Final = (
-    "_released_writer.",
-    "soft.",
-    "control.Control.forget ",
-    "sessions.Session.write ",
-    "engine.Engine.leave_protocol ",
-    "engine.Engine.as_of",
-    "engine.Engine.is_in_sync",
-    "engine.Served.flush",
-    "control.Control.take ",
-    "resync_worker.SynchronizationThread.is_idle",
-)
-"""Prefixes of the functions that only ``Store``, ``Service`` and their users call."""
+Line = tuple[str, int, str]
+"""A file of the package, a line number, and the function."""
+
+LEAST_PERCENT: Final = 95
+_ROOT: Final = f"{Path(hammer2_cluster.__file__).parent}/"
+REASONS: Final = {
+    "core/host.py": "the real clock, threads and disks, which the simulation replaces",
+    "network/sockets.py": "the real network, which the simulation replaces",
+    "network/address.py Address.resolved": "the real network, which the simulation replaces",
+}
+"""By the start of a file's name and function: why the simulation cannot run it."""
 
 
-def _name(code: CodeType) -> str:
-    return f"{Path(code.co_filename).stem}.{code.co_qualname} "
+def lines_run_by(work: Callable[[], object]) -> set[Line]:
+    """Return the lines in functions of the package that some thread runs during a call."""
+    seen: set[Line] = set()
 
+    def in_function(frame: FrameType, _event: str, _argument: object) -> Any:  # noqa: ANN401 - a trace function
+        seen.add((frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_qualname))
+        return in_function
 
-def _functions(code: CodeType) -> Iterator[str]:
-    for inner in filter(inspect.iscode, code.co_consts):
-        if inner.co_flags & inspect.CO_OPTIMIZED and not inner.co_name.startswith("<"):
-            yield _name(inner)
-        yield from _functions(inner)
+    def on_call(frame: FrameType, _event: str, _argument: object) -> Any:  # noqa: ANN401 - a trace function
+        is_function = frame.f_code.co_flags & inspect.CO_OPTIMIZED
+        return in_function if is_function and frame.f_code.co_filename.startswith(_ROOT) else None
 
-
-def unreached() -> list[str]:
-    """Run both checkers under a tracer, and return the functions that they did not call."""
-    called: dict[int, CodeType] = {}
-
-    def trace(frame: FrameType, _event: str, _argument: object) -> None:
-        called[id(frame.f_code)] = frame.f_code
-
-    before = sys.gettrace()
-    sys.settrace(trace)
+    before = sys.gettrace(), threading.gettrace()
+    sys.settrace(on_call)
+    threading.settrace(on_call)
     try:
-        with progress_display("checkers", 1 + _PROGRAMS + len(STANDARD)) as update:
-            for program in (RESYNC_WITHOUT_SPACE, *map(drawn, range(_PROGRAMS))):
-                program.failure()
-                update(1)
-            for scenario in STANDARD:
-                search(scenario, seconds=math.inf if scenario.checkpoints else 0.5)  # its resyncs start late
-                update(1)
+        work()
     finally:
-        sys.settrace(before)
-    defined = {name for path in _PACKAGE.glob("*.py") for name in _functions(compile(path.read_bytes(), path, "exec"))}
-    return sorted(defined - {_name(code) for code in called.values() if Path(code.co_filename).parent == _PACKAGE})
+        sys.settrace(before[0])
+        threading.settrace(before[1])
+    return {(file.removeprefix(_ROOT), line, function) for file, line, function in seen if line}
 
+
+def _simulate(runs: int) -> None:
+    with progress_display("programs", 1 + runs) as update:
+        for program in (RESYNC_WITHOUT_SPACE, *map(swarm, range(runs))):
+            if (error := program.failure()) is not None:
+                raise click.ClickException(f"{error!r}\nReproduce with:\n{program}")
+            update(1)
+
+
+@click.command(help=__doc__)
+@click.option("--runs", type=click.IntRange(0, 10**6), default=150, show_default=True, help="Random programs.")
+def main(runs: int) -> None:
+    """List the lines that are missed, and exit with status 1 if they are too many."""
+    with tempfile.TemporaryDirectory() as root:
+        real = lines_run_by(lambda: workload.run(Path(root)))
+    missed: defaultdict[str, list[int]] = defaultdict(list)
+    for file, line, function in sorted(real - lines_run_by(lambda: _simulate(runs))):
+        missed[f"{file} {function}"].append(line)
+    for place, lines in missed.items():
+        reason = next((why for start, why in REASONS.items() if place.startswith(start)), "no random program got there")
+        print(f"{place}, line{'s' * (len(lines) > 1)} {', '.join(map(str, lines))}: {reason}")
+    percent = 100 - 100 * sum(map(len, missed.values())) / len(real)
+    print(f"reach: {runs} random programs run {percent:.1f}% of the {len(real):,} lines that real use runs")
+    sys.exit(ExitStatus.AGREE if percent >= LEAST_PERCENT else ExitStatus.DIFFER)
+
+
+forward_released_names(__name__, "hammer2_proofs.stateful._released")
 
 if __name__ == "__main__":
-    missed = [name for name in unreached() if not name.startswith(NOT_CALLED_BY_COMMANDS)]
-    print(*missed, f"reach: neither checker calls {len(missed)} of the commands' replication functions", sep="\n")
-    sys.exit(Status.DIFFER if missed else Status.AGREE)
+    main()

@@ -93,7 +93,7 @@ class Scheduler:
             elif now >= end:
                 return False
             else:
-                times = [it.due if it.due > it.paused_until else it.paused_until for it in self.threads]
+                times = [max(it.paused_until, it.due) for it in self.threads]
                 self.now, switches = min(end, timers[0][0] if timers else math.inf, *times), 0
         return True
 

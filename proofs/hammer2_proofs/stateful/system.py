@@ -6,14 +6,20 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from hammer2_cluster.api import opening
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.api.health import Status
+from hammer2_cluster.api.opening import inspected, rescue
+from hammer2_cluster.api.reader import Reader
 from hammer2_cluster.api.repair import NodeReport
+from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.fsck import problems_of
 from hammer2_cluster.store.chains import at_once
-from hammer2_proofs.stateful.contents import Seen, alone, read_all, shares_blocks, tid_of, versions
+from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_proofs.stateful.contents import Seen, alone, data_of, read_all, shares_blocks, tid_of, versions
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS
 from hammer2_proofs.stateful.faults import Faults
 from hammer2_proofs.stateful.model import require
@@ -26,6 +32,42 @@ _LOW_SPACE_BYTES: Final = 1 << 18
 
 class System(Faults):
     """A store in the simulation, beside its model. Node and client numbers wrap around."""
+
+    def command(self, client: int, name: str) -> None:
+        """Run "fsck", "list" or "rescue" as a further process. Faults of one node are blamed on no other."""
+        site, c = self.site, client % self.site.client_count
+        is_sound = not (self._rotted or self._has_network_faults() or self._is_disturbed or self._replaced)
+
+        def fsck() -> None:
+            with inspected(Directory(site.directory(c), must_write=False)) as members:
+                for n, device in enumerate(members.devices):
+                    if device is not None and not members.trouble[n]:
+                        problems = at_once(problems_of(device, members.confirmed_tid))
+                        is_blamed = problems and is_sound and n in self._sound() and not self._is_disturbed
+                        require(not is_blamed, f"fsck blames the sound node {n}: {problems}")
+
+        def look_at(reader: Reader) -> None:
+            with reader:
+                for label in (None, *reader.snapshots()):
+                    for file in reader.names(snapshot=label)[-2:]:
+                        data = reader.get(file, snapshot=label)
+                        is_whole = data == data_of(int(data[1:7]), len(data)) if data else True
+                        require(is_whole, f"{file} is no file that was ever put")
+                        reader.size(file, snapshot=label)
+
+        def perform() -> None:
+            with suppress(ClusterError, BadVolumeError, DeviceError):
+                if name == "fsck":
+                    fsck()
+                elif not self._has_edited:
+                    first = site.directory(c) / ("0.node" if 0 in site.served else "0.img")
+                    look_at(rescue(first) if name == "rescue" else opening.open(site.directory(c), read_only=True))
+
+        if len(site.served) < len(self._nodes):  # the client has locked its images
+            self._close_client(0)
+        site.perform(perform, c)
+        site.start_clients()
+        self._pass(0)
 
     def resync(self, client: int = 0, wait: float = math.inf) -> None:
         """Call resync. Every node that it calls in sync passes fsck and holds everything (C90)."""
@@ -67,7 +109,9 @@ class System(Faults):
             disk = self._disk(n)
             require(not (problems := at_once(problems_of(disk))), f"node {n} is called in sync and has {problems}")
             self._observe(alone(disk), set())
-            require(self._rotted or self._worn or self._has_edited or shares_blocks(disk), f"node {n} holds a file twice")
+            require(
+                self._rotted or self._worn or self._has_edited or shares_blocks(disk), f"node {n} holds a file twice"
+            )
 
     def _observe(self, seen: Seen, may_be_damaged: set[bytes]) -> None:
         self._model.observed(partial(seen.matches, may_be_damaged.__contains__), seen)
@@ -76,13 +120,14 @@ class System(Faults):
         """End all faults. The store must then become healthy, with all acknowledged data on every node (C80, C97)."""
         if self._clients is not None and self._is_disturbed:
             self.unlock()
-        self.read()
+        for client in reversed(range(self.site.client_count)):
+            self.read(client)
         self.recover()
         self._end_calls()
         self._note_losses()
         for n in {*self._nodes} - self._replaced:
             require(self.site.drive(n) is self._first_drives[n], f"node {n} was emptied, and never meant")
-        if self.site.auto_resync and not (self._doomed or self._worn):
+        if not (self._doomed or self._worn):
             self._await_health()
         self.heal()
         reports = self._resync_everything()
@@ -96,7 +141,9 @@ class System(Faults):
         return status is not None and all(not it.problem or it.problem == "it is full" for it in status.nodes)
 
     def _await_health(self) -> None:
-        """Require that the open clusters heal the store by themselves."""
+        """Require that the open clusters heal the store by themselves, or else ``resync --watch`` does."""
+        if not self.site.auto_resync:
+            self.site.start_watcher()
         end, pause = self.site.scheduler.now + HEALING_SECONDS, 0.1
         while not self._is_well(status := self._status(0)):
             if status and any(it.tid and it.free < _LOW_SPACE_BYTES for it in status.nodes):

@@ -258,8 +258,8 @@ class Expressions(Signatures, ABC):
                 return self._reduction(scope, name, generator, node.keywords)
             case ast.Call(func=ast.Name(id=("max" | "min") as name), args=[first, second], keywords=[]):
                 return Scalar(f"{name}({self._integer(scope, first)}, {self._integer(scope, second)})", False)
-            case ast.Call(func=ast.Name(id=name), args=[], keywords=keywords) if (
-                self._is_record(scope.constants.get(name))
+            case ast.Call(func=ast.Name(id=name), args=[], keywords=keywords) if self._is_record(
+                scope.constants.get(name)
             ):
                 record: Any = scope.constants[name]
                 defaults = {
