@@ -31,7 +31,6 @@ IMPORT_NAMES = {
     "z3-solver": "z3",
     "crosshair-tool": "crosshair",
     "backports-zstd": "backports",
-    "edn-format": "edn_format",
     "pyzmq": "zmq",
 }
 DECLARED = {IMPORT_NAMES.get(it.name, it.name) for it in map(Requirement, PYPROJECT["project"]["dependencies"])}
