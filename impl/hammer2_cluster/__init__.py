@@ -3,10 +3,10 @@
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from hammer2_cluster._aliases import MOVED
+from hammer2_cluster._aliases import MOVED, RENAMED
 from hammer2_spec._compat import install_aliases
 
-install_aliases(__name__, MOVED)
+install_aliases(__name__, MOVED, RENAMED)
 
 __all__ = [
     "Cluster",

@@ -16,3 +16,5 @@ MOVED = moves({
     "runners": "front_end loading node nodes simulated straight=sequential threaded",
     "store": "journal=write_digest lock_order promises",
 })  # fmt: skip
+
+RENAMED = {"api.notes": "kept=injected_failures"}

@@ -13,6 +13,7 @@ MOVED = moves({
     "protocol_induction=induction",
     "schedules": "schedules.planted=injected_bugs schedules.teeth=ablation",
     "smt": "expressions lift obligations source values",
+    "stateful": "stateful.disks=_released",
     "support": "apart=isolation rebinding",
 })  # fmt: skip
 
@@ -44,5 +45,6 @@ RENAMED = {
     "protocol.models": "INGREDIENTS_OF=MECHANISMS_OF",
     "protocol.mutation": "Fate=Trial MutantResult=Trial",
     "schedules.injected_bugs": "Plant=InjectedBug",
+    "stateful.reach": "+stateful._released",
     "support.isolation": "apart=in_subprocess",
 }

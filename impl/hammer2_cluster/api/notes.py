@@ -118,7 +118,3 @@ def struck(device: Device, how: How | None) -> Device:
         return device
     fault = _FAULTS[how]
     return FaultyDevice(device, faults=[Fault(fault.kind, fault.where)])
-
-
-# Released name.
-kept = injected_failures

@@ -161,7 +161,10 @@ class Deployment:
                 self.stop_node(n, loses_power=False)
                 self.nodes[n] = process = Process(self.network, self.drives)
                 process.spawn(partial(self._serve, n, process))
-        self.scheduler.run(0.01)
+        self.scheduler.run(1, lambda: all(not self.is_up(n) or self._listens(n) for n in self.served))
+
+    def _listens(self, n: int) -> bool:
+        return _address(self.ports[n]) in self.network.servers
 
     def is_up(self, n: int) -> bool:
         """Return whether a node's process runs."""
@@ -169,12 +172,12 @@ class Deployment:
 
     def _serve(self, n: int, process: Process) -> None:
         is_old, inbox = n in self.old_nodes, Queue(process)
-        with suppress(DeviceError, BadVolumeError), closing(FileDevice(self._path(n))) as device:
-            with closing(ServedNode(device)) as node:
-                self.network.servers[_address(self.ports[n])] = Server(n, inbox, process.is_paused)
-                while True:
-                    frame, reply = cast("tuple[bytes, Callable[[bytes], None]]", inbox.get())
-                    reply(_as_version_1(node, frame) if is_old else node.handle(frame))
+        with suppress(DeviceError, BadVolumeError), closing(ServedNode(FileDevice(self._path(n)))) as node:
+            self.network.servers[_address(self.ports[n])] = Server(n, inbox, process.is_paused)
+            while True:
+                frame, reply = cast("tuple[bytes, Callable[[bytes], None]]", inbox.get())
+                reply(_as_version_1(node, frame) if is_old else node.handle(frame))
+        process.close_files()
 
     def stop_node(self, n: int, *, loses_power: bool) -> None:
         """Kill a node's process, or cut the power of its machine."""

@@ -127,6 +127,8 @@ class Drives:
         self._by_inode: Final[dict[int, Drive]] = {}
         self.sync_seconds: Final = chance.choice((0.001, 0.03))
         """The longest that a sync takes on a healthy drive."""
+        self.access_seconds: Final = chance.choice((0, 0, 0, 0.02))
+        """The same for a read or a write."""
         self.fuse: int | None = None
         """Writes and syncs left until the power fails."""
         self.on_power_cut: Callable[[], None] = lambda: None

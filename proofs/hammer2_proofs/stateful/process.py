@@ -63,10 +63,14 @@ class Process(Host):
         """End all threads, and close all files and links."""
         self.is_dead = True
         self.scheduler.kill(self)
-        for file in [*self._files]:
-            self.close(file)
+        self.close_files()
         for link in self._links:
             link.close()
+
+    def close_files(self) -> None:
+        """Close all files, as the end of a process does."""
+        for file in [*self._files]:
+            self.close(file)
 
     # ---- the clock and the threads
 
@@ -140,6 +144,8 @@ class Process(Host):
         if self.is_dead:
             raise Killed
         drive, scheduler = self._files[file], self.scheduler
+        if self._drives.access_seconds:
+            seconds += self._drives.access_seconds * scheduler.chance.random()
         if seconds or drive.hangs_until > scheduler.now:
             end = scheduler.now + seconds
             while (left := max(end, drive.hangs_until) - scheduler.now) > 0:

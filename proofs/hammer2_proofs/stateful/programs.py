@@ -67,6 +67,7 @@ RULES: Final[Rules] = LOCAL_RULES | {
 }
 """The methods of ``System``, each with the values of its arguments."""
 _WORK: Final = ("change", "change", "start", "start", "burst", "read", "download")
+_UPKEEP: Final = ("replace", "replace", "resync", "fail", "status", "command")
 _NETWORK: Final = ("crash", "restart_nodes", "away", "link", "swap", "attach")
 
 Step = tuple[str, tuple[object, ...]]
@@ -160,7 +161,7 @@ def swarm(seed: int, length: int = 16) -> Program:
     chance = Random(seed)  # noqa: S311 - reproducible, not secret
     layout = chance.choice(("network", "network", *LAYOUTS))
     usable = [it for it in RULES if it not in _NETWORK] + [*_NETWORK] * {"local": 0, "mixed": 1, "network": 3}[layout]
-    rules = [*chance.sample(_WORK, 4), "change", *chance.sample(usable, chance.randint(2, 6))]
+    rules = [*chance.sample(_WORK, 4), "change", chance.choice(_UPKEEP), *chance.sample(usable, chance.randint(2, 6))]
     rules = [it for it in rules if it != "churn" or chance.random() < 0.3]
     steps: tuple[Step, ...] = (("read", (1,)),) * chance.randrange(2)  # a client starts with or without caches
     steps += tuple((rule, tuple(map(chance.choice, RULES[rule]))) for rule in chance.choices(rules, k=length))

@@ -17,7 +17,6 @@ from hammer2_proofs.stateful import workload
 from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, swarm
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec._compat import forward_released_names
 
 Line = tuple[str, int, str]
 """A file of the package, a line number, and the function."""
@@ -79,8 +78,6 @@ def main(runs: int) -> None:
     print(f"reach: {runs} random programs run {percent:.1f}% of the {len(real):,} lines that real use runs")
     sys.exit(ExitStatus.AGREE if percent >= LEAST_PERCENT else ExitStatus.DIFFER)
 
-
-forward_released_names(__name__, "hammer2_proofs.stateful._released")
 
 if __name__ == "__main__":
     main()

@@ -37,6 +37,7 @@ from hammer2_proofs.support.options import scheduler_option, seed_option
     show_default=True,
     help="Where campaigns and their failures are recorded.",
 )
+@click.option("--jobs", type=click.IntRange(1, 1024), help="Processes that run the machines.  [default: one per core]")
 @scheduler_option
 @json_option
 @click.argument("arguments", metavar="[PYTEST_ARGUMENT]...", nargs=-1)
@@ -49,6 +50,7 @@ def fuzz(
     scheduler: str | None,
     as_json: bool,
     arguments: tuple[str, ...],
+    jobs: int | None = None,
 ) -> Status:
     """Run the state machines in turn, with contracts on, until the time is up or one fails.
 
@@ -77,7 +79,7 @@ def fuzz(
     require_writable(kept)
     this = record.Campaign(secrets.randbelow(2**32) if seed is None else seed, [*arguments], datetime.now(UTC))
     with connected(scheduler) as cluster, redirect_stdout(sys.stderr if as_json else sys.stdout):
-        status = campaign.fuzz(minutes, this, before, names, cluster)
+        status = campaign.fuzz(minutes, this, before, names, cluster, jobs or os.cpu_count() or 1)
     record.append(kept, this)
     if as_json:
         click.echo(msgspec.json.encode({"command": "fuzz", "status": status, **msgspec.structs.asdict(this)}))

@@ -75,7 +75,7 @@ def _missed_writes(store: Store) -> dict[int, str]:
 
 def _remember_read_errors(directory: Path, store: Store) -> None:
     """Note read errors for ``status``, except injected ones."""
-    told = notes.kept(directory)
+    told = notes.injected_failures(directory)
     found = {
         node: volume.unreadable
         for node, volume in enumerate(store.volumes)

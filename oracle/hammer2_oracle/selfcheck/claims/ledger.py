@@ -178,7 +178,7 @@ def _state_machine_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     from hammer2_proofs.stateful.clients import Clients
     from hammer2_proofs.stateful.system import System
 
-    for method in (*vars(System).values(), *vars(Clients).values()):
+    for method in (it for owner in (*System.__mro__, Clients) for it in vars(owner).values()):
         if isinstance(method, FunctionType) and _claims_cited_by(method):
             yield (
                 _claims_cited_by(method),

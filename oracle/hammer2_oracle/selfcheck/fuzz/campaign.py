@@ -26,6 +26,7 @@ def fuzz(
     before: Sequence[str] = (),
     names: Sequence[str] = (),
     cluster: DaskCluster | None = None,
+    jobs: int = 1,
 ) -> Status:
     """Run a campaign over the named machines, or over the tests that its arguments select, and fill in its record."""
     started, names = time.monotonic(), names or [*MACHINES]
@@ -48,7 +49,10 @@ def fuzz(
             elif cluster:
                 remote.run_rounds(cluster, names, seed, campaign, min(left(), TURN_SECONDS * len(names)))
             else:
-                _run_round(names, seed, campaign, left)
+                with remote.beside(
+                    names, range(seed + 1, seed + jobs), campaign, min(left(), TURN_SECONDS * len(names))
+                ):
+                    _run_round(names, seed, campaign, left)
             if not left() or campaign.outcome != "passed":
                 break
         if campaign.passed == repeated or UNFINISHED in campaign.repeated.values():
@@ -70,13 +74,16 @@ def _run_round(names: Sequence[str], seed: int, campaign: Campaign, left: Callab
 
 
 def _take_turn(turn: machines.Turn, campaign: Campaign, seconds: float) -> None:
+    began = time.monotonic()
     try:
         with progress_display(turn.name):
             turn.run(seconds)
     finally:
         campaign.passed += turn.passed
         campaign.runs[turn.name] = campaign.runs.get(turn.name, 0) + turn.passed
-        print(f"  {turn.name}: {counted(turn.passed, 'run')} passed", flush=True)
+        campaign.steps[turn.name] = campaign.steps.get(turn.name, 0) + turn.steps
+        speed = f"{turn.steps / (time.monotonic() - began):,.0f} steps per second"
+        print(f"  {turn.name}: {counted(turn.passed, 'run')} passed, {speed}", flush=True)
         if turn.failure:
             print(turn.failure.report, flush=True)
             campaign.failed += 1
@@ -112,6 +119,8 @@ def _conclusion(campaign: Campaign) -> Iterator[str]:
     if campaign.outcome == "undecided":
         yield "fuzz: a round or the replay of a kept failure did not finish"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
+    if steps := sum(campaign.steps.values()):
+        counts += f", steps per second: {steps / max(campaign.seconds, 0.1):,.0f}"
     yield (
         f"fuzz: {counts}, seeds from {campaign.seed}"
         if campaign.outcome == "passed"

@@ -59,7 +59,7 @@ class Turn:
 
     def __init__(self, name: str, seed: int) -> None:
         self.name, self.seed = name, seed
-        self.passed = 0
+        self.passed = self.steps = 0
         self.failure: Failure | None = None
         """Set as soon as one is found, so that Ctrl-C during shrinking does not lose it."""
 
@@ -71,17 +71,28 @@ class Turn:
             self.passed = passed
             return passed >= LEAST_RUNS and time.monotonic() >= deadline
 
-        self._search(is_over, Phase.generate)
+        def count_step() -> None:
+            self.steps += 1
+
+        self._search(is_over, Phase.generate, on_step=count_step)
         if self.failure:
             # Hypothesis has no setting for this limit, and would warn of "five minutes" when it is reached.
             limit = patch("hypothesis.internal.conjecture.engine.MAX_SHRINKING_SECONDS", SHRINK_SECONDS)
             with limit, with_reporter(lambda _: None):
                 self._search(lambda passed: passed > self.passed, Phase.generate, Phase.shrink)
 
-    def _search(self, is_over: Callable[[int], bool], *phases: Phase) -> None:
+    def _search(
+        self, is_over: Callable[[int], bool], *phases: Phase, on_step: Callable[[], None] = lambda: None
+    ) -> None:
         try:
             with suppress(_TurnOver):
-                _run(self.name, hypothesis.seed(self.seed), settings(SETTINGS, phases=phases, backend=BACKEND), is_over)
+                _run(
+                    self.name,
+                    hypothesis.seed(self.seed),
+                    settings(SETTINGS, phases=phases, backend=BACKEND),
+                    is_over,
+                    on_step,
+                )
         except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
             self.failure = _failure(self.name, error, f"--seed={self.seed}")
 
@@ -99,7 +110,13 @@ def replay(name: str, blob: str) -> tuple[str, Failure | None]:
     return FIXED, None
 
 
-def _run(name: str, source: Callable[[Any], Any], limits: settings, is_over: Callable[[int], bool]) -> None:
+def _run(
+    name: str,
+    source: Callable[[Any], Any],
+    limits: settings,
+    is_over: Callable[[int], bool],
+    on_step: Callable[[], None] = lambda: None,
+) -> None:
     machine_class, passed, failed = resolve_name(MACHINES[name]), 0, False
 
     def make() -> RuleBasedStateMachine:
@@ -107,7 +124,11 @@ def _run(name: str, source: Callable[[Any], Any], limits: settings, is_over: Cal
             raise _TurnOver
         restart_cpu_limit()
         machine = machine_class()
-        teardown = machine.teardown
+        teardown, check_invariants = machine.teardown, machine.check_invariants
+
+        def after_step(*arguments: object, **options: object) -> None:
+            on_step()
+            check_invariants(*arguments, **options)
 
         def finish() -> None:
             nonlocal passed, failed
@@ -121,7 +142,7 @@ def _run(name: str, source: Callable[[Any], Any], limits: settings, is_over: Cal
             failed = failed_so_far or (isinstance(error, Exception) and not isinstance(error, UnsatisfiedAssumption))
             passed += error is None
 
-        machine.teardown = finish
+        machine.teardown, machine.check_invariants = finish, after_step
         return cast("RuleBasedStateMachine", machine)
 
     with cpu_limit(RUN_CPU_SECONDS):

@@ -41,6 +41,8 @@ class Campaign(msgspec.Struct):
     """Commands that reproduce the failures."""
     runs: dict[str, int] = {}
     """Passed runs per machine."""
+    steps: dict[str, int] = {}
+    """Steps per machine."""
 
 
 def read_campaigns(kept: Path) -> list[Campaign]:

@@ -1,30 +1,53 @@
-"""Fuzzing rounds on a Dask cluster: every worker thread runs one round with a seed of its own."""
+"""Fuzzing rounds in other processes, on further cores or on a Dask cluster. Each has a seed of its own."""
 
 import os
 import shlex
 from collections import Counter
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager
 
 import msgspec
 
 from hammer2_cluster.core.program import NAME, pasted
 from hammer2_oracle.selfcheck.fuzz.record import Campaign
+from hammer2_oracle.selfcheck.verify import process
 from hammer2_oracle.selfcheck.verify.process import Stopper
 from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import Result, Step
 from hammer2_proofs.support.dask_cluster import DaskCluster
 
 
+def _round(names: Sequence[str], seed: int, seconds: float) -> Step:
+    """Return a round as a command, because contracts must be switched on before the first import."""
+    options = [f"--minutes={max(seconds, 0.001) / 60}", f"--kept={os.devnull}", *(f"--machine={it}" for it in names)]
+    return Step("fuzz", (NAME, "fuzz", "--json", "--jobs=1", f"--seed={seed}", *options), 60 + int(seconds))
+
+
+@contextmanager
+def beside(names: Sequence[str], seeds: range, campaign: Campaign, seconds: float) -> Iterator[None]:
+    """Run rounds on this machine during the block. They are stopped if the block fails or finds a failure."""
+    stopper, has_ended = Stopper(), False
+    with ThreadPoolExecutor(len(seeds) or 1) as pool:
+        rounds = [pool.submit(process.run, _round(names, it, seconds), stopper, lambda _: None) for it in seeds]
+        try:
+            yield
+            if not campaign.failing:
+                wait(rounds)
+                has_ended = True
+        finally:
+            if not has_ended:
+                stopper.interrupt(0, None)
+    for it in rounds if has_ended else ():
+        _add(it.result(), campaign)
+
+
 def run_rounds(cluster: DaskCluster, names: Sequence[str], seed: int, campaign: Campaign, seconds: float) -> None:
     """Run the rounds and add them to the campaign, which is undecided if one of them is lost."""
     stopper, count = Stopper(), sum(cluster.threads.values())
-    options = [f"--minutes={max(seconds, 0.001) / 60}", f"--kept={os.devnull}", *(f"--machine={it}" for it in names)]
 
     def run(seed: int) -> Result:
-        # In a process of its own, because contracts must be switched on before the first import.
-        step = Step("fuzz", (NAME, "fuzz", "--json", f"--seed={seed}", *options), 60 + int(seconds))
-        return run_on(cluster, step, stopper, lambda _: None)
+        return run_on(cluster, _round(names, seed, seconds), stopper, lambda _: None)
 
     with stopper.listening(), ThreadPoolExecutor(count) as pool:
         for result in pool.map(run, range(seed, seed + count)):
@@ -49,4 +72,5 @@ def _add(result: Result, campaign: Campaign) -> None:
     campaign.passed += part.passed
     campaign.failed += part.failed
     campaign.runs = dict(Counter(campaign.runs) + Counter(part.runs))
+    campaign.steps = dict(Counter(campaign.steps) + Counter(part.steps))
     campaign.failing += [pasted(*shlex.split(it)[1:]) for it in part.failing]

@@ -284,8 +284,8 @@ def test_concurrent_failure_injections_all_take_effect(store: Path, monkeypatch:
         time.sleep(0.02)
         return said
 
-    kept = failures.kept
-    monkeypatch.setattr(failures, "kept", slowly)
+    kept = failures.injected_failures
+    monkeypatch.setattr(failures, "injected_failures", slowly)
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda node: failures.change(store, node, failures.How.WRITE), range(8)))
     assert [*kept(store)] == [*range(8)]

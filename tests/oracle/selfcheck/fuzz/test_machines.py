@@ -44,7 +44,7 @@ def counter(tmp_path, monkeypatch):
 
 
 def fuzz(minutes=0.001):
-    return CliRunner().invoke(main, ["fuzz", "--machine=resolve", "--seed=1", f"--minutes={minutes}"])
+    return CliRunner().invoke(main, ["fuzz", "--machine=resolve", "--jobs=1", "--seed=1", f"--minutes={minutes}"])
 
 
 @pytest.mark.parametrize("fault", ["step", "teardown"])
@@ -89,6 +89,9 @@ def test_the_shortest_campaign_runs_every_machine_with_contracts_on():
     code = (
         "import atexit, hammer2_oracle.cli as c; atexit.register(lambda: print(__import__('icontract').SLOW)); c.main()"
     )
-    printed = subprocess.check_output([sys.executable, "-c", code, "fuzz", "--minutes=1e-6", "--seed=1", "--json"])
+    printed = subprocess.check_output(
+        [sys.executable, "-c", code, "fuzz", "--minutes=1e-6", "--seed=1", "--jobs=2", "--json"]
+    )
     report, contracts = printed.splitlines()
-    assert (json.loads(report)["runs"], contracts) == (dict.fromkeys(MACHINES, 3), b"True")
+    assert (json.loads(report)["runs"], contracts) == (dict.fromkeys(MACHINES, 6), b"True")
+    assert json.loads(report)["steps"].keys() == MACHINES.keys()
