@@ -97,6 +97,13 @@ BUGS = {
         ["tools/contracts.py", "operations.accessors.clr_chainflags"],
         "refuted",
     ),
+    "survival": Bug(
+        "spec/hammer2_spec/protocol/sessions.py",
+        "node.promised >= client.epoch:",
+        "node.promised > client.epoch:",
+        narrowed("hammer2_proofs.survival.__main__", "m.PARTS = {'link': lambda update: m.prove_link(update, [1])}"),
+        "refuted: 1 master: Promise",
+    ),
     "calibration": Bug(
         "proofs/hammer2_proofs/explorer/calibration.py", "m.masters // 2 + 1", "m.masters // 2", first_run(1), "broken"
     ),

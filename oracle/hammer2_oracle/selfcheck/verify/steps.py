@@ -63,6 +63,7 @@ STEPS: tuple[Step, ...] = (
     Step("mutation", (*PROVE, "--mutation"), 90),
     Step("operations", _module("operations"), 130, Kind.EXPLORED),
     Step("contracts", _module("contracts.check"), 90, Kind.PROVED, "CrossHair"),
+    Step("survival", _module("survival"), 90, Kind.PROVED, "acknowledged writes survive", ("cvc5",)),
     Step("calibration", _module("protocol.verification", "calibration"), 8, needs=LLVM, quick=True),
     Step("protocol", _module("protocol.verification", "protocol", "tree"), 180, Kind.EXPLORED, needs=LLVM),
     Step("schedules", _module("schedules"), 220, Kind.EXPLORED, needs=LLVM),
