@@ -10,7 +10,7 @@ from hammer2_oracle.history.explanation import Violation, first_unplaceable, pre
 from hammer2_oracle.history.model import History, Operation
 from hammer2_oracle.history.search import obstacle
 from hammer2_oracle.history.witness import has_witness
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 EXPLANATION_SECONDS: Final = 10
 """The time for the possible values and the reduced history. A long check gets five times its own duration."""
@@ -28,9 +28,9 @@ class Verdict(NamedTuple):
     """Why the verdict, or the search for the first violation, is incomplete."""
 
     @property
-    def status(self) -> Status:
+    def status(self) -> ExitStatus:
         """The exit status."""
-        return {True: Status.AGREE, False: Status.DIFFER, None: Status.UNDECIDED}[self.linearizable]
+        return {True: ExitStatus.AGREE, False: ExitStatus.DIFFER, None: ExitStatus.UNDECIDED}[self.linearizable]
 
 
 def check_history(

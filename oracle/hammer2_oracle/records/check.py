@@ -9,7 +9,7 @@ from hammer2_cluster.decision.registry import VOTES, Decision, Vote
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read_records
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
-from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_spec.semantics import SEED, Semantics, is_repaired
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
@@ -73,12 +73,12 @@ class Tally:
         return self.records - self.agreed - self.diverged
 
     @property
-    def status(self) -> Status:
+    def status(self) -> ExitStatus:
         """The exit status."""
         return worst(
-            Status.BAD_INPUT if self.unreadable else Status.AGREE,
-            Status.DIFFER if self.diverged else Status.AGREE,
-            Status.UNDECIDED if self.interrupted or self.undecided else Status.AGREE,
+            ExitStatus.BAD_INPUT if self.unreadable else ExitStatus.AGREE,
+            ExitStatus.DIFFER if self.diverged else ExitStatus.AGREE,
+            ExitStatus.UNDECIDED if self.interrupted or self.undecided else ExitStatus.AGREE,
         )
 
     def note(self, unreadable: Unreadable) -> None:

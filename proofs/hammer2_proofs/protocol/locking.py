@@ -7,7 +7,7 @@ import click
 
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.locking_model import DESCRIPTIONS, MECHANISMS, Setup, State, locking_model
 from hammer2_spec.transition_system import Model
 
@@ -26,15 +26,15 @@ def main() -> None:
     found = search(model_without(), symmetry=True, memory=_MEMORY_BYTES)
     for invariant, trace in traces(found).items():
         print(*(step.told for step in trace.steps), f"locking: violated: {invariant}", sep="\n")
-        sys.exit(Status.DIFFER)
+        sys.exit(ExitStatus.DIFFER)
     if not found.complete or found.never:
         print(f"locking: {found.stopped or 'never reached: ' + ', '.join(found.never)}")
-        sys.exit(Status.DIFFER if found.complete else Status.UNDECIDED)
+        sys.exit(ExitStatus.DIFFER if found.complete else ExitStatus.UNDECIDED)
     for mechanism in MECHANISMS:
         broken = traces(search(model_without(mechanism), symmetry=True, memory=_MEMORY_BYTES))
         if not broken:
             print(f"locking: no invariant fails without this mechanism: {DESCRIPTIONS[mechanism]}")
-            sys.exit(Status.DIFFER)
+            sys.exit(ExitStatus.DIFFER)
         invariant, trace = next(iter(broken.items()))
         print(f"without {mechanism}, this fails: {invariant}\n    {', '.join(step.told for step in trace.steps)}")
     print(

@@ -9,7 +9,7 @@ from hammer2_proofs.stateful.injected_bugs import BUGS, FOUND_BY, first_failure
 from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, drawn, exhaustive
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 
 
 def _all_pass(programs: Sequence[Program]) -> bool:
@@ -46,10 +46,10 @@ def main(depth: int, runs: int, bugs: bool, seed: int) -> None:
         if not _all_pass([*short, RESYNC_WITHOUT_SPACE, *map(drawn, range(seed, seed + runs))]) or (
             bugs and not _finds_all_bugs(range(seed, seed + 2000))
         ):
-            sys.exit(Status.DIFFER)
+            sys.exit(ExitStatus.DIFFER)
     except KeyboardInterrupt:
         print("stateful: interrupted")
-        sys.exit(Status.UNDECIDED)
+        sys.exit(ExitStatus.UNDECIDED)
     print(
         f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 masters, "
         f"and {runs} random programs on up to 5 nodes (seed {seed})" + f"; {len(BUGS)} injected bugs are found" * bugs

@@ -11,7 +11,7 @@ from hammer2_cluster.core.program import pasted
 from hammer2_proofs.mutation.runner import print_result
 from hammer2_proofs.smt import obligations as smt
 from hammer2_proofs.support.progress import Update, progress_display
-from hammer2_proofs.support.status import Status
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.survival import ablations, link
 from hammer2_proofs.survival.induction import Goal, Induction
 from hammer2_proofs.survival.invariants import INVARIANTS
@@ -26,7 +26,7 @@ TIMEOUT = 60.0
 class Failed(Exception):
     """A check has failed or is undecided."""
 
-    def __init__(self, summary: str, detail: str = "", status: Status = Status.DIFFER) -> None:
+    def __init__(self, summary: str, detail: str = "", status: ExitStatus = ExitStatus.DIFFER) -> None:
         super().__init__(summary)
         self.detail, self.status = detail, status
 
@@ -42,7 +42,7 @@ def require(obligation: smt.Obligation, explain: Callable[[], str] | None = None
         if explain is not None and (counterexample := explain()):
             raise Failed(f"refuted: {result.name}", counterexample)
         if result.status is smt.Status.UNDECIDED:
-            raise Failed(f"undecided: {result.name}", f"  {solver}: {result.detail}", Status.UNDECIDED)
+            raise Failed(f"undecided: {result.name}", f"  {solver}: {result.detail}", ExitStatus.UNDECIDED)
         unexplained = "  no small state that has all invariants shows it: see SUPPORT for a missing entry"
         raise Failed(f"refuted: {result.name}", unexplained if explain else result.detail)
 
@@ -115,7 +115,7 @@ def main(parts: tuple[str, ...]) -> None:
         sys.exit(failure.status)
     except KeyboardInterrupt:
         print("interrupted")
-        sys.exit(Status.UNDECIDED)
+        sys.exit(ExitStatus.UNDECIDED)
     print("; ".join(summaries))
 
 

@@ -10,7 +10,7 @@ import click
 
 from hammer2_cluster.decision.registry import Decision
 from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, semantics_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.semantics import Semantics
 
 
@@ -90,7 +90,7 @@ def check(  # noqa: PLR0913 - one for each option
     memory_limit: int = 2048,
     failed_cas: str | None = None,
     initial: int | str | None = None,
-) -> Status:
+) -> ExitStatus:
     """Check the records in FILE... (JSON or JSON Lines, optionally compressed; - for standard input).
 
     A recorded call must match the reference, and a protocol trace must be allowed by the specification. A concurrent

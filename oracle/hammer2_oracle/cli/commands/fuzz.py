@@ -13,7 +13,7 @@ import click
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
 from hammer2_oracle.terminal.files import require_writable
 from hammer2_oracle.terminal.options import FiniteRange, json_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.dask_cluster import connected
 from hammer2_proofs.support.options import scheduler_option, seed_option
@@ -51,7 +51,7 @@ def fuzz(
     as_json: bool,
     arguments: tuple[str, ...],
     jobs: int | None = None,
-) -> Status:
+) -> ExitStatus:
     """Run the state machines in turn, with contracts on, until the time is up or one fails.
 
     Failures are kept and replayed first until they are fixed. In a checkout, pytest arguments select property-based
@@ -71,9 +71,9 @@ def fuzz(
         result, failure = machines.replay(names[0], replay)
         if failure:
             click.echo(f"{failure.report}\n{record.REPRODUCE}{failure.command}")
-            return Status.DIFFER
+            return ExitStatus.DIFFER
         click.echo("fuzz: the example passes" if result == record.FIXED else f"fuzz: {result}")
-        return Status.AGREE if result == record.FIXED else Status.UNDECIDED
+        return ExitStatus.AGREE if result == record.FIXED else ExitStatus.UNDECIDED
     before = record.failing_before(kept)
     kept.parent.mkdir(parents=True, exist_ok=True)
     require_writable(kept)

@@ -14,7 +14,7 @@ from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.options import complain, json_option
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.progress import progress_display
 
 if TYPE_CHECKING:
@@ -73,20 +73,22 @@ def _opened(
                 if warn and it.volume.unverified:
                     complain(f"{it.volume.name}: some blocks have an unknown check method, and were read unverified")
     except ImageError as error:
-        raise Ending(Status.BAD_INPUT, str(error)) from None
+        raise Ending(ExitStatus.BAD_INPUT, str(error)) from None
     except Damage as damage:
         options = [*(f"--partition={it}" for it in partitions), *(f"--header={it}" for it in headers)]
         remedy = f"{pasted('image', 'fsck', *options, files[0])} lists the affected paths and any intact older header"
-        raise Ending(Status.DIFFER, f"{files[0]} is damaged: {damage}; {remedy}") from None
+        raise Ending(ExitStatus.DIFFER, f"{files[0]} is damaged: {damage}; {remedy}") from None
 
 
-def _status(images: Sequence["Image"], failed: bool, interrupted: bool = False) -> Status:
+def _status(images: Sequence["Image"], failed: bool, interrupted: bool = False) -> ExitStatus:
     if failed:
-        return Status.DIFFER
-    return Status.UNDECIDED if interrupted or any(it.volume.unverified for it in images) else Status.AGREE
+        return ExitStatus.DIFFER
+    return ExitStatus.UNDECIDED if interrupted or any(it.volume.unverified for it in images) else ExitStatus.AGREE
 
 
-def _finish(result: dict[str, Any], text: Callable[[Any], Iterable[str]], status: Status, as_json: bool) -> Status:
+def _finish(
+    result: dict[str, Any], text: Callable[[Any], Iterable[str]], status: ExitStatus, as_json: bool
+) -> ExitStatus:
     if as_json:
         click.echo(
             json.dumps({"command": f"image {click.get_current_context().info_name}", **result, "status": status})
@@ -113,7 +115,7 @@ def image() -> None:
 @partition_option
 @header_option
 @json_option
-def info(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> Status:
+def info(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> ExitStatus:
     """Show the volume headers and the PFSs."""
     from hammer2_oracle.cli.reports.image import info_json, info_text
 
@@ -137,7 +139,7 @@ def ls(
     as_json: bool,
     partitions: Sequence[str] = (),
     headers: Sequence[int] = (),
-) -> Status:
+) -> ExitStatus:
     """List a directory: type, mode, size and path."""
     from hammer2_oracle.cli.reports.image import entry_json, entry_text
 
@@ -156,10 +158,12 @@ def ls(
 @pfs_option
 @partition_option
 @header_option
-def cat(file: str, path: str, pfs: str | None, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> Status:
+def cat(
+    file: str, path: str, pfs: str | None, partitions: Sequence[str] = (), headers: Sequence[int] = ()
+) -> ExitStatus:
     """Print a file's verified bytes. Stop with status 1 before the first bad block."""
     if sys.stdout is None:
-        return Status.BAD_INPUT
+        return ExitStatus.BAD_INPUT
     with _opened([file], partitions, headers, progress=not sys.stdout.isatty()) as (opened,):
         sys.stdout.buffer.writelines(opened.pfs(pfs).read(path))
     return _status([opened], failed=False)
@@ -170,14 +174,14 @@ def cat(file: str, path: str, pfs: str | None, partitions: Sequence[str] = (), h
 @partition_option
 @header_option
 @json_option
-def fsck(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> Status:
+def fsck(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> ExitStatus:
     """Verify every check code, and list bad blocks with their paths. Exit 0 if clean, 1 if damaged."""
     from hammer2_oracle.cli.reports.image import fsck_json, fsck_text
     from hammer2_oracle.image import integrity
 
     with _opened([file], partitions, headers, warn=False) as (opened,):
         report = integrity.fsck(opened)
-    status = {True: Status.AGREE, False: Status.DIFFER, None: Status.UNDECIDED}[report.clean]
+    status = {True: ExitStatus.AGREE, False: ExitStatus.DIFFER, None: ExitStatus.UNDECIDED}[report.clean]
     return _finish(fsck_json(file, report), fsck_text, status, as_json)
 
 
@@ -197,7 +201,7 @@ def compare(
     as_json: bool,
     partitions: Sequence[str] = (),
     headers: Sequence[int] = (),
-) -> Status:
+) -> ExitStatus:
     """Compare replicas, and show the quorum for each path that differs. Exit 0 if they agree, else 1."""
     from hammer2_oracle.cli.reports.image import compare_json, compare_text
     from hammer2_oracle.image import comparison

@@ -7,7 +7,7 @@ from typing import Final
 import click
 
 from hammer2_oracle.terminal.ending import Ending
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 FIRST_PORT: Final = 7400
 
@@ -29,7 +29,7 @@ def node() -> None:
     help=f"The address; port 0 picks a free one.  [default: 127.0.0.1, port {FIRST_PORT} plus the node's number]",
 )
 @keys_option
-def serve(image: Path, listen: str | None, keys: Path | None) -> Status:
+def serve(image: Path, listen: str | None, keys: Path | None) -> ExitStatus:
     """Serve an image from 'store init' until Ctrl-C. Prints the address, and logs faults on standard error."""
     from hammer2_cluster.device.device import DeviceError
     from hammer2_cluster.device.file import FileDevice
@@ -56,15 +56,15 @@ def serve(image: Path, listen: str | None, keys: Path | None) -> Status:
 
             sockets.serve(served, address, own_keys, listening, log.warning)
     except BadVolumeError as error:
-        raise Ending(Status.BAD_INPUT, f"{image}: {error}") from None
+        raise Ending(ExitStatus.BAD_INPUT, f"{image}: {error}") from None
     except (ValueError, DeviceError) as error:
-        raise Ending(Status.BAD_INPUT, str(error)) from None
-    return Status.AGREE
+        raise Ending(ExitStatus.BAD_INPUT, str(error)) from None
+    return ExitStatus.AGREE
 
 
 @node.command("keys")
 @click.argument("directory", metavar="DIR", type=click.Path(path_type=Path))
-def make_keys(directory: Path) -> Status:
+def make_keys(directory: Path) -> ExitStatus:
     """Make the keys that authenticate and encrypt connections.
 
     A node needs node.secret and both public keys. A client needs client.secret and both public keys.
@@ -72,4 +72,4 @@ def make_keys(directory: Path) -> Status:
     from hammer2_cluster.network import address
 
     address.make_keys(directory)
-    return Status.AGREE
+    return ExitStatus.AGREE

@@ -6,7 +6,7 @@ import click
 
 from hammer2_cluster.decision.registry import Decision, Vote
 from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, reject_options, semantics_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vote.repairs import Repairs
 
@@ -47,7 +47,7 @@ def prove(
     semantics: Semantics | Repairs,
     decision: Decision | Vote,
     as_json: bool,
-) -> Status:
+) -> ExitStatus:
     """Prove all obligations, or those whose names contain a NAME.
 
     Properties are proved with all repairs unless --semantics selects others. The remaining obligations cover every set
@@ -92,9 +92,9 @@ def prove(
         raise KeyboardInterrupt("while lifting the sources; nothing was proved yet") from None
     if listing:
         prove_report.list_obligations(asked, as_json)
-        return Status.AGREE
+        return ExitStatus.AGREE
     if smt2:
         prove_report.export(asked, smt2, as_json)
-        return Status.AGREE
+        return ExitStatus.AGREE
     solvers = SOLVERS if solver == "both" else tuple(name for name in SOLVERS if name == solver)
     return prove_report.prove(asked, names, solvers, timeout or TIMEOUT_SECONDS, semantics, decision, as_json)

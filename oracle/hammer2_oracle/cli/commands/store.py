@@ -10,7 +10,7 @@ from hammer2_oracle.cli.commands import store_failures
 from hammer2_oracle.cli.commands.node import keys_option
 from hammer2_oracle.cli.commands.store_options import Size, a_store_command, directory_argument, node_argument
 from hammer2_oracle.terminal.options import complain, json_option, semantics_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 
@@ -39,12 +39,12 @@ def store(
 @click.option("--size", type=Size(), default="64M", show_default=True, help="The size of each image: 512K to 8G.")
 @click.pass_obj
 @a_store_command
-def init(semantics: Semantics, directory: Path, masters: int, slaves: int, size: int) -> Status:
+def init(semantics: Semantics, directory: Path, masters: int, slaves: int, size: int) -> ExitStatus:
     """Create a store."""
     from hammer2_oracle.cli.store.directory import initialize
 
     initialize(directory, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, size, semantics)
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 @store.command
@@ -53,24 +53,24 @@ def init(semantics: Semantics, directory: Path, masters: int, slaves: int, size:
 @click.argument("address", metavar="HOST:PORT")
 @keys_option
 @a_store_command
-def attach(directory: Path, node: int, address: str, keys: Path | None) -> Status:
+def attach(directory: Path, node: int, address: str, keys: Path | None) -> ExitStatus:
     """Reach a node at an address, where 'node serve' is running, instead of through its image in DIR."""
     import hammer2_cluster
 
     hammer2_cluster.attach(directory, node, address, keys=keys)
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 @store.command
 @directory_argument
 @node_argument
 @a_store_command
-def detach(directory: Path, node: int) -> Status:
+def detach(directory: Path, node: int) -> ExitStatus:
     """Forget a node's address, and use its image in DIR again."""
     import hammer2_cluster
 
     hammer2_cluster.detach(directory, node)
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 @store.command
@@ -79,7 +79,7 @@ def detach(directory: Path, node: int) -> Status:
 @click.argument("name", required=False)
 @click.pass_obj
 @a_store_command
-def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> Status:
+def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> ExitStatus:
     """Store a file (- for standard input), replacing any of that name. It is durable on a majority at the end."""
     from hammer2_cluster.filesystem.file_data import WrongSizeError
     from hammer2_oracle.cli.store.directory import StoreError, byte_progress, cluster_in, name_of, source
@@ -97,7 +97,7 @@ def put(semantics: Semantics, directory: Path, file: str, name: str | None) -> S
         raise StoreError(f"{file}: changed while it was read, nothing was stored") from None
     except OSError as error:
         raise StoreError(f"{file}: {error.strerror}") from None
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 def counted(pieces: Iterable[bytes], advance: Callable[[int], None]) -> Iterator[bytes]:
@@ -114,14 +114,14 @@ def counted(pieces: Iterable[bytes], advance: Callable[[int], None]) -> Iterator
 @snapshot_option
 @click.pass_obj
 @a_store_command
-def get(semantics: Semantics, directory: Path, name: str, file: Path | None, label: str | None) -> Status:
+def get(semantics: Semantics, directory: Path, name: str, file: Path | None, label: str | None) -> ExitStatus:
     """Write a file of the store to FILE, or to standard output (also -). FILE appears when it is complete."""
     from hammer2_oracle.cli.store.directory import cluster_in
     from hammer2_oracle.cli.store.files import copy_out
 
     with cluster_in(directory, semantics, read_only=True) as cluster:
         copy_out(cluster, directory, name, file, label)
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 @store.command("ls")
@@ -130,8 +130,8 @@ def get(semantics: Semantics, directory: Path, name: str, file: Path | None, lab
 @json_option
 @click.pass_obj
 @a_store_command
-def list_files(semantics: Semantics, directory: Path, label: str | None, as_json: bool) -> Status:
-    """List the files: size in bytes, and name. Status 1 if an entry is damaged."""
+def list_files(semantics: Semantics, directory: Path, label: str | None, as_json: bool) -> ExitStatus:
+    """List the files: size in bytes, and name. ExitStatus 1 if an entry is damaged."""
     from hammer2_oracle.cli.store.directory import cluster_in
     from hammer2_oracle.cli.store.files import show_listing
 
@@ -150,7 +150,7 @@ def list_files(semantics: Semantics, directory: Path, label: str | None, as_json
 @a_store_command
 def rescue(
     directory: Path, node: int, name: str | None, file: Path | None, label: str | None, old: bool, as_json: bool
-) -> Status:
+) -> ExitStatus:
     """List the files of one node, or copy NAME to FILE, without a quorum. Read-only; the data may be stale."""
     from hammer2_cluster.api.reader import Rescue, encoded
     from hammer2_cluster.store.images import OLD
@@ -164,7 +164,7 @@ def rescue(
         complain(f"possibly stale: reading node {node} alone, at tid {image.tid}")
         if name is not None:
             copy_out(image, directory, name, file, label)
-            return Status.AGREE
+            return ExitStatus.AGREE
         snapshots = [name_in_json(encoded(it)) for it in image.snapshots()]
         fields = {"command": "store rescue", "possibly_stale": True, "tid": image.tid, "snapshots": snapshots}
         return show_listing(image, label, fields if as_json else None)
@@ -175,13 +175,13 @@ def rescue(
 @click.argument("name")
 @click.pass_obj
 @a_store_command
-def remove(semantics: Semantics, directory: Path, name: str) -> Status:
+def remove(semantics: Semantics, directory: Path, name: str) -> ExitStatus:
     """Remove a file."""
     from hammer2_oracle.cli.store.directory import cluster_in, name_of
 
     with cluster_in(directory, semantics) as cluster:
         cluster.remove(name_of(name))
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 @store.command
@@ -190,13 +190,13 @@ def remove(semantics: Semantics, directory: Path, name: str) -> Status:
 @click.option("--delete", is_flag=True, help="Remove the snapshot instead.")
 @click.pass_obj
 @a_store_command
-def snapshot(semantics: Semantics, directory: Path, label: str, delete: bool) -> Status:
+def snapshot(semantics: Semantics, directory: Path, label: str, delete: bool) -> ExitStatus:
     """Freeze the contents under a label; get and ls can read from it."""
     from hammer2_oracle.cli.store.directory import cluster_in, name_of
 
     with cluster_in(directory, semantics) as cluster:
         (cluster.delete_snapshot if delete else cluster.snapshot)(name_of(label))
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 @store.command
@@ -205,7 +205,7 @@ def snapshot(semantics: Semantics, directory: Path, label: str, delete: bool) ->
 @click.option("--check", is_flag=True, help="Exit with status 1 unless the store is healthy.")
 @click.pass_obj
 @a_store_command
-def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) -> Status:
+def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) -> ExitStatus:
     """Show the nodes, the quorum, the focus and the resync queue. Works beside another command."""
     from hammer2_oracle.cli.store.directory import StoreError
     from hammer2_oracle.cli.store.status import show
@@ -217,17 +217,17 @@ def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) ->
             raise
         complain(str(error))
         is_healthy = False
-    return Status.DIFFER if check and not is_healthy else Status.AGREE
+    return ExitStatus.DIFFER if check and not is_healthy else ExitStatus.AGREE
 
 
 @store.command
 @directory_argument
 @json_option
 @a_store_command
-def fsck(directory: Path, as_json: bool) -> Status:
+def fsck(directory: Path, as_json: bool) -> ExitStatus:
     """Verify the check codes and reference counts of every node, and compare nodes at the same version.
 
-    Status 1 if there is a problem.
+    ExitStatus 1 if there is a problem.
     """
     from hammer2_oracle.cli.store.fsck import check_nodes, in_json, show
 
@@ -237,7 +237,7 @@ def fsck(directory: Path, as_json: bool) -> Status:
         click.echo(json.dumps({"command": "store fsck", "nodes": rows, "differences": [*map(in_json, differing)]}))
     else:
         show(nodes, differing)
-    return Status.DIFFER if differing or any(node.problems for node in nodes) else Status.AGREE
+    return ExitStatus.DIFFER if differing or any(node.problems for node in nodes) else ExitStatus.AGREE
 
 
 for command in (

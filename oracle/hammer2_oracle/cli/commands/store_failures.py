@@ -8,7 +8,7 @@ import click
 from hammer2_cluster.api.notes import How, change
 from hammer2_oracle.cli.commands.store_options import Size, a_store_command, directory_argument, node_argument
 from hammer2_oracle.terminal.options import json_option
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
 def _change(directory: Path, node: int, how: How | None) -> None:
@@ -29,20 +29,20 @@ def _change(directory: Path, node: int, how: How | None) -> None:
 @node_argument
 @click.option("--how", type=click.Choice([how.value for how in How]), required=True, help="The kind of failure.")
 @a_store_command
-def fail(directory: Path, node: int, how: str) -> Status:
+def fail(directory: Path, node: int, how: str) -> ExitStatus:
     """Inject a failure into a node for all later commands, until 'reconnect'."""
     _change(directory, node, How(how))
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 @click.command
 @directory_argument
 @node_argument
 @a_store_command
-def reconnect(directory: Path, node: int) -> Status:
+def reconnect(directory: Path, node: int) -> ExitStatus:
     """End a node's injected failure. It lags until 'resync'."""
     _change(directory, node, None)
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
 @click.command
@@ -51,7 +51,7 @@ def reconnect(directory: Path, node: int) -> Status:
 @click.option("--size", type=Size(), help="512K to 8G; by default that of another image.")
 @json_option
 @a_store_command
-def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Status:
+def replace(directory: Path, node: int, size: int | None, as_json: bool) -> ExitStatus:
     """Give a node a new image and fill it. The old one stays as NODE.img.old until the new one is complete."""
     return _resynchronized(directory, as_json, node, size)
 
@@ -61,8 +61,8 @@ def replace(directory: Path, node: int, size: int | None, as_json: bool) -> Stat
 @click.option("--watch", is_flag=True, help="Keep healing nodes as they return, until Ctrl-C or SIGTERM.")
 @json_option
 @a_store_command
-def resync(directory: Path, as_json: bool, watch: bool = False) -> Status:
-    """Copy what changed to every node, check every block, and repair damage. Status 1 if a node is left faulty."""
+def resync(directory: Path, as_json: bool, watch: bool = False) -> ExitStatus:
+    """Copy what changed to every node, check every block, and repair damage. ExitStatus 1 if a node is left faulty."""
     if not watch:
         return _resynchronized(directory, as_json)
     if as_json:
@@ -70,10 +70,10 @@ def resync(directory: Path, as_json: bool, watch: bool = False) -> Status:
     from hammer2_oracle.cli.store.resync import keep_healing
 
     keep_healing(directory)
-    return Status.AGREE
+    return ExitStatus.AGREE
 
 
-def _resynchronized(directory: Path, as_json: bool, replaced: int | None = None, size: int | None = None) -> Status:
+def _resynchronized(directory: Path, as_json: bool, replaced: int | None = None, size: int | None = None) -> ExitStatus:
     from hammer2_oracle.cli.store.resync import resynchronize, show
 
     nodes = resynchronize(directory, replaced, size)
@@ -81,4 +81,4 @@ def _resynchronized(directory: Path, as_json: bool, replaced: int | None = None,
         click.echo(json.dumps({"command": "store resync", "nodes": [node._asdict() for node in nodes]}))
     else:
         show(nodes)
-    return Status.AGREE if all(node.in_step for node in nodes) else Status.DIFFER
+    return ExitStatus.AGREE if all(node.in_step for node in nodes) else ExitStatus.DIFFER

@@ -8,7 +8,7 @@ from typing import ParamSpec
 import click
 
 from hammer2_oracle.terminal.ending import Ending
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 P = ParamSpec("P")
 UNITS = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}
@@ -30,19 +30,19 @@ class Size(click.ParamType[int]):
         return int(digits) * UNITS[text[len(digits) :]]
 
 
-def a_store_command(function: Callable[P, Status]) -> Callable[P, Status]:
+def a_store_command(function: Callable[P, ExitStatus]) -> Callable[P, ExitStatus]:
     """End a refused command with one line and status 2, and one whose outcome is unknown with status 3."""
 
     @wraps(function)
-    def run(*args: P.args, **kwargs: P.kwargs) -> Status:
+    def run(*args: P.args, **kwargs: P.kwargs) -> ExitStatus:
         from hammer2_cluster.api.errors import ClusterError, UnknownOutcomeError
 
         try:
             return function(*args, **kwargs)
         except UnknownOutcomeError as error:
-            raise Ending(Status.UNDECIDED, str(error)) from None
+            raise Ending(ExitStatus.UNDECIDED, str(error)) from None
         except ClusterError as error:
-            raise Ending(Status.BAD_INPUT, str(error)) from None
+            raise Ending(ExitStatus.BAD_INPUT, str(error)) from None
 
     return run
 

@@ -23,7 +23,7 @@ from hammer2_oracle.records.reading import Lines
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain, reproduce
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.semantics import Semantics
 
@@ -82,7 +82,7 @@ class Histories:
         semantics: Semantics,
         records: int | None,
         as_json: bool,
-    ) -> Status:
+    ) -> ExitStatus:
         """Print the results together with those of other records, write the page, and return the exit status."""
         status = worst(tally.status, *(it.verdict.status for it in self.reports))
         arguments = self._arguments(files, records)

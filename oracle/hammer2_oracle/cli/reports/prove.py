@@ -13,7 +13,7 @@ from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decision.registry import SEED_DECISION, Decision, Vote
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.proving import NOT_PROVED, Tally, questions
 from hammer2_proofs.smt.obligations import Obligation, Result, Solver, script
 from hammer2_proofs.smt.obligations import Status as Answer
@@ -23,10 +23,10 @@ from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vote.repairs import Repairs
 
 STATUS: Final = {
-    Answer.PROVED: Status.AGREE,
-    Answer.REFUTED: Status.DIFFER,
-    Answer.VACUOUS: Status.DIFFER,
-    Answer.UNDECIDED: Status.UNDECIDED,
+    Answer.PROVED: ExitStatus.AGREE,
+    Answer.REFUTED: ExitStatus.DIFFER,
+    Answer.VACUOUS: ExitStatus.DIFFER,
+    Answer.UNDECIDED: ExitStatus.UNDECIDED,
 }
 FILE_NAME_LENGTH: Final = 100
 Z3_STATUS: Final = "(set-info :status unknown)\n"
@@ -41,7 +41,7 @@ def prove(
     semantics: Semantics | Repairs,
     decision: Decision | Vote,
     as_json: bool,
-) -> Status:
+) -> ExitStatus:
     """Run the solvers, printing each result. After Ctrl-C, summarize the results so far."""
     to_ask = questions(asked, solvers)
     tally, screen = Tally(len(to_ask)), Screen()
@@ -56,7 +56,7 @@ def prove(
         except KeyboardInterrupt:
             complain("stopped before all obligations were tried")
     status = worst(
-        *(STATUS[result.status] for result in tally.results), *([] if tally.complete else [Status.UNDECIDED])
+        *(STATUS[result.status] for result in tally.results), *([] if tally.complete else [ExitStatus.UNDECIDED])
     )
     again = _reproduction(tally, names, solvers, timeout, semantics, decision) if status else None
     if as_json:
@@ -95,7 +95,7 @@ def export(asked: Sequence[Obligation], directory: Path, as_json: bool) -> None:
 
 
 def _show(result: Result, screen: Screen, before: str) -> None:
-    bad = STATUS[result.status] is not Status.AGREE
+    bad = STATUS[result.status] is not ExitStatus.AGREE
     line = f"{result.status.value:<9} {result.solver:<4} {result.seconds:7.2f} s  {result.name}"
     screen.line(line, "bold red" if bad else "")
     several_lines = "\n" in result.detail
@@ -103,7 +103,9 @@ def _show(result: Result, screen: Screen, before: str) -> None:
         screen.line(f"    {detail}")
 
 
-def _as_json(tally: Tally, semantics: Semantics | Repairs, decision: Decision | Vote, status: Status) -> dict[str, Any]:
+def _as_json(
+    tally: Tally, semantics: Semantics | Repairs, decision: Decision | Vote, status: ExitStatus
+) -> dict[str, Any]:
     return {
         "command": "prove",
         "decision": decision.name,
@@ -142,7 +144,7 @@ def _reproduction(
     if solvers:
         words += ["--solver", "both" if len(solvers) > 1 else solvers[0]]
     words += ["--timeout", f"{timeout:g}"]
-    failed = [result.name for result in tally.results if STATUS[result.status] is not Status.AGREE]
+    failed = [result.name for result in tally.results if STATUS[result.status] is not ExitStatus.AGREE]
     return pasted(*words, *(failed[:1] or names))
 
 

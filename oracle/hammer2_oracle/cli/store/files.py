@@ -10,7 +10,7 @@ from hammer2_cluster.api.reader import Reader
 from hammer2_cluster.filesystem.directory import printable, shown
 from hammer2_oracle.cli.store.directory import byte_progress, complete, name_in_json, name_of
 from hammer2_oracle.terminal.options import complain
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
 def copy_out(reader: Reader, directory: Path, name: str, file: Path | None, label: str | None) -> None:
@@ -25,7 +25,7 @@ def copy_out(reader: Reader, directory: Path, name: str, file: Path | None, labe
                 reader.download(name_of(name), target, snapshot=snapshot, progress=counter.advance)
 
 
-def show_listing(reader: Reader, label: str | None, json_fields: dict[str, object] | None) -> Status:
+def show_listing(reader: Reader, label: str | None, json_fields: dict[str, object] | None) -> ExitStatus:
     """Print the files, as JSON if there are fields for it. Damage is named, and makes the status 1."""
     sizes, damaged, is_complete = reader.listing(snapshot=None if label is None else name_of(label))
     if json_fields is None:
@@ -40,4 +40,4 @@ def show_listing(reader: Reader, label: str | None, json_fields: dict[str, objec
         complain(f"{shown(name)} is damaged on every node present; reconnect a node that has it, or remove it")
     if not is_complete:
         complain("files may be missing from this list: a directory block is damaged on every node present")
-    return Status.AGREE if is_complete and not damaged else Status.DIFFER
+    return ExitStatus.AGREE if is_complete and not damaged else ExitStatus.DIFFER

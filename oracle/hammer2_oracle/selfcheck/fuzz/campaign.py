@@ -10,14 +10,14 @@ import click
 from hammer2_oracle.selfcheck.fuzz import machines, pytest_rounds, remote
 from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 
 TURN_SECONDS: Final = 30
 """The longest turn of a machine. Shrinking first repeats the turn."""
-STATUS: Final = {"passed": Status.AGREE, "failed": Status.DIFFER}
+STATUS: Final = {"passed": ExitStatus.AGREE, "failed": ExitStatus.DIFFER}
 
 
 def fuzz(
@@ -27,7 +27,7 @@ def fuzz(
     names: Sequence[str] = (),
     cluster: DaskCluster | None = None,
     jobs: int = 1,
-) -> Status:
+) -> ExitStatus:
     """Run a campaign over the named machines, or over the tests that its arguments select, and fill in its record."""
     started, names = time.monotonic(), names or [*MACHINES]
 
@@ -64,7 +64,7 @@ def fuzz(
         campaign.outcome = "failed"
     for line in _conclusion(campaign):
         click.echo(escaped(line))
-    return STATUS.get(campaign.outcome, Status.UNDECIDED)
+    return STATUS.get(campaign.outcome, ExitStatus.UNDECIDED)
 
 
 def _run_round(names: Sequence[str], seed: int, campaign: Campaign, left: Callable[[], float]) -> None:

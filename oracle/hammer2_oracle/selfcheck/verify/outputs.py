@@ -10,7 +10,7 @@ from hammer2_oracle.conform.output.junit import printable
 from hammer2_oracle.selfcheck.verify import results, summary
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import WORDS, Kind, Step
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 
 def _skipped(run: Run) -> dict[Step, str]:
@@ -57,7 +57,7 @@ def as_junit(run: Run) -> bytes:
         case = TestCase(result.step.name, "verify", result.seconds)
         case.system_out = printable(result.output)
         if result.status:
-            problem = (Failure if result.status is Status.DIFFER else Error)(
+            problem = (Failure if result.status is ExitStatus.DIFFER else Error)(
                 printable(result.summary), WORDS[result.status]
             )
             problem.text = f"Reproduce with: {result.step.shown}"

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
-from hammer2_oracle.terminal.status import Status
+from hammer2_oracle.terminal.status import ExitStatus
 
 LIMIT_FACTOR = 10
 """A process is stopped, undecided, after this many times the step's CPU budget."""
@@ -132,12 +132,12 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
         _, wait_status, usage = ended.result()
         process.returncode = code = os.waitstatus_to_exitcode(wait_status)
     if running.why or code == -signal.SIGXCPU:
-        status, remark = Status.UNDECIDED, running.why or f"stopped after {limit} s of CPU time"
+        status, remark = ExitStatus.UNDECIDED, running.why or f"stopped after {limit} s of CPU time"
     elif -code in FROM_OUTSIDE:
         cause = ", perhaps for lack of memory" if code == -signal.SIGKILL else ""
-        status, remark = Status.UNDECIDED, f"killed by {signal.Signals(-code).name}{cause}"
+        status, remark = ExitStatus.UNDECIDED, f"killed by {signal.Signals(-code).name}{cause}"
     else:
-        status, remark = (Status(code), "") if code in WORDS else (Status.DIFFER, f"ended with {code}")
+        status, remark = (ExitStatus(code), "") if code in WORDS else (ExitStatus.DIFFER, f"ended with {code}")
     return Result(
         step,
         status,

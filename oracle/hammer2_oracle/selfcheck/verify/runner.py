@@ -15,7 +15,7 @@ from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify import process
 from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
-from hammer2_oracle.terminal.status import Status, worst
+from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 
@@ -32,10 +32,10 @@ class Run:
     """Steps that ``--quick`` excluded."""
 
     @property
-    def status(self) -> Status:
+    def status(self) -> ExitStatus:
         """The worst status. A missing step makes the run undecided, unless no installed package has that step."""
         complete = self.results and set(self.not_run.values()) <= {NEEDS_CHECKOUT}
-        return worst(*(it.status for it in self.results), Status.AGREE if complete else Status.UNDECIDED)
+        return worst(*(it.status for it in self.results), ExitStatus.AGREE if complete else ExitStatus.UNDECIDED)
 
     @property
     def cpu_seconds(self) -> float:
@@ -44,7 +44,7 @@ class Run:
 
     def passed(self, name: str) -> bool:
         """Return whether the named step ran and passed."""
-        return any(it.step.name == name and it.status is Status.AGREE for it in self.results)
+        return any(it.step.name == name and it.status is ExitStatus.AGREE for it in self.results)
 
 
 def run_steps(
