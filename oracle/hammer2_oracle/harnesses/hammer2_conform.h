@@ -18,7 +18,7 @@
  *	$ cc -O2 -o port port.c $(pkg-config --cflags --libs json-c)
  *	$ hammer2-cluster conform -- ./port
  *
- * To test a whole cluster, use hammer2_conform_cluster.h.
+ * The port may print: its standard output goes to standard error. To test a whole cluster, use hammer2_conform_cluster.h.
  *
  * Needs json-c 0.14 or newer, which unlike most C libraries reads unsigned 64-bit integers exactly.
  */
@@ -30,6 +30,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <json-c/json.h>
 
 #define CONFORM_PROTOCOL	1
@@ -70,6 +71,21 @@ struct conform_port {
 	int		(*other)(const struct conform_port *port, struct json_object *message);	/* returns 0: skipped */
 	const void	*cluster;					/* for other() */
 };
+
+static FILE *conform_protocol;
+#define CONFORM_OUT	(conform_protocol ? conform_protocol : stdout)
+
+/* Move the protocol to a private descriptor, and send standard output to standard error. */
+static inline void
+conform_take_stdout(void)
+{
+	if (!conform_protocol && (!(conform_protocol = fdopen(dup(1), "w")) || dup2(2, 1) < 0)) {
+		perror("hammer2_conform.h: cannot duplicate standard output");
+		exit(2);
+	}
+	fflush(stdout);
+	setvbuf(stdout, NULL, _IOLBF, BUFSIZ);	/* a line that precedes a crash is not lost */
+}
 
 static inline struct json_object *
 conform_get(struct json_object *object, const char *key)
@@ -112,14 +128,14 @@ conform_read_question(struct json_object *object)
 static inline void
 conform_write_answer(const struct conform_answer *answer)
 {
-	printf("{\"o\":\"%s\",\"F\":", answer->outcome);
+	fprintf(CONFORM_OUT, "{\"o\":\"%s\",\"F\":", answer->outcome);
 	if (answer->focus == CONFORM_NO_FOCUS)
-		printf("null");
+		fprintf(CONFORM_OUT, "null");
 	else if (answer->focus == CONFORM_FOREIGN)
-		printf("\"foreign\"");
+		fprintf(CONFORM_OUT, "\"foreign\"");
 	else
-		printf("%d", answer->focus);
-	printf(",\"e\":%" PRId32 ",\"g\":%" PRIu32 "}", answer->error, answer->flags);
+		fprintf(CONFORM_OUT, "%d", answer->focus);
+	fprintf(CONFORM_OUT, ",\"e\":%" PRId32 ",\"g\":%" PRIu32 "}", answer->error, answer->flags);
 }
 
 static inline void
@@ -129,25 +145,25 @@ conform_run(const struct conform_port *port, struct json_object *message)
 
 	if (port->other && port->other(port, message))
 		return;
-	printf("{\"run\":%s,", json_object_get_string(conform_get(message, "run")));
+	fprintf(CONFORM_OUT, "{\"run\":%s,", json_object_get_string(conform_get(message, "run")));
 	if (port->resolve == NULL || !json_object_object_get_ex(message, "resolve", &questions)) {
-		printf("\"skipped\":\"this port supports only");
+		fprintf(CONFORM_OUT, "\"skipped\":\"this port supports only");
 		for (int i = 0; port->parts[i]; ++i)
-			printf("%s %s", i ? " and" : "", port->parts[i]);
-		printf("\"}\n");
+			fprintf(CONFORM_OUT, "%s %s", i ? " and" : "", port->parts[i]);
+		fprintf(CONFORM_OUT, "\"}\n");
 		return;
 	}
-	printf("\"result\":[");
+	fprintf(CONFORM_OUT, "\"result\":[");
 	for (size_t i = 0; i < json_object_array_length(questions); ++i) {
 		struct conform_question question = conform_read_question(json_object_array_get_idx(questions, i));
 		struct conform_answer answer = { .outcome = "ok" };
 
 		if (i)
-			putchar(',');
+			fputc(',', CONFORM_OUT);
 		port->resolve(&question, &answer);
 		conform_write_answer(&answer);
 	}
-	printf("]}\n");
+	fprintf(CONFORM_OUT, "]}\n");
 }
 
 static inline struct json_object *
@@ -172,7 +188,7 @@ conform_introduce(const struct conform_port *port)
 	json_object_object_add(who, "parts", conform_list(port->parts));
 	json_object_object_add(who, "semantics", json_object_new_string(port->semantics));
 	json_object_object_add(who, "capabilities", conform_list(port->capabilities));
-	printf("{\"started\":%s}\n", json_object_to_json_string(who));
+	fprintf(CONFORM_OUT, "{\"started\":%s}\n", json_object_to_json_string(who));
 	json_object_put(who);
 }
 
@@ -183,6 +199,8 @@ conform_listen(const struct conform_port *port)
 	char *line = NULL;
 	size_t size = 0;
 
+	if (!port->other)	/* a port's own other() prints its replies */
+		conform_take_stdout();
 	while (getline(&line, &size, stdin) > 0) {
 		struct json_object *message = json_tokener_parse(line), *part;
 
@@ -195,7 +213,7 @@ conform_listen(const struct conform_port *port)
 			conform_introduce(port);
 		else
 			conform_run(port, message);
-		fflush(stdout);
+		fflush(CONFORM_OUT);
 		json_object_put(message);
 	}
 	fprintf(stderr, "hammer2_conform.h: the oracle exited without sending stop\n");

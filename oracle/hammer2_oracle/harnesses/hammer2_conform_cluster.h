@@ -131,11 +131,11 @@ conform_drive(const struct conform_port *port, struct json_object *message)
 		return 0;
 	}
 	json_object_object_add(result, "ended", json_object_new_string(conform_ending(what, ended)));
-	printf("{\"run\":%s,", json_object_get_string(conform_get(message, "run")));
+	fprintf(CONFORM_OUT, "{\"run\":%s,", json_object_get_string(conform_get(message, "run")));
 	if (ended == CONFORM_SKIPPED)
-		printf("\"skipped\":\"not supported: %s\"}\n", *what ? what : "this cluster layout");
+		fprintf(CONFORM_OUT, "\"skipped\":\"not supported: %s\"}\n", *what ? what : "this cluster layout");
 	else
-		printf("\"result\":%s}\n", json_object_to_json_string(result));
+		fprintf(CONFORM_OUT, "\"result\":%s}\n", json_object_to_json_string(result));
 	json_object_put(result);
 	return 1;
 }
@@ -158,6 +158,7 @@ conform_serve_cluster(const char *name, const char *version, const char *semanti
 		port.capabilities[ncapabilities++] = "clients";
 	if (cluster->replace)
 		port.capabilities[ncapabilities] = "replace";
+	conform_take_stdout();
 	return conform_listen(&port);
 }
 

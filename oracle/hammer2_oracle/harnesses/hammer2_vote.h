@@ -8,8 +8,8 @@
  *     }
  *     int main(void) { return h2v_serve("my port", "1.0", "upstream", check, NULL); }
  *
- * Then run `hammer2-cluster conform -- ./port`. Standard output carries the protocol, so log to stderr.
- * `hammer2-cluster harness c-vote-example` writes a complete port.
+ * Then run `hammer2-cluster conform -- ./port`. The port may print: its standard output goes to standard error.
+ * A port over HAMMER2's usual structures needs no callbacks: see `hammer2-cluster harness c-port`.
  *
  * SPDX-License-Identifier: BSD-3-Clause
  */
@@ -20,6 +20,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#ifdef _WIN32
+#include <io.h>
+#else
+#include <unistd.h>
+FILE *(fdopen)(int, const char *); /* strict C99 hides it */
+#endif
 
 enum { H2V_MAXCLUSTER = 8, H2V_MAXEVENTS = 1024, H2V_NONE = -1 };
 
@@ -84,6 +90,26 @@ typedef void h2v_check_fn(const struct h2v_call *, struct h2v_result *);
 /* Start an operation, apply the events in order, and store one answer for each H2V_COLLECT. */
 typedef void h2v_collect_fn(const struct h2v_run *, struct h2v_answer *);
 
+/* ---- Reference counts */
+
+/* The counts of all collects of a run, one after the other. */
+static struct {
+    int collects, end[H2V_MAXEVENTS], counts[H2V_MAXEVENTS / 2 * (H2V_MAXEVENTS / 2)];
+} h2v_references;
+
+/* Optional: after every collect, report the references that the operation holds on each chain fed so far, in order. */
+static inline void h2v_report_references(const int *counts, int nchains) {
+    int used = h2v_references.collects ? h2v_references.end[h2v_references.collects - 1] : 0;
+
+    if (h2v_references.collects == H2V_MAXEVENTS || nchains < 0 ||
+        (size_t)(used + nchains) > sizeof h2v_references.counts / sizeof(int)) {
+        fputs("hammer2_vote.h: more reference counts than the run has chains and collects\n", stderr);
+        exit(2);
+    }
+    memcpy(h2v_references.counts + used, counts, (size_t)nchains * sizeof(int));
+    h2v_references.end[h2v_references.collects++] = used + nchains;
+}
+
 /* ---- Calling the port */
 
 static inline struct h2v_result h2v_check(h2v_check_fn *check, const struct h2v_call *call) {
@@ -101,6 +127,7 @@ static inline int h2v_collect(h2v_collect_fn *collect, const struct h2v_run *run
     for (int i = 0; i < run->nevents; i++)
         count += run->events[i].kind == H2V_COLLECT;
     memset(answers, 0, (size_t)count * sizeof *answers);
+    h2v_references.collects = 0;
     collect(run, answers);
     return count;
 }
@@ -200,37 +227,64 @@ static inline void h2v_read_event(struct h2v_event *event) {
 
 /* ---- Writing replies */
 
+static FILE *h2v_protocol;
+#define H2V_OUT (h2v_protocol ? h2v_protocol : stdout)
+
+/* Move the protocol to a private descriptor, and send standard output to standard error. */
+static inline void h2v_take_stdout(void) {
+    if (!h2v_protocol && (!(h2v_protocol = fdopen(dup(1), "w")) || dup2(2, 1) < 0)) {
+        perror("hammer2_vote.h: cannot duplicate standard output");
+        exit(2);
+    }
+    fflush(stdout);
+    setvbuf(stdout, NULL, _IOLBF, BUFSIZ); /* a line that precedes a crash is not lost */
+}
+
 static inline void h2v_print_text(const char *key, const char *text) {
-    printf("\"%s\":\"", key);
+    fprintf(H2V_OUT, "\"%s\":\"", key);
     for (; *text; text++)
-        printf((unsigned char)*text < ' ' || *text == '"' || *text == '\\' ? "\\u%04x" : "%c", *text);
-    printf("\",");
+        fprintf(H2V_OUT, (unsigned char)*text < ' ' || *text == '"' || *text == '\\' ? "\\u%04x" : "%c", *text);
+    fprintf(H2V_OUT, "\",");
 }
 
 static inline void h2v_print_cluster(int error, int focus, uint32_t flags, int ddflag, const uint32_t *slots, int n) {
-    printf("\"e\":%d,\"g\":%" PRIu32 ",\"D\":%d,\"F\":", error, flags, ddflag);
+    fprintf(H2V_OUT, "\"e\":%d,\"g\":%" PRIu32 ",\"D\":%d,\"F\":", error, flags, ddflag);
     if (focus == H2V_NONE)
-        printf("null");
+        fprintf(H2V_OUT, "null");
     else
-        printf("%d", focus);
-    printf(",\"i\":[");
+        fprintf(H2V_OUT, "%d", focus);
+    fprintf(H2V_OUT, ",\"i\":[");
     for (int i = 0; i < n; i++)
-        printf("%s%" PRIu32, i ? "," : "", slots[i]);
-    printf("]}");
+        fprintf(H2V_OUT, "%s%" PRIu32, i ? "," : "", slots[i]);
+    fprintf(H2V_OUT, "]}");
 }
 
 static inline void h2v_print_result(const struct h2v_result *r, int nchains) {
-    printf("{\"c\":%d,\"X\":%d,", r->code, r->focus_index);
+    fprintf(H2V_OUT, "{\"c\":%d,\"X\":%d,", r->code, r->focus_index);
     h2v_print_cluster(r->error, r->focus, r->flags, r->ddflag, r->slot_flags, nchains);
 }
 
-static inline void h2v_print_answer(const struct h2v_answer *a, int nchains) {
-    printf("{\"r\":%d,\"n\":%" PRIu64 ",\"key\":", a->code, a->collect_key);
+static inline void h2v_print_members(const struct h2v_answer *a, int nchains) {
+    fprintf(H2V_OUT, "\"r\":%d,\"n\":%" PRIu64 ",\"key\":", a->code, a->collect_key);
     if (a->focus == H2V_NONE)
-        printf("null,");
+        fprintf(H2V_OUT, "null,");
     else
-        printf("%" PRIu64 ",", a->key);
+        fprintf(H2V_OUT, "%" PRIu64 ",", a->key);
     h2v_print_cluster(a->error, a->focus, a->flags, a->ddflag, a->slot_flags, nchains);
+}
+
+static inline void h2v_print_answer(const struct h2v_answer *a, int nchains) {
+    fputc('{', H2V_OUT);
+    h2v_print_members(a, nchains);
+}
+
+static inline void h2v_print_references(int collect) {
+    int first = collect ? h2v_references.end[collect - 1] : 0;
+
+    fputs("\"refs\":[", H2V_OUT);
+    for (int i = first; i < h2v_references.end[collect]; i++)
+        fprintf(H2V_OUT, "%s%d", i > first ? "," : "", h2v_references.counts[i]);
+    fputs("],", H2V_OUT);
 }
 
 /* ---- The conform protocol */
@@ -263,39 +317,43 @@ static inline void h2v_serve_collect(h2v_collect_fn *collect) {
     for (h2v_expect("\"ev\"["); run.nevents < H2V_MAXEVENTS && h2v_accept('[');)
         h2v_read_event(&events[run.nevents++]);
     h2v_expect("]}");
-    putchar('[');
+    fputc('[', H2V_OUT);
     for (int i = 0, count = h2v_collect(collect, &run, answers); i < count; i++) {
-        fputs(i ? "," : "", stdout);
-        h2v_print_answer(&answers[i], run.nchains);
+        fputs(i ? ",{" : "{", H2V_OUT);
+        if (i < h2v_references.collects)
+            h2v_print_references(i);
+        h2v_print_members(&answers[i], run.nchains);
     }
-    putchar(']');
+    fputc(']', H2V_OUT);
 }
 
 /* Answer requests until told to stop. One callback may be NULL. semantics: "upstream", "repaired" or "+repair,...". */
 static inline int h2v_serve(const char *name, const char *version, const char *semantics, h2v_check_fn *check,
                             h2v_collect_fn *collect) {
+    h2v_take_stdout();
     h2v_expect("{\"start\"");
     h2v_require(scanf("%*[^\n]") != EOF);
-    printf("{\"started\":{\"protocol\":1,\"language\":\"C\",");
+    fprintf(H2V_OUT, "{\"started\":{\"protocol\":1,\"language\":\"C\",");
     h2v_print_text("name", name);
     h2v_print_text("version", version);
     h2v_print_text("semantics", semantics);
-    printf("\"parts\":[%s]}}\n", !collect ? "\"check\"" : !check ? "\"collect\"" : "\"check\",\"collect\"");
-    while (fflush(stdout) == 0 && h2v_accept('{') && !strcmp(h2v_word(), "run")) {
-        printf("{\"run\":%" PRIu64 ",\"result\":[", h2v_unsigned());
+    fprintf(H2V_OUT, "\"parts\":[%s]}}\n",
+            !collect ? "\"check\"" : !check ? "\"collect\"" : "\"check\",\"collect\"");
+    while (fflush(H2V_OUT) == 0 && h2v_accept('{') && !strcmp(h2v_word(), "run")) {
+        fprintf(H2V_OUT, "{\"run\":%" PRIu64 ",\"result\":[", h2v_unsigned());
         int is_check = !strcmp(h2v_word(), "check");
         h2v_expect("[");
         for (int i = 0; h2v_accept('{'); i++) {
-            fputs(i ? "," : "", stdout);
+            fputs(i ? "," : "", H2V_OUT);
             if (is_check && check)
                 h2v_serve_check(check);
             else if (!is_check && collect)
                 h2v_serve_collect(collect);
         }
         h2v_expect("]}");
-        printf("]}\n");
+        fprintf(H2V_OUT, "]}\n");
     }
-    return ferror(stdout) != 0;
+    return ferror(H2V_OUT) != 0;
 }
 
 /* ---- The tables of `hammer2-cluster vectors`. Vector N is line N of the .jsonl file. */

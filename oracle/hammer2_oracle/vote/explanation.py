@@ -101,15 +101,28 @@ def drawn_findings() -> dict[str, tuple[str, list[str]]]:
     return {key: (it.title, [*explain(next(iter(it.examples.values())), UPSTREAM)]) for key, it in FINDINGS.items()}
 
 
-def differences(case: Case, expected: Answers, got: Answers) -> list[Difference]:
-    """List the fields of the first answer that differs. The step is the index of its event."""
+def _differing_answers(case: Case, expected: Answers, got: Answers) -> Iterator[list[Difference]]:
     steps: Sequence[int | None] = [None]
     if isinstance(case, Run):
         steps = [i for i, event in enumerate(case.events) if event.kind == "collect"]
     for step, one, other in zip(steps, expected, got, strict=True):
         if one != other:
-            return [Difference(name, a, b, step) for name, a, b in zip(one._fields, one, other, strict=True) if a != b]
-    return []
+            yield [Difference(name, a, b, step) for name, a, b in zip(one._fields, one, other, strict=True) if a != b]
+
+
+def differences(case: Case, expected: Answers, got: Answers) -> list[Difference]:
+    """List the fields of the first answer that differs. The step is the index of its event."""
+    return next(_differing_answers(case, expected, got), [])
+
+
+def differences_by_field(case: Case, expected: Answers, got: Answers) -> list[Difference]:
+    """List the first difference in each field, up to the first wrong code. Later answers are its consequences."""
+    first: dict[str, Difference] = {}
+    for found in _differing_answers(case, expected, got):
+        first = {it.field: it for it in found} | first
+        if "code" in first:
+            break
+    return [first[name] for name in expected[0]._fields if name in first] if first else []
 
 
 def draw_differences(found: Sequence[Difference]) -> Iterator[str]:

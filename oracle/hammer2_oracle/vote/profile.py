@@ -5,7 +5,8 @@ from random import Random
 from typing import Final, NamedTuple
 
 from hammer2_oracle.records.kinds import Difference
-from hammer2_oracle.vote.explanation import differences
+from hammer2_oracle.vote import references
+from hammer2_oracle.vote.explanation import differences_by_field
 from hammer2_proofs.vote.cases import cases, random_call, random_run
 from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed
 from hammer2_spec.vote.calls import Call, Entry, Run
@@ -50,7 +51,10 @@ class Profile(NamedTuple):
 
     def accepted(self, case: Case) -> list[Answers]:
         """List the right answers: the reference's, and for one node also those of the BSD ports."""
-        return [answer(it, self.repairs) for it in ([case, _as_one_node_sees(case)] if self.one_node else [case])]
+        return [answer(it, self.repairs) for it in self._readings(case)]
+
+    def _readings(self, case: Case) -> list[Case]:
+        return [case, _as_one_node_sees(case)] if self.one_node else [case]
 
     def compared(self, answers: Answers) -> Answers:
         """Clear the fields that are not compared."""
@@ -59,8 +63,14 @@ class Profile(NamedTuple):
         return [type(it)._make(v if k in ONE_NODE_FIELDS else None for k, v in it._asdict().items()) for it in answers]
 
     def differences(self, case: Case, got: Answers) -> list[Difference]:
-        """Compare a port's answers with the closest right ones."""
-        return min((differences(case, self.compared(it), self.compared(got)) for it in self.accepted(case)), key=len)
+        """Compare a port's answers with the closest right ones. Each field is listed once, the code first."""
+        return min((self._differences(it, got) for it in self._readings(case)), key=len)
+
+    def _differences(self, case: Case, got: Answers) -> list[Difference]:
+        found = differences_by_field(case, self.compared(answer(case, self.repairs)), self.compared(got))
+        if isinstance(case, Run) and not any(it.field in ("code", "key", "cursor") for it in found):
+            found += references.differences(case, self.repairs, got)
+        return found
 
 
 def _is_collect(event: tuple[object, ...]) -> bool:

@@ -4,12 +4,14 @@ Inputs must be possible. An output may be anything that its C type can hold, so 
 """
 
 from collections.abc import Sequence
+from itertools import accumulate
 from typing import Annotated, Any, Final, Literal, TypeAlias
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 from msgspec.structs import astuple
 
 from hammer2_oracle.decision.record import I32, U8, U32, SlotIndex, Tid
+from hammer2_oracle.vote.references import Counted
 from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.calls import Call, Chain, Collected, Entry, Event, Result, Run, Slot
 from hammer2_spec.vote.constants import PFSBOUNDARY, TOP
@@ -123,6 +125,12 @@ class CollectOutput(Strict):
     n: Tid
 
 
+class CollectReply(CollectOutput):
+    """A port's answer. ``refs`` has the references that the operation holds on each chain fed so far, in order."""
+
+    refs: tuple[I32, ...] | UnsetType = UNSET
+
+
 class FeedRow(Strict, array_like=True, tag="feed"):
     """A node delivers a chain."""
 
@@ -211,21 +219,34 @@ class CollectRecord(CollectInput):
         return tuple([Collected._make(astuple(row.answer)) for row in self.ev if isinstance(row, CollectedRow)])
 
 
-def answers_of(case: Call | Run, output: CheckOutput | list[CollectOutput]) -> tuple[Result | Collected, ...]:
+def answers_of(case: Call | Run, output: CheckOutput | Sequence[CollectOutput]) -> tuple[Result | Collected, ...]:
     """Convert a port's output. Raise ValueError if its shape does not fit the case."""
     answers: tuple[Result | Collected, ...]
     if isinstance(case, Call) and isinstance(output, CheckOutput):
         slots, answers = len(case.slots), (Result._make(astuple(output)),)
     elif isinstance(case, Run) and isinstance(output, list):
-        slots, answers = len(case.types), tuple(Collected._make(astuple(it)) for it in output)
-        if len(answers) != (collects := sum(event.kind == "collect" for event in case.events)):
-            raise ValueError(f"{len(answers)} answers for {collects} collects")
+        fed = accumulate(event.kind == "feed" and event.entry.chain.key is not None for event in case.events)
+        chains = [count for count, event in zip(fed, case.events, strict=True) if event.kind == "collect"]
+        if len(output) != len(chains):
+            raise ValueError(f"{len(output)} answers for {len(chains)} collects")
+        slots, answers = len(case.types), tuple(map(_collected, output, chains))
     else:
         raise ValueError("expected an object for each check, and an array for each collect")  # noqa: TRY004 - bad input
     for answer in answers:
         if len(answer.slot_flags) != slots or answer.focus not in (None, *range(slots)):
             raise ValueError(f"focus {answer.focus} and {len(answer.slot_flags)} slot flags for {slots} slots")
     return answers
+
+
+def _collected(output: CollectOutput, chains: int) -> Collected:
+    fields = astuple(output)[: len(Collected._fields)]
+    if not isinstance(output, CollectReply) or output.refs is UNSET:
+        return Collected._make(fields)
+    if len(output.refs) != chains:
+        raise ValueError(f"{len(output.refs)} reference counts for {chains:d} chains")
+    answer = Counted(*fields)
+    answer.references = output.refs
+    return answer
 
 
 # ---- writing
@@ -254,6 +275,8 @@ def _event_row(event: Event) -> list[object]:
 
 def output_of(answer: Result | Collected) -> dict[str, Any]:
     """Write an answer as a CheckOutput or CollectOutput."""
+    if isinstance(answer, Counted):
+        return dict(zip(CollectReply.__struct_fields__, (*answer, answer.references), strict=True))
     return dict(zip(KEYS[type(answer)], answer, strict=True))
 
 

@@ -10,11 +10,18 @@ from hammer2_oracle.terminal.status import ExitStatus
 FILES: Final = {
     "c": "hammer2_conform.h",
     "c-cluster": "hammer2_conform_cluster.h",
+    "c-port": "hammer2_port.h",
+    "c-port-example": "example_main.c",
     "c-vote": "hammer2_vote.h",
     "c-vote-example": "vote_example.c",
     "perl": "Hammer2Conform.pm",
     "python": "hammer2_conform.py",
 }
+COMPANIONS: Final = {
+    "c-port": ("hammer2_vote.h",),
+    "c-port-example": ("example_hammer2.h", "example_cluster.c", "example_xop.c", "hammer2_port.h", "hammer2_vote.h"),
+}
+"""The files that are written with the main one."""
 DIRECTORY: Final = Path(__file__).parents[2] / "harnesses"
 
 
@@ -24,13 +31,19 @@ DIRECTORY: Final = Path(__file__).parents[2] / "harnesses"
 def harness(language: str, directory: Path) -> ExitStatus:
     """Write the harness that connects a port to `conform` into DIRECTORY (default: the current one).
 
-    c-vote is for check and collect of current HAMMER2, and needs only libc; c-vote-example is a port that uses it. c is
-    for the 2015 resolve, and c-cluster adds whole clusters. perl and python support both.
+    For current HAMMER2, c-port drives a port's own check, feed and collect, and c-port-example is a port that uses it.
+    c-vote and c-vote-example are for a port with other structures, which supplies callbacks. All four need only libc.
+    c is for the 2015 resolve, and c-cluster adds whole clusters. perl and python support both.
     """
-    file = directory / FILES[language]
-    text = (DIRECTORY / file.name).read_text()
-    if file.exists() and file.read_text() != text:
-        raise click.ClickException(f"{file} exists with different content; remove it first")
-    file.write_text(text)
-    click.echo(f"wrote {file}; its opening comment explains how to use it")
+    names = (FILES[language], *COMPANIONS.get(language, ()))
+    files = {directory / name: (DIRECTORY / name).read_bytes() for name in names}
+    for file, content in files.items():
+        if file.exists() and file.read_bytes().splitlines() != content.splitlines():
+            raise click.ClickException(f"{file} exists with different content; remove it first")
+    for file, content in files.items():
+        file.write_bytes(content)
+    first, *others = files
+    click.echo(f"wrote {first}; its opening comment explains how to use it")
+    if others:
+        click.echo(f"also wrote {', '.join(map(str, others))}")
     return ExitStatus.AGREE

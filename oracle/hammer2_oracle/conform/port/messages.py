@@ -23,7 +23,7 @@ from hammer2_oracle.decision.record import (
     focus_written,
 )
 from hammer2_oracle.operations import record as records
-from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectOutput
+from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply
 from hammer2_spec.decision.configuration import ABSENT, Configuration, Slot, Verdict
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 
@@ -424,7 +424,7 @@ class Voted(Message):
 
     run: Number
     result: Annotated[
-        list[CheckOutput | list[CollectOutput]] | UnsetType,
+        list[CheckOutput | list[CollectReply]] | UnsetType,
         Meta(description="for each call its result; for each operation the answers to its collects"),
     ] = UNSET
     skipped: Reason | UnsetType = UNSET

@@ -1,0 +1,13 @@
+/*
+ * An example port in kernel style. This file is all that connects it to the oracle:
+ *
+ *     cc -o port example_*.c && hammer2-cluster conform -- ./port
+ *
+ * SPDX-License-Identifier: BSD-3-Clause
+ */
+#include "example_hammer2.h"
+
+#define H2P_REFS(chain) ((chain)->refs)
+#include "hammer2_port.h"
+
+int main(void) { return h2p_serve("example", "1.0", "upstream"); }
