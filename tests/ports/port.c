@@ -149,6 +149,8 @@ decide_or_not(const struct conform_question *q, struct conform_answer *a)
 		raise(SIGSEGV);
 	decide(q, a);
 	if (decided == 100 && strcmp(how, "garbled") == 0)
+		fputs("debugging\n", conform_protocol);
+	if (strcmp(how, "prints") == 0)
 		printf("debugging\n");
 	if (strcmp(how, "abort") == 0 && strcmp(a->outcome, "ok") != 0)
 		abort();		/* as a kernel does */

@@ -178,6 +178,11 @@ def test_protocol_errors_of_a_c_port_are_reported(c_port: str, fault: str, outpu
     assert str(report.tally.first[0].reply).startswith(output)
 
 
+def test_a_c_port_may_print(c_port: str, capfd) -> None:
+    assert run_conformance([c_port, "prints"], QUICK._replace(lives=0)).status == Status.AGREE
+    assert "debugging" in capfd.readouterr().err
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "output"),

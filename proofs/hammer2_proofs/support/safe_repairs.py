@@ -1,0 +1,122 @@
+"""Find the groups in which repairs can be applied without making anything worse.
+
+A change from one set of switches to another is *safe* if no property fails on an input where it held before. Safe
+changes compose, so a user may stop after any step of a plan. The subject supplies a ``Checker``:
+
+    planner = Planner(checker)
+    steps = planner.plan(["most_wanted", "next", ...])    # derives the groups and their order
+    wrong = [*planner.problems(recommended, switches)]    # compares a published plan with the derived one
+"""
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Set as AbstractSet
+from functools import cache
+from itertools import combinations
+from typing import Generic, NamedTuple, TypeAlias, TypeVar
+
+Switches: TypeAlias = frozenset[str]
+Group: TypeAlias = tuple[str, ...]
+Input = TypeVar("Input", bound=Hashable)
+
+
+class Checker(NamedTuple, Generic[Input]):
+    """The inputs and properties of one subject."""
+
+    violated: Callable[[Input, Switches], AbstractSet[str]]
+    """Runs an input, and names the properties that fail."""
+    suspects: Callable[[Switches, Switches], Iterable[Input]]
+    """Yields inputs that may get worse from the first set to the second: within the bounds, one that does if any does.
+
+    It may list all inputs, or ask a solver or model checker. It is read only up to the first regression.
+    """
+
+
+class Regression(NamedTuple, Generic[Input]):
+    """An input, and a property that a change breaks on it."""
+
+    input: Input
+    property: str
+
+
+class NoSafePlan(Exception):
+    """No set of further repairs makes a repair safe."""
+
+
+class Planner(Generic[Input]):
+    """A search for safe changes. Earlier regressions are tried first, and refute most candidates without a search."""
+
+    def __init__(self, checker: Checker[Input], known: Iterable[Input] = ()) -> None:
+        self.known = [*known]
+        self.searches = 0
+        self._suspects, self._violated = checker.suspects, checker.violated
+        self._violated_by_known = cache(checker.violated)
+        self._safe: set[tuple[Switches, Switches]] = set()
+
+    def regression(self, before: Switches, after: Switches) -> Regression[Input] | None:
+        """Find an input that gets worse. None means that the change is safe within the checker's bounds."""
+        if (before, after) in self._safe:
+            return None
+        if found := _first_regression(self.known, self._violated_by_known, before, after):
+            self.known.insert(0, self.known.pop(self.known.index(found.input)))  # similar candidates come next
+            return found
+        self.searches += 1
+        if found := _first_regression(self._suspects(before, after), self._violated, before, after):
+            self.known.insert(0, found.input)
+        else:
+            self._safe.add((before, after))
+        return found
+
+    def smallest(self, applied: Switches, others: Sequence[str], wanted: Group = ()) -> Group:
+        """Return the smallest safe, non-empty group of ``wanted`` and some ``others``. Raise NoSafePlan."""
+        for size in range(not wanted, len(others) + 1):
+            for more in combinations(others, size):
+                if self.regression(applied, applied | {*wanted, *more}) is None:
+                    return *wanted, *more
+        raise NoSafePlan(f"{', '.join(wanted or others)} makes an input worse, whichever repairs are added")
+
+    def plan(self, switches: Sequence[str], applied: Switches = frozenset()) -> list[Group]:
+        """Reach each switch in turn with the fewest further repairs, in safe steps that cannot be split."""
+        steps: list[Group] = []
+        for wanted in switches:
+            if wanted not in applied:
+                needed = self.smallest(applied, [it for it in switches if it not in {wanted, *applied}], (wanted,))
+                for step in self._split(applied, [it for it in switches if it in needed]):
+                    steps.append(step)
+                    applied |= {*step}
+        return steps
+
+    def _split(self, applied: Switches, group: Sequence[str]) -> Iterator[Group]:
+        """Split a safe group wherever both parts are safe."""
+        for size in range(1, len(group)):
+            for first in combinations(group, size):
+                between = applied | {*first}
+                if not self.regression(applied, between) and not self.regression(between, applied | {*group}):
+                    yield first
+                    yield from self._split(between, [it for it in group if it not in first])
+                    return
+        yield tuple(group)
+
+    def problems(
+        self, recommended: Sequence[Group], switches: Sequence[str], show: Callable[[Input, Switches], str]
+    ) -> Iterator[str]:
+        """Yield each recommended step that is unsafe, or else any difference from the derived plan.
+
+        ``show`` returns the command that reproduces an input with some switches.
+        """
+        applied, safe = frozenset[str](), True
+        for group in recommended:
+            if found := self.regression(applied, applied | {*group}):
+                safe = False
+                yield f"{' + '.join(group)} breaks {found.property}: {show(found.input, applied | {*group})}"
+            applied |= {*group}
+        if safe and (derived := self.plan(switches)) != [*recommended]:
+            yield f"the smallest safe groups are {derived}, not {[*recommended]}"
+
+
+def _first_regression(
+    inputs: Iterable[Input], violated: Callable[[Input, Switches], AbstractSet[str]], before: Switches, after: Switches
+) -> Regression[Input] | None:
+    for it in inputs:
+        if (failing := violated(it, after)) and (worse := failing - violated(it, before)):
+            return Regression(it, min(worse))
+    return None
