@@ -254,7 +254,8 @@ class Connection:
     @property
     def may_need_healing(self) -> bool:
         """Whether a node can fall behind and return while this connection can write. One node cannot (C08)."""
-        return self.media.is_shared and not self.read_only and len(self._opened.devices if self._opened else ()) > 1
+        has_peers = self.has_other_clients or len(self.members().devices) > 1
+        return self.media.is_shared and not self.read_only and has_peers
 
     def confirmed_tid(self) -> int:
         """Return the highest tid that a medium has confirmed."""

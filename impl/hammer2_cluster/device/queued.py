@@ -171,6 +171,7 @@ class QueuedDevice:
             self._require_usable()
             check_block(self.size, offset, len(data))
             self._wait(lambda: self.backlog < self.limit, lambda: True, "it lags behind the other nodes")
+            self._require_usable()  # a failure makes room too, and no write may follow the lost ones
             block = bytes(data)
             self._writes += 1
             if self.writes_through:
@@ -309,6 +310,7 @@ class QueuedDevice:
     def _perform_now(self, step: Write | Sync) -> None:
         self._cache.clear()
         self._wait(lambda: not self.backlog)
+        self._require_usable()
         self._append(_Item(step, done := Future[None](), is_awaited=True))
         self._wait(done.done)
         done.result()

@@ -21,6 +21,7 @@ from hammer2_proofs.stateful.drives import SIZE
 from hammer2_proofs.stateful.model import Contents
 from hammer2_spec.vocabulary import PfsType
 
+ANY_LABEL: Final = "*"
 MARKER_BYTES: Final = 8
 """The start of a file's content, which tells it from every other."""
 
@@ -53,17 +54,19 @@ class Seen(NamedTuple):
     files: dict[tuple[str, str], bytes | None]
     """None for a file that is reported as damaged."""
     incomplete: set[str]
-    """The labels whose listing is reported as incomplete."""
+    """The labels whose listing is reported as incomplete, and ANY_LABEL if a snapshot's label is reported as lost."""
 
     def matches(self, is_excused: Callable[[bytes], bool], contents: Contents) -> bool:
         """Return whether these contents were read. A file may be unreadable only if its marker is excused."""
+
+        def is_reported(key: tuple[str, str]) -> bool:
+            label, name = key
+            is_label_lost = label and ANY_LABEL in self.incomplete and (label, "") not in self.files
+            return bool(key in self.files or (name and label in self.incomplete) or is_label_lost)
+
         return self.files.keys() <= contents.keys() and all(
             self.files.get(key) == data
-            or (
-                self.files.get(key) is None
-                and (key in self.files or (key[0] in self.incomplete and key[1]))
-                and is_excused(data[:MARKER_BYTES])
-            )
+            or (self.files.get(key) is None and is_reported(key) and is_excused(data[:MARKER_BYTES]))
             for key, data in contents.items()
         )
 
@@ -75,6 +78,9 @@ def read_all(view: View) -> Seen:
     """Read every file and snapshot. Raises DamagedError if the snapshots cannot be listed."""
     seen = Seen({}, set())
     for label in (b"", *view.labels()):
+        if label.startswith(UNNAMED):
+            seen.incomplete.add(ANY_LABEL)
+            continue
         if label:
             seen.files[label.decode(), ""] = b""
         try:

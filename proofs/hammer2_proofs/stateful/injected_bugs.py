@@ -112,6 +112,9 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
         (QueuedDevice, "resume", "self._cache.clear()", "pass"),
     ),
     "a queue goes on after a failed write": ((QueuedDevice, "advance", " or not batch[0].is_awaited", ""),),
+    "a write that waited for room follows the lost ones": (
+        (QueuedDevice, "write", "self._require_usable()  # a failure", "# a failure"),
+    ),
     "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
 }
 

@@ -143,6 +143,7 @@ class Operations(Run):
                 self._model.unknown(read)
                 return
             require(self._present() >= self._majority, "a read succeeded without a majority of the masters")
+            require(not seen.incomplete or self._may_be_unreadable(b""), "sound directories are called damaged")
             self._model.returned(read, partial(seen.matches, self._may_be_unreadable), seen)
             if must_work and len(self._calls) == 1 and not self._may_be_unreadable(b""):
                 self._check_damage_is_real(seen)
