@@ -52,7 +52,8 @@ class Cluster(Reader):
         self._pacer: Final = Pacer()
         self._closing: Final = host.current().event()
         if auto_resync and connection.may_need_healing:
-            healer = Healer(connection.media, partial(nullcontext, self._gate), self._closing)
+            gate = self._gate  # the thread must not keep an unclosed cluster alive
+            healer = Healer(connection.media, lambda: nullcontext(gate), self._closing)
             host.current().start_thread(healer.run, "resync")
             weakref.finalize(self, self._gate.unless_inherited, self._closing.set)
 

@@ -8,9 +8,8 @@ import fcntl
 import os
 import threading
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from concurrent import futures
-from contextlib import contextmanager
 from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, Final, TypeVar
@@ -115,11 +114,7 @@ def now() -> float:
     return _CURRENT.host.monotonic()
 
 
-@contextmanager
-def running_on(host: Host) -> Iterator[None]:
-    """Substitute the calling thread's host."""
+def substitute(host: Host) -> Host:
+    """Give the calling thread another host, and return the one that it had."""
     before, _CURRENT.host = _CURRENT.host, host
-    try:
-        yield
-    finally:
-        _CURRENT.host = before
+    return before

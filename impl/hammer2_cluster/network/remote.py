@@ -159,13 +159,13 @@ class RemoteNode:
             self.clock = host.current().time_ns()  # as the other clients of such a node do
         if isinstance(answer, m.Refusal):
             raise _ERRORS.get(answer.reason, DisconnectedError)(f"{self.name}: {m.printable(answer.cause)}")
-        if not isinstance(answer, expected):
-            raise DisconnectedError(f"{self.name}: malformed reply: expected {expected.__name__}")
         if isinstance(answer, m.State) and self._node not in (None, answer.node):  # version 1 cannot refuse this
             self.unlock()
             raise DisconnectedError(f"{self.name}: it is node {answer.node}, not node {self._node}; attach both again")
         if isinstance(answer, m.Report):
             self.report, self.can_freeze = answer, True
+        if not isinstance(answer, expected):
+            raise DisconnectedError(f"{self.name}: malformed reply: expected {expected.__name__}")
         return answer
 
     def _use(self, question: m.Question, expected: type[Expected]) -> Expected:
@@ -247,7 +247,8 @@ class RemoteNode:
     @property
     def faults(self) -> tuple[str, str] | None:
         """Why the node is unwritable and why it is damaged, if it reports its faults. Either may be empty."""
-        return self.report and (m.printable(self.report.unwritable), m.printable(self.report.unreadable))
+        report = self.report
+        return None if report is None else (m.printable(report.unwritable), m.printable(report.unreadable))
 
     def note_damage(self, cause: str) -> None:
         """Tell the node of its damage, or with the empty string that it has none. Raises DeviceError."""

@@ -1,15 +1,18 @@
-"""Check the real store with every short sequence of rules, with random longer ones, and with injected bugs."""
+"""Check the shipped stack with every short sequence of rules, with random longer ones, and with injected bugs."""
 
 import sys
 from collections.abc import Sequence
+from typing import Final
 
 import click
 
-from hammer2_proofs.stateful.injected_bugs import BUGS, FOUND_BY, first_failure
-from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, drawn, exhaustive
+from hammer2_proofs.stateful.injected_bugs import BUGS, exposes, search, store, stored
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, exhaustive, swarm
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
+
+SEARCH_SECONDS: Final = 300
 
 
 def _all_pass(programs: Sequence[Program]) -> bool:
@@ -23,13 +26,23 @@ def _all_pass(programs: Sequence[Program]) -> bool:
     return True
 
 
-def _finds_all_bugs(seeds: range) -> bool:
+def _finds_all_bugs(*, renews: bool) -> bool:
+    """Replay each bug's stored program. If it no longer exposes the bug, search for another."""
+    exposures = stored()
     with progress_display("injected bugs", len(BUGS)) as update:
         for bug in BUGS:
-            if (program := first_failure(bug, [FOUND_BY[bug], *seeds])) is None:
-                print(f"stateful: {len(seeds)} random programs miss the injected bug: {bug}")
-                return False
-            print(f"found by the random program of seed {program.setup[2]}: {bug}", flush=True)
+            if bug not in exposures or not exposes(exposures[bug].program, bug):
+                if (found := search(bug, SEARCH_SECONDS)) is None:
+                    print(f"stateful: {SEARCH_SECONDS} CPU-seconds of random programs miss the injected bug: {bug}")
+                    return False
+                exposures[bug] = found
+                if renews:
+                    store(exposures)
+            seed, seconds, program = exposures[bug]
+            print(
+                f"found by seed {seed} after {seconds} CPU-s, and shrunk to {len(program.steps)} steps: {bug}",
+                flush=True,
+            )
             update(1)
     return True
 
@@ -38,21 +51,24 @@ def _finds_all_bugs(seeds: range) -> bool:
 @click.option("--depth", type=click.IntRange(0, 4), default=2, show_default=True, help="Of the exhaustive search.")
 @click.option("--runs", type=click.IntRange(0, 10**6), default=30, show_default=True, help="Random programs.")
 @click.option("--bugs", is_flag=True, help="Also require that random programs find each injected bug.")
+@click.option("--write", is_flag=True, help="With --bugs, store the programs that had to be searched for.")
 @seed_option(0)
-def main(depth: int, runs: int, bugs: bool, seed: int) -> None:
+def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False) -> None:
     """Exit with status 1 if a program fails or a bug is missed."""
     short = [*exhaustive(depth)]
     try:
-        if not _all_pass([*short, RESYNC_WITHOUT_SPACE, *map(drawn, range(seed, seed + runs))]) or (
-            bugs and not _finds_all_bugs(range(seed, seed + 2000))
+        if not _all_pass([*short, RESYNC_WITHOUT_SPACE, *map(swarm, range(seed, seed + runs))]) or (
+            bugs and not _finds_all_bugs(renews=write)
         ):
             sys.exit(ExitStatus.DIFFER)
     except KeyboardInterrupt:
         print("stateful: interrupted")
         sys.exit(ExitStatus.UNDECIDED)
     print(
-        f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 masters, "
-        f"and {runs} random programs on up to 5 nodes (seed {seed})" + f"; {len(BUGS)} injected bugs are found" * bugs
+        f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 local masters, "
+        f"and {runs} random programs on up to 5 local or served nodes and 3 clients (seed {seed})"
+        + f"; {len(BUGS)} injected bugs are found"
+        * bugs
     )
 
 

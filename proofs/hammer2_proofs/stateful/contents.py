@@ -31,6 +31,11 @@ def data_of(number: int, size: int) -> bytes:
     return (b"<%06d>" % number + b".%06d." % number * (size // MARKER_BYTES))[:size]
 
 
+def is_crowded(seed: int) -> bool:
+    """Return whether a run starts with many files."""
+    return seed % 4 == 3
+
+
 def first_contents(crowded: bool) -> Contents:
     """Return a file with a block, one in its inode, and optionally enough for an indirect block in the directory."""
     files = {("", "aa"): data_of(0, 700), ("", "bb"): data_of(1, 8)}

@@ -17,7 +17,6 @@ from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.media import Opened
 from hammer2_cluster.api.opening import watch
-from hammer2_cluster.core import host
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, DeviceError
 from hammer2_cluster.device.file import FileDevice
@@ -244,8 +243,7 @@ class Deployment:
         if (client := self.clients.pop(c, None)) is not None:
             client.process.kill()
             if client.opened is not None:
-                with host.running_on(client.process):
-                    client.opened[0].reset()  # closes the engine's coroutines
+                client.opened[0].reset()  # closes the engine's coroutines
             self.on_death(client.process)
 
     def cut_power(self) -> None:

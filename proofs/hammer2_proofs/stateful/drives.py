@@ -73,6 +73,8 @@ class Drive:
 
     def stable(self, offset: int = 0, length: int = SIZE) -> bytes:
         """Return the content that has been synced."""
+        if not self._unsynced:
+            return os.pread(self._file, length, offset)
         content = bytearray(os.pread(self._file, length, offset))
         for (start, _), old in reversed(self._unsynced):
             if (first := max(start, offset)) < (end := min(start + len(old), offset + length)):

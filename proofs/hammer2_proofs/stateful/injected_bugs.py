@@ -1,8 +1,13 @@
 """Bugs that the machine must find with random programs alone. Each is a small edit of the real code."""
 
+import json
+import math
+import time
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Final
+from itertools import count, takewhile
+from pathlib import Path
+from typing import Final, NamedTuple
 
 from hammer2_cluster.api import health
 from hammer2_cluster.api.cluster import Cluster
@@ -24,8 +29,8 @@ from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store import flush, promises
 from hammer2_proofs.schedules.injected_bugs import edited
+from hammer2_proofs.stateful.contents import first_images, is_crowded
 from hammer2_proofs.stateful.programs import Program, swarm
-from hammer2_proofs.stateful.system import System
 from hammer2_spec.protocol import reading, state
 
 Edit = tuple[object, str, str, str]
@@ -118,8 +123,34 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
 }
 
-FOUND_BY: Final = {}
-"""For each bug, the seed of a random program that has found it. Trying that one first saves the search."""
+STORED: Final = Path(__file__).parent.parent / "results" / "injected_bugs.json"
+
+
+class Exposure(NamedTuple):
+    """How a search from seed 0 has found a bug."""
+
+    seed: int
+    cpu_seconds: int
+    program: Program
+    """The random program of that seed, shrunk."""
+
+
+def stored() -> dict[str, Exposure]:
+    """Return the stored exposures by bug."""
+    return {
+        bug: Exposure(seed, seconds, Program(tuple(setup), tuple((rule, tuple(values)) for rule, values in steps)))
+        for bug, (seed, seconds, (setup, steps)) in json.loads(STORED.read_bytes()).items()
+    }
+
+
+def store(exposures: dict[str, Exposure]) -> None:
+    """Store the exposures, one on each line."""
+    lines = [f"{json.dumps(bug)}: {json.dumps(exposures[bug])}" for bug in BUGS if bug in exposures]
+    STORED.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+
+
+FOUND_BY: Final = {bug: it.seed for bug, it in stored().items()}
+"""For each bug, the seed of a random program that has found it."""
 
 
 @contextmanager
@@ -131,12 +162,29 @@ def injected(bug: str) -> Iterator[None]:
         yield
 
 
+def exposes(program: Program, bug: str) -> bool:
+    """Return whether a program fails with a bug, and passes without it."""
+    masters, slaves, seed, *_ = program.setup
+    first_images(masters, slaves, is_crowded(seed))  # cached before the bug can affect them
+    with injected(bug):
+        error = program.failure()
+    if isinstance(error, NameError | SyntaxError):
+        raise error  # the edit is broken
+    return error is not None and program.failure() is None
+
+
 def first_failure(bug: str, seeds: Iterable[int]) -> Program | None:
-    """Return the first random program that fails with the bug and passes without it."""
-    for program in map(swarm, seeds):
-        System(*program.setup).close()  # caches the first images before the bug can affect them
-        with injected(bug):
-            fails = program.failure() is not None
-        if fails and program.failure() is None:
-            return program
-    return None
+    """Return the first random program that exposes a bug."""
+    return next((program for program in map(swarm, seeds) if exposes(program, bug)), None)
+
+
+def search(bug: str, cpu_seconds: float) -> Exposure | None:
+    """Run random programs from seed 0 until one exposes a bug, and shrink it. Return None if the time runs out."""
+    began = time.process_time()
+    program = first_failure(bug, takewhile(lambda _: time.process_time() < began + cpu_seconds, count()))
+    if program is None:
+        return None
+    seconds = math.ceil(time.process_time() - began)
+    with injected(bug):
+        shortest = program.shrunk()
+    return Exposure(program.setup[2], seconds, shortest if exposes(shortest, bug) else program)

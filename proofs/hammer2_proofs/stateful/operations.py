@@ -254,5 +254,7 @@ class Operations(Run):
             require(all(len({*it}) == len(it) for it in promised), "a node has promised the same epoch twice")
 
     def _note_losses(self) -> None:
+        if not self._rotted:
+            return
         held = {data[:MARKER_BYTES] for n in self._nodes for data in alone(self._disk(n)).files.values() if data}
         self._doomed.update(self._rotted - held)

@@ -10,7 +10,7 @@ from typing import Final
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.core import host
-from hammer2_proofs.stateful.contents import first_contents, first_images, tid_of
+from hammer2_proofs.stateful.contents import first_contents, first_images, is_crowded, tid_of
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS, Deployment
 from hammer2_proofs.stateful.drives import Stable
 from hammer2_proofs.stateful.model import Change, Model, require
@@ -31,7 +31,7 @@ class Run:
 
     def __init__(self, masters: int = 3, slaves: int = 0, seed: int = 0, layout: str = "local") -> None:
         """Start healthy. The seed decides schedules, torn writes, the clients and queues, and automatic resync."""
-        crowded = seed % 4 == 3
+        crowded = is_crowded(seed)
         self._masters, self._nodes, self._majority = masters, range(masters + slaves), masters // 2 + 1
         self._chance: Final = Random(seed)  # noqa: S311 - reproducible, not secret
         self._backups: Final = dict(enumerate(first_images(masters, slaves, crowded)))

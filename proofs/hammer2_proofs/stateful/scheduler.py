@@ -99,13 +99,14 @@ class Scheduler:
 
     def _resume(self, thread: Thread, error: type[BaseException] | None = None) -> None:
         self._running, thread.greenlet.parent = thread, getcurrent()
+        before = host.substitute(thread.owner)
         try:
-            with host.running_on(thread.owner):
-                if error is None:
-                    thread.greenlet.switch()
-                else:
-                    thread.greenlet.throw(error)
+            if error is None:
+                thread.greenlet.switch()
+            else:
+                thread.greenlet.throw(error)
         finally:
+            host.substitute(before)
             self._running = None
             if thread.greenlet.dead:
                 self.threads.remove(thread)

@@ -3,7 +3,7 @@
 import ast
 from collections.abc import Iterable
 from types import UnionType
-from typing import Any, Union, get_args, get_origin, get_type_hints
+from typing import Any, TypeGuard, Union, get_args, get_origin, get_type_hints
 
 from hammer2_proofs.explorer.dialect.terms import RecordValue, Result, Scalar, Scope, SetupValue, StateValue
 from hammer2_proofs.explorer.layout import Layout, fields_of
@@ -63,7 +63,7 @@ class Signatures:
         self.setup_places, _ = setup_vector(model.setup)
         self._names: set[str] = set()
 
-    def _is_record(self, thing: Any) -> bool:  # noqa: ANN401 - an annotation or a global
+    def _is_record(self, thing: object) -> TypeGuard[type]:
         """Return whether this is a record of the state, or another NamedTuple of plain ints."""
         if not (isinstance(thing, type) and issubclass(thing, tuple)) or thing in (self.state_class, self.setup_class):
             return False
