@@ -11,7 +11,10 @@ import pytest
 
 from hammer2_oracle.cli import main
 
-RELEASED = json.loads(lzma.decompress(Path(__file__).with_name("07c0c7e").joinpath("interface.json.xz").read_bytes()))
+
+@pytest.fixture(params=["07c0c7e", "cda4b16"])
+def released(request):
+    return json.loads(lzma.decompress((Path(__file__).with_name(request.param) / "interface.json.xz").read_bytes()))
 
 
 def accepts(function, released):
@@ -36,9 +39,9 @@ def flags(command, path=""):
             yield from flags(command.get_command(context, name), f"{path} {name}")
 
 
-def test_released_names_accept_their_released_arguments():
+def test_released_names_accept_their_released_arguments(released):
     broken = []
-    for name, parameters in RELEASED["names"].items():
+    for name, parameters in released["names"].items():
         try:
             found = resolve_name(name)
         except (ImportError, AttributeError) as error:
@@ -64,8 +67,8 @@ def test_moved_constants_resolve_under_their_released_path(name, released, prese
     assert resolve_name(f"hammer2_oracle.{released}:{name}") is resolve_name(f"hammer2_oracle.{present}:{name}")
 
 
-def test_released_flags_exist():
-    assert set(RELEASED["flags"]) - set(flags(main)) == set()
+def test_released_flags_exist(released):
+    assert set(released["flags"]) - set(flags(main)) == set()
 
 
 @pytest.mark.parametrize(

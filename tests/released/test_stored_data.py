@@ -1,4 +1,4 @@
-"""Stores and records written by a release still open. The files in 07c0c7e/ must never be regenerated."""
+"""Stores and records written by a release still open. The files of a release must never be regenerated."""
 
 import json
 import sys
@@ -21,8 +21,8 @@ def run(*arguments, status=0):
     return result.stdout_bytes
 
 
-def unpack(name, directory):
-    with tarfile.open(RELEASE / f"{name}.tar.xz") as archive:
+def unpack(name, directory, release=RELEASE.name):
+    with tarfile.open(RELEASE.with_name(release) / f"{name}.tar.xz") as archive:
         archive.extractall(directory, filter="data")
 
 
@@ -32,13 +32,16 @@ def contents(store, *options):
 
 
 @pytest.mark.parametrize("modified", [False, True], ids=["as written", "after resync and a write"])
-def test_the_store_opens_whole(tmp_path, modified):
-    unpack("store", tmp_path)
+@pytest.mark.parametrize("release", ["07c0c7e", "cda4b16"])
+def test_the_store_opens_whole(tmp_path, release, modified):
+    unpack("store", tmp_path, release)
     store, slash = tmp_path / "s", tmp_path / "slash"
     live, snapshot = (
         {file.name: file.read_bytes() for file in (tmp_path / name).iterdir()} | {"a/../b//": slash.read_bytes()}
         for name in ("now", "snap")
     )
+    if release == "cda4b16":
+        del snapshot["a/../b//"]  # it was stored after the snapshot
     if modified:
         run("store", "reconnect", store, 2)
         run("store", "resync", store)

@@ -2,18 +2,38 @@
 
 import threading
 import time
+from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager
 from random import Random
 
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.media import Devices, Opened
+from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.queued import QueuedDevice
+from hammer2_cluster.network import sockets
+from hammer2_cluster.network.address import Address, load_keys
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.network.remote import RemoteNode
 from hammer2_cluster.network.simulated import SimulatedLink
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import generations
+
+LOOPBACK = Address("127.0.0.1", 0)
+
+
+@contextmanager
+def serving(image, keys=None, at=LOOPBACK):
+    """Serve an image from a thread, and yield its address."""
+    address, stop = Future(), threading.Event()
+    with closing(ServedNode(FileDevice(image))) as node:
+        arguments = node, at, load_keys(keys, "node", LOOPBACK), address.set_result, len, stop.is_set
+        (thread := threading.Thread(target=sockets.serve, args=arguments)).start()
+        try:
+            yield str(address.result(60))
+        finally:
+            stop.set()
+            thread.join()
 
 
 class GatedDevice:

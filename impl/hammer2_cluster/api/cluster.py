@@ -115,7 +115,7 @@ class Cluster(Reader):
         connection.write(change)
 
     def _catch_up(self, steps: int = STEPS_PER_WRITE) -> None:
-        if self._auto_resync:
+        if self._auto_resync and not self._connection.engine.waits_for_copies:  # otherwise another thread copies
             try:
                 self._pacer.catch_up(engine := self._connection.engine, steps)
                 if self._pacer.has_deferred_work and self._connection.has_other_clients:

@@ -104,10 +104,10 @@ class Connection:
         return self._opened is None or self._opened.present() < len(self._opened.devices)
 
     def remount(self, nodes: Iterable[int] | None = None) -> None:
-        """Mount anew, and try these nodes again if they have failed; by default all."""
+        """For a repair: mount anew, and try these nodes again if they have failed; by default all."""
         wanted = {*(range(len(self._opened.devices) if self._opened else 0) if nodes is None else nodes)}
         missing = {n for n, it in enumerate(self._opened.devices if self._opened else ()) if it is None}
-        if self._opened is None or wanted & missing or self._has_moved():
+        if self._opened is None or wanted & missing or self._has_moved() or self.media.has_replaced_device():
             self.reopen()
         else:
             self._remount(wanted.intersection(self._failed()))
@@ -283,9 +283,12 @@ class Connection:
             damage = [with_name(it.name, it.unreadable) for it in volumes if it and it.has_bad_check_code]
             causes = self._causes() or str(error)
             self.take_notes()
-            if not self._needs_all and ((failed := self._failed()) or self._has_moved()):
+            if not self._needs_all and ((has_moved := self._has_moved()) or self._failed()):
                 self._needs_all = True  # an evicted node may be needed now, and one that cannot write can still be read
-                self.remount(failed)
+                if has_moved:
+                    self.reopen()
+                else:
+                    self._remount(self._failed())
                 with self.writing_through():
                     self._with_quorum(operation, may_scrub=may_scrub)
             elif may_scrub and (damage or not volumes) and self.scrub():

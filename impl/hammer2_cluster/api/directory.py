@@ -15,7 +15,7 @@ from hammer2_cluster.api.media import Media, Opened
 from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, TimedDevice, Timeouts
 from hammer2_cluster.core import host
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.device.device import BusyError, Device, DeviceError
+from hammer2_cluster.device.device import BusyError, Device, DeviceError, WriteError
 from hammer2_cluster.device.file import FileDevice, sync_directory
 from hammer2_cluster.device.queued import SLICE_SECONDS, QueuedDevice
 from hammer2_cluster.filesystem.directory import FilesystemError
@@ -123,7 +123,7 @@ def _settings(path: Path | None) -> Hashable:
         return path and settings_of(path)
     with suppress(OSError):
         status = path.stat()
-        return status.st_dev, status.st_ino, status.st_mode, status.st_size
+        return status.st_mode, status.st_size
     return None
 
 
@@ -245,11 +245,22 @@ class Directory(Media):
             return *map(_settings, images(self._path)), *self._injected().items()
         return None
 
+    def has_replaced_device(self) -> bool:
+        """See ``Media``."""
+        try:
+            for file in self._files():
+                file.require_in_place()
+        except WriteError:
+            return True
+        return False
+
+    def _files(self) -> list[FileDevice]:
+        return [it for it in map(_innermost, self._devices) if isinstance(it, FileDevice)]
+
     def disown(self) -> None:
         """See ``Media``."""
-        for device in map(_innermost, self._devices):
-            if isinstance(device, FileDevice):
-                device.close()
+        for file in self._files():
+            file.close()
 
     def _is_remote(self, node: int) -> bool:
         return (self._path / f"{node}.node").exists()

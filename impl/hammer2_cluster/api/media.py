@@ -50,6 +50,10 @@ class Media(ABC):
         """Return a value that changes when ``open`` would lead to other devices."""
         return None
 
+    def has_replaced_device(self) -> bool:
+        """Return whether an open device was exchanged. Only a repair switches to the new one."""
+        return False
+
     def disown(self) -> None:
         """In a forked child, release the inherited copies of the open devices without affecting the parent."""
         return

@@ -103,13 +103,18 @@ class Sharing:
         connection = self.connection
         for _ in range(2):  # the first round mounts new media, which the second records and fills
             connection.open_session()
-            while not self._copy_slice(engine := connection.engine, worked):
-                self.leave()
-                self._await_queues(engine)
-                host.current().sleep(rest)
-                self.enter()
-                if not connection.runs(engine):
-                    connection.open_session()
+            engine = connection.engine
+            try:
+                while not self._copy_slice(engine, worked):
+                    self.leave()
+                    self._await_queues(engine)
+                    host.current().sleep(rest)
+                    self.enter()
+                    if not connection.runs(engine):
+                        connection.open_session()
+                        engine = connection.engine
+            finally:
+                engine.waits_for_copies = False
         connection.engine.run(0, connection.engine.clients[0].session.leave_receipts, FAIL)
 
     def _await_queues(self, engine: Engine[Inline]) -> None:
@@ -132,15 +137,12 @@ class Sharing:
 
         began, before, end = host.now(), copied(), None
         engine.waits_for_copies = True
-        try:
-            for _ in engine.runner.rounds():
+        for _ in engine.runner.rounds():
+            worked(engine)
+            if end is None and copied() != before:
+                end = host.now() + max(SLICE_SECONDS, host.now() - began)
+            if end is not None and host.now() >= end:
+                save_progress(engine)
                 worked(engine)
-                if end is None and copied() != before:
-                    end = host.now() + max(SLICE_SECONDS, host.now() - began)
-                if end is not None and host.now() >= end:
-                    save_progress(engine)
-                    worked(engine)
-                    return False
-            return True
-        finally:
-            engine.waits_for_copies = False
+                return False
+        return True

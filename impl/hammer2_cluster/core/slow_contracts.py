@@ -23,11 +23,14 @@ def _violated(contract: Any, values: dict[str, object]) -> NoReturn:  # noqa: AN
     raise icontract._checkers._create_violation_error(contract, arguments)  # noqa: SLF001 - it has no public form
 
 
-def _compiled(checker: Function) -> Function:
-    """Return a function that checks the same contracts as an icontract checker."""
-    function, declared = inspect.unwrap(checker), cast("Any", checker)
+def _compiled(decorated: Function) -> Function:
+    """Return a function that checks the same contracts as one that icontract has decorated."""
+    function = inspect.unwrap(decorated)
+    declared = cast("Any", icontract._checkers.find_checker(decorated))  # noqa: SLF001 - icontract documents it for tools
     signature = inspect.signature(function)
+    now = declared.__preconditions__, declared.__postconditions__
     scope: dict[str, object] = {"_function": function, "_violated": _violated, "_Old": SimpleNamespace}
+    scope |= {"_checker": declared, "_now": now, "_then": ([[*group] for group in now[0]], [*now[1]])}
 
     def call(callee: Callable[..., object]) -> str:
         scope[name := f"_{len(scope)}"] = callee
@@ -40,18 +43,20 @@ def _compiled(checker: Function) -> Function:
     parameters = [it.replace(annotation=it.empty, default=it.empty) for it in signature.parameters.values()]
     prefix, wait = ("async ", "await ") if inspect.iscoroutinefunction(function) else ("", "")
     old = ", ".join(f"{it.name}={call(it.capture)}" for it in declared.__postcondition_snapshots__)
+    arguments = ", ".join(f"{it}={it}" for it in signature.parameters)
     lines = [
         f"{prefix}def checked{inspect.Signature(parameters)}:",
+        f"if _now != _then: return {wait}_checker({arguments})",  # an ordinary contract was added later
         *(check(contract) for group in declared.__preconditions__ for contract in group),
         *[f"OLD = _Old({old})"] * bool(old),
-        f"result = {wait}_function({', '.join(f'{it}={it}' for it in signature.parameters)})",
+        f"result = {wait}_function({arguments})",
         *map(check, declared.__postconditions__),
         "return result",
     ]
     exec("\n    ".join(lines), scope)  # noqa: S102 - the text holds only parameter names
     checked = cast("Any", scope["checked"])
     checked.__defaults__, checked.__kwdefaults__ = function.__defaults__, function.__kwdefaults__
-    return cast("Function", functools.update_wrapper(checked, checker))
+    return cast("Function", functools.update_wrapper(checked, declared))
 
 
 def _slow(kind: Callable[..., Callable[[Any], Any]]) -> Callable[..., Callable[[Function], Function]]:

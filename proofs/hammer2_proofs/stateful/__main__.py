@@ -65,8 +65,8 @@ def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False) -> N
         print("stateful: interrupted")
         sys.exit(ExitStatus.UNDECIDED)
     print(
-        f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 local masters, "
-        f"and {runs} random programs on up to 5 local or served nodes and 3 clients (seed {seed})"
+        f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 local "
+        f"masters, and {runs} random programs on up to 5 local or served nodes and 3 clients (seed {seed})"
         + f"; {len(BUGS)} injected bugs are found"
         * bugs
     )

@@ -127,9 +127,9 @@ class Drives:
         """Start without drives."""
         self._chance: Final = chance
         self._by_inode: Final[dict[int, Drive]] = {}
-        self.sync_seconds: Final = chance.choice((0.001, 0.03))
+        self.sync_seconds = chance.choice((0.001, 0.03))
         """The longest that a sync takes on a healthy drive."""
-        self.access_seconds: Final = chance.choice((0, 0, 0, 0.02))
+        self.access_seconds: float = chance.choice((0, 0, 0, 0.02))
         """The same for a read or a write."""
         self.fuse: int | None = None
         """Writes and syncs left until the power fails."""

@@ -48,7 +48,8 @@ class Faults(Operations):
             return
         if how == "gone":
             self.site.cut_power()
-            self.site.set_gone(node % len(self._nodes), True)
+            if self.site.served or len(self.site.gone) + 1 < len(self._nodes):  # an empty directory is no store
+                self.site.set_gone(node % len(self._nodes), True)
             self.restart()
         else:
             self.site.drive(node % len(self._nodes)).faults.append(Fault(_FAULTS[how], after=after))

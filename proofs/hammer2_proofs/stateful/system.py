@@ -127,7 +127,7 @@ class System(Faults):
         self._note_losses()
         for n in {*self._nodes} - self._replaced:
             require(self.site.drive(n) is self._first_drives[n], f"node {n} was emptied, and never meant")
-        if not (self._doomed or self._worn):
+        if len(self._nodes) > 1 and not (self._doomed or self._worn):
             self._await_health()
         self.heal()
         reports = self._resync_everything()

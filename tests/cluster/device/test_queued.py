@@ -91,3 +91,15 @@ def test_a_scan_reads_ahead_and_a_bad_block_hides_no_neighbour(has_bad_block):
         firsts = [at_once(queue.read(n << 10, 1024))[0] for n in range(63)]
     assert firsts == [*range(16), 255, 255, *range(18, 63)]
     assert below.count.reads == (63 if has_bad_block else 6)
+
+
+def test_a_write_that_waits_for_room_does_not_follow_a_lost_one():
+    below = MemoryDevice(SIZE)
+    gate = GatedDevice(FaultyDevice(below, faults=[Fault(Kind.FULL, times=1)]))
+    with closing(QueuedDevice(gate, "disk")) as queue:
+        gate.open.clear()
+        queue.limit, queue.poll = 1024, gate.open.set
+        at_once(queue.write(0, b"x" * 1024))
+        with pytest.raises(DeviceError, match="full"):
+            at_once(queue.write(1024, b"x" * 1024))
+        assert (queue.backlog, any(below.content)) == (0, False)

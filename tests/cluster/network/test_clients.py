@@ -150,16 +150,14 @@ def test_one_unchanged_node_does_not_validate_the_cache():
             cluster.get("a")
 
 
-def test_a_stalled_download_lets_other_clients_in(monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.network.turns.STALLED_SECONDS", 0.1)
-    network = Network(devices_with(3), speed=4)
+def test_a_download_lets_other_clients_in_and_keeps_its_version():
+    network, content = Network(devices_with(3), speed=0.001), io.BytesIO()
     (reader, _), (writer, _) = network.client(), network.client()
     with reader, writer:
-        reader.put("large", bytes(200_000))
+        reader.put("large", b"a" * 200_000)
         reader.resync()
-        with pytest.raises(h2.NoQuorumError, match="passed to another client"):
-            reader.download("large", io.BytesIO(), progress=lambda _: writer.put("a", b"x"))
-        assert reader.get("a") == b"x"
+        reader.download("large", content, progress=lambda _: writer.put("large", b"b" * 200_000))
+        assert (content.getvalue(), reader.get("large")) == (b"a" * 200_000, b"b" * 200_000)
 
 
 @pytest.mark.parametrize(("seconds", "mounts_again"), [(120, False), (0, True)])
@@ -176,11 +174,12 @@ def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, 
             cluster.get("a")
         reads, futures = sum(it.count.reads for it in network.devices), []
 
-        def let_the_second_wait(_):
+        def let_the_second_wait():
             futures.append(pool.submit(second.get, "a"))
             wait_until(lambda: sum(bool(node._waiting) for node in network.nodes) >= 2)  # noqa: SLF001 - the only sign of a refusal
 
-        first.download("a", io.BytesIO(), progress=let_the_second_wait)
+        with first._view(None):  # noqa: SLF001 - no callback of a small read runs in its turn
+            let_the_second_wait()
         assert futures[0].result() == b"x"
         assert (sum(it.count.reads for it in network.devices) > reads) == mounts_again
 

@@ -8,7 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hammer2_cluster.device.crash import JournalingDevice, Sync, Write
+from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.network import messages as m
+from hammer2_cluster.network import views
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import PROMISE_OFFSET
@@ -101,7 +103,7 @@ def test_an_invalid_message_is_refused_whole_with_its_cause(bench):
     }
     frames = {cause: bench.frame(m.Commit(token, 1, [BLOCK, step])) for cause, step in steps.items()} | {
         "the limit is": bytes(m.MAX_MESSAGE_BYTES + 1),
-        "version 1, not 2": m.encode({"version": 2, "number": 1, "new": 0}),
+        "versions 1 to 2, not 3": m.encode({"version": 3, "number": 1, "new": 0}),
         "malformed": b"GET / HTTP/1.1",
         "belongs to cluster": m.encode(m.Request(m.VERSION, 1, b"z", bytes(16), m.Hello())),
     }
@@ -122,3 +124,47 @@ def test_a_barrier_syncs_between_the_steps_around_it(bench):
     bench.restart()
     bench.ask(m.Commit(bench.ask(m.Lock(1)).token, 1, [BLOCK, m.Barrier(), BLOCK]))
     assert [*map(type, bench.device.journal)] == [Sync, Write, Sync, Write]
+
+
+def ask_in_version_2(bench, question, client=b"a", node=0):
+    return bench.send(m.encode(m.Request(2, next(bench.numbers), client, bench.cluster, question, node)))
+
+
+def test_a_request_for_another_node_has_no_effect(bench):
+    assert "it is node 0, not node 1" in ask_in_version_2(bench, m.Lock(1), node=1).cause
+    assert ask_in_version_2(bench, m.Lock(2), b"b").token
+
+
+def test_a_view_keeps_its_content_until_it_is_dropped_or_forgotten(bench):
+    token = bench.ask(m.Lock(1)).token
+    thawed, forgotten = (ask_in_version_2(bench, m.Freeze(token)).token for _ in range(2))
+    bench.ask(m.Commit(token, 1, [BLOCK]))
+    assert [bench.ask(m.Read(it, BLOCK.offset, 1024)).data for it in (thawed, token)] == [bytes(1024), BLOCK.data]
+    ask_in_version_2(bench, m.Thaw(thawed))
+    bench.now += views.VIEW_SECONDS + 1
+    bench.ask(m.Commit(token, 1, [BLOCK]))
+    assert {bench.ask(m.Read(it, BLOCK.offset, 1024)).reason for it in (thawed, forgotten)} == {"fenced"}
+
+
+def test_only_the_most_recent_views_are_kept(bench):
+    token = bench.ask(m.Lock(1)).token
+    tokens = [ask_in_version_2(bench, m.Freeze(token)).token for _ in range(views.MOST_VIEWS + 1)]
+    assert [type(bench.ask(m.Read(it, 0, 1024))) for it in tokens] == [m.Refusal] + [m.Data] * views.MOST_VIEWS
+    bench.node.close()
+
+
+def test_disk_errors_refusals_and_takeovers_are_logged(bench, caplog):
+    bench.device = FaultyDevice(bench.device)
+    bench.restart()
+    token = bench.ask(m.Lock(1)).token
+    bench.device.faults.append(Fault(Kind.FULL))
+    bench.ask(m.Commit(token, 1, [BLOCK]))
+    bench.now += m.LEASE_SECONDS + 1
+    bench.ask(m.Lock(2), b"b")
+    for _ in range(3):
+        bench.ask(m.Commit(token, 1, [BLOCK]))
+    assert [(it.levelname, it.getMessage()[:17]) for it in caplog.records] == [
+        ("ERROR", "disk error: block"),
+        ("WARNING", "client 62 takes t"),
+        ("WARNING", "refused a request"),
+    ]

@@ -1,5 +1,8 @@
 """The packaged state machine passes on the real code, and fails usefully on broken code."""
 
+import re
+from contextlib import closing, nullcontext
+
 import pytest
 from click.testing import CliRunner
 from hypothesis import Phase, settings
@@ -7,11 +10,12 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.stateful.__main__ import main
-from hammer2_proofs.stateful.injected_bugs import BUGS, injected
+from hammer2_proofs.stateful.injected_bugs import BUGS, injected, stored
 from hammer2_proofs.stateful.machine import ClusterMachine
-from hammer2_proofs.stateful.model import Change, Model, Violation
-from hammer2_proofs.stateful.programs import RULES, SMALL
+from hammer2_proofs.stateful.model import READ, Change, Model, Violation
+from hammer2_proofs.stateful.programs import LOCAL_RULES, RULES, SMALL, swarm
 from hammer2_proofs.stateful.system import System
+from tests.support.paths import ROOT
 
 
 def without_the_last_sync():
@@ -19,8 +23,9 @@ def without_the_last_sync():
 
 
 def test_every_rule_is_drawn_and_enumerated():
-    rules = {name for name in vars(System) if not name.startswith("_")} - {"finish", "close"}
-    assert rules == {*RULES} == {rule for rule, _ in SMALL}
+    rules = {name for name in dir(System) if not name.startswith("_")} - {"finish", "close"}
+    assert rules == {*RULES} == {rule for seed in range(300) for rule, _ in swarm(seed).steps}
+    assert {*LOCAL_RULES} == {rule for rule, _ in SMALL}
 
 
 def test_failure_carries_a_program_that_reproduces_it():
@@ -59,6 +64,41 @@ def test_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
     monkeypatch.setattr(hunt_survivors, "STEPS", 2)
     monkeypatch.setattr(System, "finish", lambda _: 1 // 0)
     assert hunt_survivors.bad_day(2, 0)[0].startswith("ZeroDivisionError")
+
+
+def test_a_read_that_takes_time_may_see_any_moment_since_it_began():
+    for seen, is_possible in ((b"0", False), (b"1", True), (b"2", True)):
+        model, read = Model({("", "a"): b"0"}), Change(3, READ, "a", b"")
+        for change in (Change(1, "put", "a", b"1"), read, Change(2, "put", "a", b"2")):
+            model.begin(change)
+            if change is not read:
+                model.answered(change, succeeded=True)
+        with nullcontext() if is_possible else pytest.raises(Violation):
+            model.returned(read, {("", "a"): seen}.__eq__, seen)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_seed_reproduces_a_run_to_the_byte(seed):
+    def outcome():
+        with closing(System(*(program := swarm(seed)).setup)) as system:
+            for rule, arguments in program.steps:
+                getattr(system, rule)(*arguments)
+            return system.site.scheduler.now, [it.stable() for it in system.site.drives.all()]
+
+    assert outcome() == outcome()
+
+
+def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_host():
+    direct = re.compile(r"\btime\.\w+\(|threading\.(Thread|R?Lock|Condition|Event)\(|urandom|uuid4")
+    package = ROOT / "impl" / "hammer2_cluster"
+    users = {str(it.relative_to(package)) for it in package.rglob("*.py") if direct.search(it.read_text())}
+    below_the_host = {"core/host.py", "network/sockets.py"}
+    of_service = {"service.py", "runners/threaded.py", "replication/soft.py", "device/delays.py"}
+    assert users == below_the_host | of_service | {"replication/engine.py"}  # its mutex is never held during a wait
+
+
+def test_every_injected_bug_has_a_stored_program_that_was_found_in_five_minutes():
+    assert [bug for bug, it in stored().items() if it.cpu_seconds <= 300] == [*BUGS]
 
 
 @pytest.mark.parametrize("bug", BUGS)

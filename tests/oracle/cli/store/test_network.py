@@ -5,10 +5,9 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
-import threading
-from concurrent.futures import Future
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, suppress
 
 import msgspec
 import pytest
@@ -17,30 +16,14 @@ from click.testing import CliRunner
 import hammer2_cluster as h2
 from bench import partitions
 from hammer2_cluster.device.device import DisconnectedError
-from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.network import messages, sockets
 from hammer2_cluster.network.address import Address, load_keys, make_keys
-from hammer2_cluster.network.node import ServedNode
 from hammer2_oracle.cli import main
 from hammer2_oracle.history import check_history
+from tests.support.network_kit import serving
 from tests.support.paths import ROOT
 from tests.support.store_command_kit import COMMAND, good, refused, run
-
-LOOPBACK = Address("127.0.0.1", 0)
-
-
-@contextmanager
-def serving(image, keys=None, at=LOOPBACK):
-    """Serve an image from a thread, and yield its address."""
-    address, stop = Future(), threading.Event()
-    with closing(ServedNode(FileDevice(image))) as node:
-        arguments = node, at, load_keys(keys, "node", LOOPBACK), address.set_result, len, stop.is_set
-        (thread := threading.Thread(target=sockets.serve, args=arguments)).start()
-        try:
-            yield str(address.result(60))
-        finally:
-            stop.set()
-            thread.join()
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -138,12 +121,17 @@ def test_a_node_refuses_strangers_and_bad_messages_and_keeps_serving(store, tmp_
         (["serve", "missing.img"], "No such file"),
         (["serve", "empty.img"], "not a volume"),
         (["keys", "keys"], "exists already"),
+        (["serve", "0.img", "--keys", "overflow"], "node.secret: is not a key"),
+        (["serve", "0.img", "--keys", "mixed"], "node.secret and mixed/node.public are not a pair"),
     ],
 )
 def test_bad_input_gets_one_line(store, monkeypatch, arguments, cause):
     monkeypatch.chdir(store)
     (store / "empty.img").write_bytes(bytes(1 << 20))
-    make_keys(store / "keys")
+    for name in ("keys", "overflow", "mixed"):
+        make_keys(store / name)
+    (store / "overflow" / "node.secret").write_text("#" * 40)
+    shutil.copy(store / "keys" / "node.secret", store / "mixed")
     result = CliRunner().invoke(main, ["node", *arguments])
     assert (result.exit_code, result.stderr.count("\n")) == (2, 1)
     assert cause in result.stderr
@@ -195,3 +183,85 @@ def test_two_client_processes_stay_linearizable_under_kills_stops_and_partitions
     assert min(result.acknowledged["read"], result.acknowledged["write"]) >= 5
     assert result.problems == []
     assert check_history(result.history).linearizable
+
+
+@pytest.mark.parametrize("numeric", ["127.0.0.1", "::1"])
+def test_a_host_name_may_have_an_underscore_and_only_an_ipv6_address(store, tmp_path, monkeypatch, numeric):
+    resolve = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", lambda _, *rest, **named: resolve(numeric, *rest, **named))
+    make_keys(tmp_path / "keys")
+    with serving(store / "0.img", tmp_path / "keys", Address("node_0", 0)) as address:
+        assert address.startswith("node_0:")
+        good("attach", store, "0", address, "--keys", tmp_path / "keys")
+        good("status", store, "--check")
+
+
+def test_an_open_client_follows_new_keys(store, tmp_path):
+    make_keys(keys := tmp_path / "keys")
+    with ExitStack() as stack:
+        addresses = [stack.enter_context(serving(store / f"{n}.img", keys)) for n in range(3)]
+        for n, address in enumerate(addresses):
+            h2.attach(store, n, address, keys=keys)
+        with h2.open(store, auto_resync=False) as cluster:
+            cluster.put("a", b"x")
+            stack.close()
+            shutil.rmtree(keys)
+            make_keys(keys)
+            for n, address in enumerate(addresses):
+                stack.enter_context(serving(store / f"{n}.img", keys, Address.parse(address)))
+            assert cluster.get("a") == b"x"
+
+
+def test_damage_is_reported_to_every_client_until_a_repair_even_after_a_restart(store, tmp_path):
+    good("put", store, "-", "a", stdin=b"marker" * 200)
+    (store / "1.img").write_bytes((store / "1.img").read_bytes().replace(b"marker", b"market"))
+    for round_ in range(2):
+        with ExitStack() as stack:
+            for n in range(3):
+                address = stack.enter_context(serving(store / f"{n}.img"))
+                for client in ("one", "monitor"):
+                    good("attach", tmp_path / client, str(n), address)
+            if round_ == 0:
+                assert run("fsck", tmp_path / "one").exit_code == 1
+            assert "not what was written" in h2.status(tmp_path / "monitor").nodes[1].problem
+            if round_ == 1:
+                good("resync", tmp_path / "one")
+                assert h2.status(tmp_path / "monitor").healthy
+
+
+def test_access_is_shown_while_the_last_version_is_on_one_of_two_masters(store):
+    good("fail", store, "2", "--how", "disconnect")
+    run("put", store, "-", "a", stdin=b"x")
+    good("reconnect", store, "2")
+    good("fail", store, "0", "--how", "disconnect")
+    report = json.loads(run("status", store, "--json").stdout)
+    assert "access    read and write" in run("status", store).stdout
+    assert (report["readable"], report["writable"], run("get", store, "a").stdout) == (True, True, "x")
+
+
+def test_replace_refuses_an_image_that_has_swapped_names_with_another(tmp_path):
+    good("init", tmp_path, "--slaves", "1", "--size", "1M")
+    for old, new in (("2.img", "x"), ("3.img", "2.img"), ("x", "3.img")):
+        (tmp_path / old).rename(tmp_path / new)
+    assert "is that of node 2" in refused("replace", tmp_path, "3")
+
+
+@pytest.mark.parametrize("seconds", ["0", "-1", "nan", "1e9"])
+def test_a_timeout_has_limits(store, seconds):
+    assert "at most 86400 seconds" in refused("--answer-timeout", seconds, "ls", store)
+
+
+@pytest.mark.slow
+def test_watch_heals_a_local_store_without_keeping_it_locked_and_ends_on_sigterm(store):
+    good("fail", store, "2", "--how", "disconnect")
+    with subprocess.Popen([COMMAND, "store", "resync", "--watch", store], stderr=subprocess.PIPE, text=True) as watcher:
+        try:
+            assert "watching" in watcher.stderr.readline()
+            assert "WARNING node 2 takes no part" in watcher.stderr.readline()
+            assert run("put", store, "-", "a", stdin=b"x").exit_code == 0
+            good("reconnect", store, "2")
+            wait_until(lambda: h2.status(store).healthy)
+        finally:
+            watcher.terminate()
+        assert watcher.stderr.read().endswith("INFO stopped\n")
+    assert watcher.returncode == 0

@@ -1,0 +1,268 @@
+"""Healing, health, slow nodes and long work, on served nodes in the simulation. All times are virtual."""
+
+import io
+from contextlib import closing
+from random import Random
+
+import pytest
+
+import hammer2_cluster as h2
+from hammer2_cluster.api.directory import Directory
+from hammer2_cluster.api.opening import inspected
+from hammer2_cluster.core import host
+from hammer2_cluster.device.faults import Fault, Kind
+from hammer2_cluster.filesystem.fsck import problems_of
+from hammer2_cluster.store.chains import at_once
+from hammer2_proofs.stateful.contents import alone, first_images
+from hammer2_proofs.stateful.deployment import Deployment
+from hammer2_proofs.stateful.drives import Stable
+
+LARGE = Random(0).randbytes(600_000)
+
+
+class Store:
+    """Three masters with the files aa and bb, and two open clients."""
+
+    def __init__(self, slaves=0, auto_resync=True):
+        self.site = site = Deployment(first_images(3, slaves, False), "network", Random(1), auto_resync=auto_resync)
+        site.drives.access_seconds, site.drives.sync_seconds = 0, 0.001
+        self.wait(0.1)
+        for client in site.clients.values():
+            for queue in client.opened[0]._queues.values():  # noqa: SLF001 - the simulation shortens some
+                queue.limit = 1 << 24
+
+    def close(self):
+        self.site.close()
+
+    def wait(self, seconds):
+        self.site.scheduler.run(seconds)
+
+    def start(self, client, function):
+        """Call a function with a client's cluster in a thread. Return a function that awaits its result and time."""
+        owner, results, scheduler = self.site.clients[client], [], self.site.scheduler
+        began = scheduler.now
+
+        def perform():
+            try:
+                results.append((function(owner.opened[1]), scheduler.now - began))
+            except h2.ClusterError as error:
+                results.append((error, scheduler.now - began))
+
+        owner.process.spawn(perform)
+        return lambda: scheduler.run(3000, lambda: bool(results)) and results[0]
+
+    def call(self, client, function):
+        return self.start(client, function)()[0]
+
+    def put(self, client, name, data=b"x"):
+        return self.call(client, lambda it: it.put(name, data))
+
+    def status(self):
+        return self.site.perform(lambda: h2.status(self.site.directory(1)), 1)
+
+    def away(self, node, is_gone=True):
+        self.site.stop_node(node, loses_power=False)
+        self.site.set_gone(node, is_gone)
+        self.site.start_nodes()
+
+    def files_on(self, node):
+        return {name for _, name in alone(Stable(self.site.drive(node))).files}
+
+
+@pytest.fixture
+def store(request):
+    with closing(Store(**getattr(request, "param", {}))) as store:
+        yield store
+
+
+@pytest.mark.claims("C80", "C90")
+@pytest.mark.parametrize("store", [{"slaves": 1}], indirect=True)
+@pytest.mark.parametrize("node", [2, 3], ids=["master", "slave"])
+@pytest.mark.parametrize("fault", ["away", "full"])
+def test_an_idle_cluster_heals_a_node(store, node, fault):
+    store.away(node) if fault == "away" else store.site.drive(node).faults.append(Fault(Kind.FULL))
+    assert store.put(0, "missed") is None
+    store.wait(100)
+    assert "missed" not in store.files_on(node)
+    store.away(node, False) if fault == "away" else store.site.drive(node).faults.clear()
+    store.wait(5)
+    assert store.status().healthy
+    assert "missed" in store.files_on(node)
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
+def test_nothing_is_healed_without_auto_resync(store):
+    store.away(2)
+    store.put(0, "missed")
+    store.away(2, False)
+    store.wait(60)
+    assert "missed" not in store.files_on(2)
+
+
+def test_damage_that_a_read_has_met_is_repaired(store):
+    store.site.drive(1).tamper(lambda content: content.replace(b"<000000>", b"#000000>"))
+    assert store.call(0, lambda it: it.get("aa")).startswith(b"<000000>")
+    store.wait(0.01)
+    assert "check code" in store.status().nodes[1].problem
+    store.wait(10)
+    assert store.status().healthy
+    assert b"#000000>" not in store.site.drive(1).stable()
+
+
+def test_a_copy_advances_while_two_clients_take_turns(store, monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.api.cluster.STEPS_PER_WRITE", 30)
+    store.away(2)
+    store.put(0, "large", LARGE)
+    store.away(2, False)
+    for turn in range(16):
+        store.put(turn % 2, "small")
+    assert store.site.scheduler.now < 2  # before the first look of a background thread
+    store.wait(0.01)
+    assert store.status().healthy
+
+
+@pytest.mark.parametrize(("seconds", "is_left"), [(0.7, False), (60, True)])
+def test_close_waits_for_a_slow_node_or_says_that_it_left_it_behind(store, seconds, is_left):
+    store.site.kill_client(1)
+    store.site.drive(2).sync_seconds = seconds
+    warnings = store.call(0, lambda it: (it.put("new", b"x"), it.close(), it.warnings)[-1])
+    assert ("left behind" in warnings.get(2, ""), "new" not in store.files_on(2)) == (is_left, is_left)
+
+
+def test_of_two_removes_one_succeeds_though_the_first_stalls_beyond_its_lease(store):
+    outcomes = set()
+    for delay in range(12):
+        store.put(1, "job")
+        first = store.start(0, lambda it: it.remove("job"))
+        store.wait(delay / 2000)
+        store.site.clients[0].process.pause(5)
+        second = store.call(1, lambda it: it.remove("job"))
+        outcomes.add((type(first()[0]), type(second)))
+    assert (type(None), type(None)) not in outcomes
+    assert (h2.NotFoundError, type(None)) in outcomes
+
+
+def swap_addresses(site, a, b):
+    for n in (a, b):
+        site.stop_node(n, loses_power=False)
+    site.ports[a], site.ports[b] = site.ports[b], site.ports[a]
+    site.start_nodes()
+
+
+@pytest.mark.parametrize("store", [{"slaves": 1}], indirect=True)
+@pytest.mark.parametrize("old_nodes", [set(), {2, 3}], ids=["protocol 2", "protocol 1"])
+def test_replace_does_not_act_on_a_node_that_has_taken_the_address(store, old_nodes):
+    store.site.old_nodes.update(old_nodes)
+    swap_addresses(store.site, 2, 3)
+    assert "it is node 2, not node 3" in str(store.call(0, lambda it: it.replace(3)))
+    assert store.files_on(2) == {"aa", "bb"}
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
+def test_an_open_client_follows_attach(store):
+    store.put(0, "before")
+    swap_addresses(store.site, 0, 1)
+    store.site.attach()
+    assert store.call(0, lambda it: it.get("before")) == b"x"
+    assert store.put(0, "after") is None
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
+def test_a_monitor_sees_full_disks_for_as_long_as_they_are_full(store):
+    for n in (1, 2):
+        store.site.drive(n).faults.append(Fault(Kind.FULL))
+    assert isinstance(store.put(0, "new"), h2.NoQuorumError)
+    assert (store.status().writable, "No space" in store.status().nodes[2].problem) == (False, True)
+    store.site.drive(1).faults.clear()
+    assert store.status().writable
+
+
+@pytest.mark.parametrize("bytes_per_second", [10_000, 83_000, 1e6])
+def test_a_slow_link_carries_each_byte_once(store, bytes_per_second):
+    routes = [store.site.network.routes[0, n] for n in range(3)]
+    store.put(0, "first")
+    for route in routes:
+        route.bytes_per_second, route.sent = bytes_per_second, 0
+    assert store.put(0, "large", LARGE) is None
+    assert len(LARGE) < max(route.sent for route in routes) < 1.2 * len(LARGE)
+
+
+def test_a_remote_sync_may_take_as_long_as_a_local_one(store):
+    for n in range(3):
+        store.site.drive(n).sync_seconds = 60
+    assert store.put(0, "new") is None
+
+
+def test_timeouts_can_be_set(store):
+    def outcome():
+        with h2.open(store.site.directory(0), answer_timeout=0.5, sync_timeout=3) as cluster:
+            began = host.now()
+            with pytest.raises(h2.NoQuorumError, match=r"within 3 s|within 0\.5 s"):
+                cluster.put("new", b"x")
+            return host.now() - began
+
+    for n in range(3):
+        store.site.drive(n).sync_seconds = 60
+    assert store.site.perform(outcome) < 5
+
+
+def keep_writing(store, client, pause):
+    """Let a client write until the end of the test, and return the list of the times that its puts took."""
+    times = []
+
+    def write(cluster):
+        while True:
+            began = host.now()
+            cluster.put("busy", b"x")
+            times.append(host.now() - began)
+            host.current().sleep(pause)
+
+    store.start(client, write)
+    return times
+
+
+def test_a_hung_node_is_not_blamed_on_the_others(store):
+    def fsck():
+        with inspected(Directory(store.site.directory(0), must_write=False)) as members:
+            return [
+                bool(why or at_once(problems_of(it, members.confirmed_tid)))
+                for it, _, why in zip(*members, strict=True)
+            ]
+
+    store.site.nodes[2].pause(1e6)
+    times = keep_writing(store, 1, 0.5)
+    assert store.site.perform(fsck) == [False, False, True]
+    assert [it.in_step for it in store.call(0, lambda it: it.resync())] == [True, True, False]
+    assert max(times) < 1
+
+
+@pytest.mark.parametrize("other", [0, 1], ids=["thread", "client"])
+def test_a_slow_download_keeps_its_version_and_holds_up_no_other(store, other):
+    store.put(0, "large", LARGE[:200_000])
+    target = io.BytesIO()
+    download = store.start(0, lambda it: it.download("large", target, progress=lambda _: host.current().sleep(10)))
+    store.wait(1)
+    for data in (bytes(200_000), b"y" * 200_000):
+        result, seconds = store.start(other, lambda it, data=data: it.put("large", data))()
+        assert (result, seconds < 1) == (None, True)
+    assert (download()[0], target.getvalue()) == (None, LARGE[:200_000])
+
+
+@pytest.mark.parametrize("other", [0, 1], ids=["thread", "client"])
+def test_a_slow_replace_shares_the_store(store, other):
+    for n in range(60):
+        store.put(0, f"{n}", LARGE[:4000])
+    for n in range(3):
+        store.site.network.routes[0, n].bytes_per_second = 600_000
+    times = keep_writing(store, other, 0.1)
+    reports, seconds = store.start(0, lambda it: it.replace(2))()
+    assert [it.why for it in reports] == [""] * 3
+    assert max(times) < 1 < seconds / 3
+
+
+def test_clients_take_turns_whatever_their_wall_clocks(store):
+    store.site.clients[1].process.time_ns = lambda: 1
+    for _ in range(4):
+        keep_writing(store, 1, 0)
+    store.wait(0.05)
+    assert max(store.start(0, lambda it: it.put("mine", b"x"))()[1] for _ in range(4)) < 0.5
