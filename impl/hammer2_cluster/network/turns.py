@@ -7,7 +7,7 @@ from typing import Final
 
 from hammer2_cluster.core import host
 from hammer2_cluster.device.device import BusyError
-from hammer2_cluster.device.queued import SLICE_SECONDS, QueuedDevice
+from hammer2_cluster.device.queued import BATCH_BYTES, SLICE_SECONDS, QueuedDevice
 from hammer2_cluster.filesystem.directory import TimedOutError
 from hammer2_cluster.network.messages import LAST_TICKET
 from hammer2_cluster.network.remote import RESEND_SECONDS, RemoteNode, lock_pause
@@ -53,7 +53,7 @@ class Turns:
         Any other client's acknowledged write has changed one node of every majority, so the caches are then valid.
         """
         for queue in (self._queues[n] for n in self.remote):
-            if queue.backlog > queue.limit:
+            if queue.backlog > queue.limit + BATCH_BYTES:  # writers stop at the limit, but readers add locks
                 queue.evict("it lags behind the other nodes")
         self._draw_ticket()
         locks = {n: self._lock(n, unchanged=True) for n in self.remote if self._queues[n].problem is None}
