@@ -1,7 +1,6 @@
 """Time and memory of the image commands, including start-up."""
 
 import compileall
-import subprocess
 import sys
 import tarfile
 from collections.abc import Iterator
@@ -10,11 +9,9 @@ from tempfile import TemporaryDirectory
 
 from bench import ROOT, Figure
 from bench._process import usage_of
+from bench._release import RELEASE, unpack_release
 from bench._volume import write_volume
 from bench.command_line import COMMAND
-
-RELEASE = "cda4b16"
-"""The last release whose fsck walked every path."""
 
 
 def figures() -> Iterator[Figure]:
@@ -35,12 +32,8 @@ def _many_files(directory: Path) -> Iterator[Figure]:
     yield Figure("300,000 files against 30,000", large.cpu_seconds / small.cpu_seconds, "times", at_most=10)
     yield Figure("image fsck of 300,000 files: memory", large.megabytes, "MB", at_most=100)
     yield Figure("40 unchanged snapshots against none", shared.cpu_seconds / small.cpu_seconds, "times", at_most=2)
-    archive = ["git", "-C", str(ROOT), "archive", "-o", str(directory / "release.tar"), RELEASE, "oracle"]
-    if subprocess.run(archive, check=False, capture_output=True).returncode:
-        print(f"skipped the comparison with {RELEASE}: the checkout lacks that commit", file=sys.stderr)
+    if not unpack_release(directory, "oracle"):
         return
-    with tarfile.open(directory / "release.tar") as packed:
-        packed.extractall(directory, filter="data")
     compileall.compile_dir(directory / "oracle", quiet=1)
     released = ("env", f"PYTHONPATH={directory / 'oracle'}", sys.executable, "-m", "hammer2_oracle")
     before = usage_of(*released, "image", "fsck", directory / "small")

@@ -121,6 +121,13 @@ BUGS = {
         ),
         "Reproduce with: ",
     ),
+    "locking": Bug(
+        "spec/hammer2_spec/locking.py",
+        "return lock._replace(stamp=new_stamp)",
+        "return lock",
+        ["-m", "hammer2_proofs.protocol.locking"],
+        "violated: no client uses a node that changed behind its back",
+    ),
     "state-machine": Bug(
         "impl/hammer2_cluster/store/promises.py",
         "epoch.to_bytes",

@@ -14,7 +14,14 @@ from hammer2_cluster.api.gate import Gate, Limit
 from hammer2_cluster.api.healing import Healer
 from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
 from hammer2_cluster.api.line import GROUP_FILE_BYTES, Put
-from hammer2_cluster.api.pacing import STEPS_AT_CLOSE, STEPS_PER_BLOCK, STEPS_PER_WRITE, Pacer, save_progress
+from hammer2_cluster.api.pacing import (
+    SECONDS_PER_STEP,
+    STEPS_AT_CLOSE,
+    STEPS_PER_BLOCK,
+    STEPS_PER_WRITE,
+    Pacer,
+    save_progress,
+)
 from hammer2_cluster.api.reader import Name, Reader, encoded
 from hammer2_cluster.api.repair import NodeReport, Repair
 from hammer2_cluster.core import host
@@ -117,8 +124,9 @@ class Cluster(Reader):
     def _catch_up(self, steps: int = STEPS_PER_WRITE) -> None:
         if self._auto_resync and not self._connection.engine.waits_for_copies:  # otherwise another thread copies
             try:
-                self._pacer.catch_up(engine := self._connection.engine, steps)
-                if self._pacer.has_deferred_work and self._connection.has_other_clients:
+                engine, is_remote = self._connection.engine, self._connection.has_other_clients
+                self._pacer.catch_up(engine, steps, steps * SECONDS_PER_STEP if is_remote else math.inf)
+                if self._pacer.has_deferred_work and is_remote:
                     save_progress(engine, STEPS_PER_WRITE)
             except TimedOutError:  # the write is acknowledged; the next one resumes the copy from its checkpoint
                 self._connection.reset()

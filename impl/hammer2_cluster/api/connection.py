@@ -112,6 +112,11 @@ class Connection:
         else:
             self._remount(wanted.intersection(self._failed()))
 
+    def readmit_slow_nodes(self) -> None:
+        """For a repair: mount anew if an operation in between has evicted a node only for being slow."""
+        if slow := [n for n in self._failed() if not self._queues[n].has_lost_writes]:
+            self._remount(slow)
+
     def reset(self) -> None:
         """Drop the engine and the cached blocks."""
         self._noted = None

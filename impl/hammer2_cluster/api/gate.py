@@ -99,6 +99,7 @@ class Gate:
                 held.enter_context(self.operation(limit, writes=writes))
                 if repairs:
                     held.enter_context(self.connection.writing_through())
+                    self.connection.readmit_slow_nodes()
 
             enter()
             yield Sharing(self.connection, limit.poll, held.close, enter)

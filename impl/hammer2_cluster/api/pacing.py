@@ -1,17 +1,20 @@
 """Spread the resync of lagging nodes over many writes, so that no single write waits for a long copy.
 
-Work is counted in steps, not seconds, which keeps runs reproducible.
+Work is counted in steps, which keeps runs reproducible. On a network, where a step can be slow, time counts too.
 """
 
+import math
 from itertools import islice
 from typing import Final
 
+from hammer2_cluster.core import host
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
 
 STEPS_PER_WRITE: Final = 200
 STEPS_PER_BLOCK: Final = 20
 """More than copying a block takes, so that slaves keep up with large files."""
+SECONDS_PER_STEP: Final = 0.001
 STEPS_AT_CLOSE: Final = 20_000
 _SKIPS_PER_STEP: Final = 10
 """A pass compares every entry of the directory, which is cheaper than a step."""
@@ -36,15 +39,16 @@ class Pacer:
         self._debt = 0.0
         self.has_deferred_work = False
 
-    def catch_up(self, engine: Engine[Inline], steps: int) -> None:
-        """Run the workers until they are done, or have used so many steps. An overrun is charged to later calls."""
+    def catch_up(self, engine: Engine[Inline], steps: int, seconds: float = math.inf) -> None:
+        """Run the workers until they are done, or have used these limits. An overrun is charged to later calls."""
 
         def skipped() -> int:
             return sum(worker.progress.skipped for worker in engine.watchers)
 
         left, self.has_deferred_work = steps - self._debt, True
         rounds, before = engine.runner.rounds(), skipped()
-        while left > 0 and self.has_deferred_work:
+        end = host.now() + seconds
+        while left > 0 and self.has_deferred_work and host.now() < end:
             self.has_deferred_work = next(rounds, True) is None
             left, before = left - 1 - max(0, skipped() - before) / _SKIPS_PER_STEP, skipped()
         self._debt = max(0, -left)

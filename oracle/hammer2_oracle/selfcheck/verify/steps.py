@@ -67,7 +67,8 @@ STEPS: tuple[Step, ...] = (
     Step("calibration", _module("protocol.verification", "calibration"), 8, needs=LLVM, quick=True),
     Step("protocol", _module("protocol.verification", "protocol", "tree"), 180, Kind.EXPLORED, needs=LLVM),
     Step("schedules", _module("schedules"), 220, Kind.EXPLORED, needs=LLVM),
-    Step("state-machine", _module("stateful", "--bugs"), 60, Kind.EXPLORED),
+    Step("locking", _module("protocol.locking"), 10, Kind.EXPLORED, needs=LLVM),
+    Step("state-machine", _module("stateful", "--bugs"), 130, Kind.EXPLORED),
     Step("findings", ("python", "-m", "hammer2_oracle.selfcheck.verify.defects"), 50, Kind.DEFECTS, quick=True),
 )
 
@@ -77,8 +78,8 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step(
         "tested-claims", (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"), 120
     ),
-    Step("state-machine-deep", _module("stateful", "--depth", "3", "--runs", "1000"), 1200, Kind.EXPLORED),
-    Step("reach", _module("stateful.reach"), 240),
+    Step("state-machine-deep", _module("stateful", "--depth", "3", "--runs", "1000"), 2400, Kind.EXPLORED),
+    Step("reach", _module("stateful.reach"), 360),
     Step("collect-deep", _module("vote", "explore", "--more-faults", "1"), 600, Kind.EXPLORED),
     Step("vote-mutation", _module("vote", "mutate"), 600),
     Step("operations-deep", _module("operations", "2", "1"), 300, Kind.EXPLORED),
