@@ -22,6 +22,7 @@ from hammer2_cluster.filesystem.directory import FilesystemError
 from hammer2_cluster.local import Store
 from hammer2_cluster.network.remote import RemoteNode
 from hammer2_cluster.network.turns import Turns
+from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.images import OLD, retire_image, swap_image, unique_id
 from hammer2_cluster.store.members import Members
 from hammer2_cluster.store.volume_header import VolumeHeader
@@ -105,11 +106,15 @@ def members_in(directory: Path, *, must_write: bool, observing: bool = False) ->
 
 def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
     try:
-        return FileDevice(path, writable=not observing, locked=not observing)
+        file = FileDevice(path, writable=not observing, locked=not observing)
     except DeviceError as error:
         if must_write or observing or isinstance(error, BusyError):
             raise
-        return FileDevice(path, writable=False)
+        file = FileDevice(path, writable=False)
+    if not observing:
+        with suppress(WriteError):  # an image that cannot be written is still read
+            at_once(file.sync())  # a killed process may have left a version in the page cache only
+    return file
 
 
 def _innermost(device: object) -> object:

@@ -72,6 +72,7 @@ class ServedNode:
         self._ticket, self._highest_ticket, self._heard = 0, 0, 0.0
         self._written = PROMISE_OFFSET, MIN_BLOCK_BYTES
         """The offset and length of the last write."""
+        self._has_unsynced_header = False
         self._logged = "", 0.0
         self._waiting: dict[bytes, tuple[int, float]] = {}
         """For each client that was refused the lock: its ticket, and when it last asked."""
@@ -199,6 +200,8 @@ class ServedNode:
                 "client %.8s takes the lock from %.8s, silent for %.1f s", client.hex(), self._holder.hex(), silent
             )
         del self._waiting[client]
+        if self._has_unsynced_header:  # its writer has died or its sync has failed, and a reader would trust it
+            at_once(self._perform(m.Barrier()))
         self._holder, self._ticket, self._state = client, ticket, locking.after_grant(self._state, _new_id())
         return _on_wire(self._state.token)
 
@@ -265,8 +268,10 @@ class ServedNode:
                 offset = step.offset if isinstance(step, m.Block) else header_offset(step.place)
                 await self._before_writing(offset, len(step.data))
                 await self._device.write(offset, step.data)
+                self._has_unsynced_header |= isinstance(step, m.Header)
             case m.Barrier():
                 await self._device.sync()
+                self._has_unsynced_header = False
 
     async def _before_writing(self, offset: int, length: int) -> None:
         self._written = offset, length

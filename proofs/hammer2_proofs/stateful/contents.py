@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache
+from functools import lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
@@ -31,21 +31,16 @@ def data_of(number: int, size: int) -> bytes:
     return (b"<%06d>" % number + b".%06d." % number * (size // MARKER_BYTES))[:size]
 
 
-def is_crowded(seed: int) -> bool:
-    """Return whether a run starts with many files."""
-    return seed % 4 == 3
-
-
 def first_contents(crowded: bool) -> Contents:
     """Return a file with a block, one in its inode, and optionally enough for an indirect block in the directory."""
     files = {("", "aa"): data_of(0, 700), ("", "bb"): data_of(1, 8)}
     return files | {("", f"{n}"): b"" for n in range(8 * crowded)}
 
 
-@cache
-def first_images(masters: int, slaves: int, crowded: bool) -> tuple[bytes, ...]:
+@lru_cache(maxsize=24)
+def first_images(masters: int, slaves: int, crowded: bool, size: int = SIZE) -> tuple[bytes, ...]:
     """Return the images of a store with the first contents."""
-    devices, ids = [MemoryDevice(SIZE) for _ in range(masters + slaves)], count(1)
+    devices, ids = [MemoryDevice(size) for _ in range(masters + slaves)], count(1)
     Store.make(devices, [PfsType.MASTER] * masters + [PfsType.SLAVE] * slaves, lambda: next(ids).to_bytes(16, "big"))
     with Cluster(Connection(Devices(devices))) as cluster:
         for (_, name), data in first_contents(crowded).items():
@@ -129,8 +124,8 @@ def versions(disk: Device) -> frozenset[tuple[int, int]]:
     return frozenset((key, copies[0].mirror_tid) for key, copies in files.items())
 
 
-def tid_of(disk: Device, confirmed: int = NOTHING_CONFIRMED) -> int:
-    """Return the tid of a disk's version, given the highest one that any disk has confirmed, or 0."""
+def tid_of(disk: Device) -> int:
+    """Return the tid of the version that a disk has confirmed, or 0."""
     with suppress(BadVolumeError):
-        return peek(disk, confirmed).header.mirror_tid
+        return peek(disk, NOTHING_CONFIRMED).header.mirror_tid
     return 0

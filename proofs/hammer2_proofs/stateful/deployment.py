@@ -20,13 +20,14 @@ from hammer2_cluster.api.opening import watch
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, DeviceError
 from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.network import messages as m
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.images import swap_image
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_proofs.stateful.clients import CLIENTS
-from hammer2_proofs.stateful.drives import Drive, Drives, Stable
+from hammer2_proofs.stateful.drives import SIZE, Drive, Drives, Stable
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.network import Network, Server
 from hammer2_proofs.stateful.primitives import Queue
@@ -69,6 +70,16 @@ class _Media(Directory):
             yield opened
 
 
+class _Connection(Connection):
+    """A connection that shows each version to a check before an operation may use it."""
+
+    check: Callable[[int], None]
+
+    def view(self) -> View:
+        self.check((view := super().view()).tid)
+        return view
+
+
 class Client:
     """A process with the store open."""
 
@@ -87,7 +98,7 @@ class Deployment:
             raise ValueError(f"the layout is one of {', '.join(LAYOUTS)}, not {layout!r}")
         self.scheduler: Final = Scheduler(chance)
         self.network: Final = Network(self.scheduler)
-        self.drives: Final = Drives(chance)
+        self.drives: Final = Drives(chance, is_slow=len(images[0]) > SIZE)
         self.auto_resync: Final = auto_resync
         self.served: Final = [
             n for n in range(len(images)) if layout == "network" or (layout == "mixed" and n % 3 != 1)
@@ -103,6 +114,7 @@ class Deployment:
         self.clients: Final[dict[int, Client]] = {}
         self.client_count: Final = chance.choice((2, 2, 3)) if len(self.served) == len(images) else 1
         self._commands: Final[list[Process]] = []
+        self.on_view: Callable[[int], None] = lambda _: None
         self.on_death: Callable[[Process], None] = lambda _: None
         self._limits: Final = [chance.choice((None, None, None, _SMALL_QUEUE_BYTES)) for _ in images]
         self._root: Final = Path(tempfile.mkdtemp(prefix="hammer2-simulation-"))
@@ -228,7 +240,8 @@ class Deployment:
     def _open(self, c: int) -> None:
         media = _Media(self.directory(c))
         media.limits = self._limits
-        connection = Connection(media, clients=1 + len(CLIENTS))
+        connection = _Connection(media, clients=1 + len(CLIENTS))
+        connection.check = lambda tid: self.on_view(tid)  # noqa: PLW0108 - it is set later
         connection.patience = RetryPolicy(again=False, ticks=10_000)
         self.clients[c].opened = connection, Cluster(connection, auto_resync=self.auto_resync)
 

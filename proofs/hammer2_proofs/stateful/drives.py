@@ -13,6 +13,8 @@ from hammer2_cluster.device.faults import Fault, Kind, Operation
 from hammer2_cluster.store.layout import PROMISE_OFFSET
 
 SIZE: Final = 1 << 20
+LARGE_SIZE: Final = 12 << 20
+"""For files of so many blocks that their commit outlasts a mount."""
 _ERRORS: Final = {Kind.READ_ERROR: errno.EIO, Kind.WRITE_ERROR: errno.EIO, Kind.FULL: errno.ENOSPC}
 
 
@@ -22,6 +24,7 @@ class Drive:
     def __init__(self, path: Path, chance: Random) -> None:
         """Keep the file open, so that no other takes its inode number."""
         self._file: Final = os.open(path, os.O_RDWR)
+        self.size: Final = os.fstat(self._file).st_size
         self._chance: Final = chance
         self._unsynced: Final[list[tuple[Write, bytes]]] = []
         """Each write since the last sync, with the content that it replaced."""
@@ -71,8 +74,9 @@ class Drive:
         self._strike(Operation.SYNC, 0, 0)
         self._unsynced.clear()
 
-    def stable(self, offset: int = 0, length: int = SIZE) -> bytes:
-        """Return the content that has been synced."""
+    def stable(self, offset: int = 0, length: int = 0) -> bytes:
+        """Return the content that has been synced; by default all of it."""
+        length = length or self.size
         if not self._unsynced:
             return os.pread(self._file, length, offset)
         content = bytearray(os.pread(self._file, length, offset))
@@ -98,15 +102,14 @@ class Drive:
 class Stable:
     """The synced content of a drive as a read-only device, for the checks. It has no faults and takes no time."""
 
-    size = SIZE
-
     def __init__(self, drive: Drive) -> None:
         """Read this drive."""
         self._drive: Final = drive
+        self.size: Final = drive.size
 
     async def read(self, offset: int, length: int) -> bytes:
         """See ``Device``."""
-        check_block(SIZE, offset, length)
+        check_block(self.size, offset, length)
         return self._drive.stable(offset, length)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:  # noqa: ARG002 - the Device protocol
@@ -123,17 +126,18 @@ class Stable:
 class Drives:
     """All drives of a simulation, on one power supply."""
 
-    def __init__(self, chance: Random) -> None:
-        """Start without drives."""
+    def __init__(self, chance: Random, *, is_slow: bool = False) -> None:
+        """Start without drives. Unless ``is_slow``, reads and writes usually take no time."""
         self._chance: Final = chance
         self._by_inode: Final[dict[int, Drive]] = {}
         self.sync_seconds = chance.choice((0.001, 0.03))
         """The longest that a sync takes on a healthy drive."""
-        self.access_seconds: float = chance.choice((0, 0, 0, 0.02))
+        self.access_seconds: float = 0.02 if is_slow else chance.choice((0, 0, 0, 0, 0.02))
         """The same for a read or a write."""
         self.fuse: int | None = None
         """Writes and syncs left until the power fails."""
-        self.on_power_cut: Callable[[], None] = lambda: None
+        self.on_power_cut: Callable[[object], None] = lambda _: None
+        """Called with the process whose write has blown the fuse."""
 
     def at(self, path: Path) -> Drive:
         """Return the drive of an image. A new file gets a drive without faults."""

@@ -68,10 +68,10 @@ class Faults(Operations):
             else:
                 drive.sync_seconds = seconds
 
-    def cut_power(self, after: int) -> None:
-        """Cut the power of all machines after so many more writes and syncs."""
+    def cut_power(self, after: int, kills: bool = False) -> None:
+        """Cut all power after so many more writes and syncs. With ``kills``, a client that writes only dies."""
         if not self._is_restored:
-            self.site.drives.fuse = after
+            self.site.drives.fuse, self._fuse_kills = after, kills
 
     def restart(self) -> None:
         """Cut the power of all machines now, and start them again."""
@@ -187,7 +187,7 @@ class Faults(Operations):
         self.site.cut_power()
         n, tids = node % len(self._nodes), [tid_of(self._disk(n)) for n in self._nodes]
         witnesses = [m for m in range(self._masters) if m != n and tids[m] == max(tids)]
-        if n in self._backups and witnesses and all(tids) and tid_of(MemoryDevice(SIZE, self._backups[n])):
+        if n in self._backups and witnesses and all(tids) and tid_of(MemoryDevice(self._size, self._backups[n])):
             self._check_fork(n, witnesses)
             self.site.drive(n).tamper(lambda _: self._backups[n])
             self._is_restored = self._has_lost_media = True
@@ -196,7 +196,9 @@ class Faults(Operations):
 
     def _check_fork(self, n: int, witnesses: list[int]) -> None:
         """On copies: write without the up-to-date masters after a restore. On their return, refuse or lose nothing."""
-        disks = [MemoryDevice(SIZE, self._backups[m] if m == n else self.site.drive(m).stable()) for m in self._nodes]
+        disks = [
+            MemoryDevice(self._size, self._backups[m] if m == n else self.site.drive(m).stable()) for m in self._nodes
+        ]
         witness = disks[witnesses[0]]
         receipt, before = at_once(read_receipt(peek(witness, NOTHING_CONFIRMED))), alone(witness).files
         if receipt is None or receipt.tid != tid_of(witness) or not receipt.nodes >> witnesses[0] & 1 or self._rotted:

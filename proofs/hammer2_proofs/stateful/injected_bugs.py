@@ -9,7 +9,7 @@ from itertools import count, takewhile
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hammer2_cluster.api import health
+from hammer2_cluster.api import directory, health
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory
@@ -29,8 +29,8 @@ from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store import flush, promises
 from hammer2_proofs.schedules.injected_bugs import edited
-from hammer2_proofs.stateful.contents import first_images, is_crowded
 from hammer2_proofs.stateful.programs import Program, swarm
+from hammer2_proofs.stateful.system import System
 from hammer2_spec.protocol import reading, state
 
 Edit = tuple[object, str, str, str]
@@ -120,6 +120,7 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "a write that waited for room follows the lost ones": (
         (QueuedDevice, "write", "self._require_usable()  # a failure", "# a failure"),
     ),
+    "a client reads what a killed one has left unsynced": ((directory, "_file", "at_once(file.sync())", "pass"),),
     "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
 }
 
@@ -164,8 +165,7 @@ def injected(bug: str) -> Iterator[None]:
 
 def exposes(program: Program, bug: str) -> bool:
     """Return whether a program fails with a bug, and passes without it."""
-    masters, slaves, seed, *_ = program.setup
-    first_images(masters, slaves, is_crowded(seed))  # cached before the bug can affect them
+    System(*program.setup).close()  # caches the first images before the bug can affect them
     with injected(bug):
         error = program.failure()
     if isinstance(error, NameError | SyntaxError):

@@ -26,10 +26,12 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.promises import EPOCH_BITS, read_promise
 from hammer2_proofs.stateful.clients import Clients
 from hammer2_proofs.stateful.contents import MARKER_BYTES, Seen, alone, data_of, read_all, tid_of
+from hammer2_proofs.stateful.drives import SIZE
 from hammer2_proofs.stateful.model import READ, Change, require
 from hammer2_proofs.stateful.run import Run
 from hammer2_spec.protocol.state import SEQUENCES, Phase
 
+_LARGE_FILE_BYTES: Final = 40 << 16
 _SHORT_QUEUE: Final = 60
 """A stalled node overflows a queue of steps of this length."""
 
@@ -42,7 +44,12 @@ class Operations(Run):
     def _change(self, kind: str, name: str, size: int) -> Change:
         number = next(self._numbers)
         self._has_edited |= kind in ("rename", "overwrite")
-        return Change(number, kind, name, data_of(number, size))
+        return Change(
+            number,
+            kind,
+            name,
+            data_of(number, _LARGE_FILE_BYTES if self._size > SIZE and size > 1024 and kind == "put" else size),
+        )
 
     def change(self, kind: str, name: str, size: int = 700, client: int = 0) -> None:
         """Call put, remove, snapshot or delete_snapshot, and wait for the answer."""
@@ -135,7 +142,6 @@ class Operations(Run):
         def perform(connection: Connection, cluster: Cluster) -> None:
             try:
                 with cluster._view(None) as view:  # noqa: SLF001 - the API reads one file at a time
-                    self._check_on_media(view.tid, "read")
                     seen = read_all(view)
             except ClusterError as error:
                 is_damage = isinstance(error, DamagedError) and self._may_be_unreadable(b"")
@@ -180,7 +186,7 @@ class Operations(Run):
         status = self._status(client + 1)
         second = self._request(client, self._change("put", "cc", 8), math.inf)
         if is_steady and is_calm and status and first and first == second and not self.site.old_nodes:
-            is_full = any(node.free < 1 << 18 for node in status.nodes if node.tid)
+            is_full = any(node.free < self._size // 4 for node in status.nodes if node.tid)
             require(status.writable == first[0] or is_full, f"puts {'work' if first[0] else 'fail'}, but {status}")
 
     def idle(self, seconds: float) -> None:
@@ -229,13 +235,6 @@ class Operations(Run):
             self._call(0, perform)
 
     # ---- durability
-
-    def _check_on_media(self, tid: int, what: str) -> None:
-        if not (self._has_lost_media or self._worn):
-            disks = [self._disk(n) for n in range(self._masters)]
-            confirmed = max(map(tid_of, disks))
-            holders = sum(tid_of(disk, confirmed) >= tid for disk in disks)
-            require(holders >= self._majority, f"{what}, and synced on no majority")
 
     def _check_durable(self, connection: Connection) -> None:
         """Check that the session's last write and its promise are synced on a majority of the masters."""

@@ -153,7 +153,7 @@ class Process(Host):
         else:
             scheduler.preempt()
         if writes and not self._drives.has_power():
-            scheduler.call_at(scheduler.now, self._drives.on_power_cut)
+            scheduler.call_at(scheduler.now, lambda: self._drives.on_power_cut(self))
             while True:
                 self.block(math.inf)
         return drive

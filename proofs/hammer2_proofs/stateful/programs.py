@@ -43,6 +43,7 @@ _MOST_SIZES = (*_SIZES, 700, 140_000)
 RULES: Final[Rules] = LOCAL_RULES | {
     "change": (("put", *_KINDS), _NAMES, _MOST_SIZES, _CLIENTS),
     "read": (_CLIENTS,),
+    "cut_power": (range(80), _EITHER),
     "resync": (_CLIENTS, (1e9, 1e9, *_WAITS)),
     "replace": (_NODES, _CLIENTS, (1e9, 1e9, *_WAITS)),
     "start": (_CLIENTS, ("get", "remove", "put", *_KINDS), _NAMES, _MOST_SIZES, _WAITS, (None, None, 0.003, 0.05, 1)),
@@ -67,7 +68,7 @@ RULES: Final[Rules] = LOCAL_RULES | {
 }
 """The methods of ``System``, each with the values of its arguments."""
 _WORK: Final = ("change", "change", "start", "start", "burst", "read", "download")
-_UPKEEP: Final = ("replace", "replace", "resync", "fail", "status", "command")
+_UPKEEP: Final = ("replace", "replace", "resync", "fail", "cut_power", "status", "command")
 _NETWORK: Final = ("crash", "restart_nodes", "away", "link", "swap", "attach")
 
 Step = tuple[str, tuple[object, ...]]
@@ -97,7 +98,7 @@ SMALL: Final[tuple[Step, ...]] = (
 class Program(NamedTuple):
     """One run of the machine."""
 
-    setup: tuple[int, int, int] | tuple[int, int, int, str]
+    setup: tuple[int, int, int] | tuple[int, int, int, str] | tuple[int, int, int, str, bool]
     """The arguments of ``System``."""
     steps: tuple[Step, ...]
 
@@ -160,9 +161,11 @@ def swarm(seed: int, length: int = 16) -> Program:
     """Return a random program for any layout. The seed chooses the faults that are on, so rare ones get their turn."""
     chance = Random(seed)  # noqa: S311 - reproducible, not secret
     layout = chance.choice(("network", "network", *LAYOUTS))
+    is_large = chance.random() < (0.04 if layout == "network" else 0.25)
     usable = [it for it in RULES if it not in _NETWORK] + [*_NETWORK] * {"local": 0, "mixed": 1, "network": 3}[layout]
     rules = [*chance.sample(_WORK, 4), "change", chance.choice(_UPKEEP), *chance.sample(usable, chance.randint(2, 6))]
     rules = [it for it in rules if it != "churn" or chance.random() < 0.3]
     steps: tuple[Step, ...] = (("read", (1,)),) * chance.randrange(2)  # a client starts with or without caches
     steps += tuple((rule, tuple(map(chance.choice, RULES[rule]))) for rule in chance.choices(rules, k=length))
-    return Program((*chance.choice((*SHAPES, *SHAPES, (3, 0), (1, 0))), seed, layout), steps)
+    steps = steps[: length // 2] if is_large else steps
+    return Program((*chance.choice((*SHAPES, *SHAPES, (3, 0), (1, 0))), seed, layout, is_large), steps)

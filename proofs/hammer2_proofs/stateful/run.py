@@ -10,9 +10,9 @@ from typing import Final
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.core import host
-from hammer2_proofs.stateful.contents import first_contents, first_images, is_crowded, tid_of
+from hammer2_proofs.stateful.contents import first_contents, first_images, tid_of
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS, Deployment
-from hammer2_proofs.stateful.drives import Stable
+from hammer2_proofs.stateful.drives import LARGE_SIZE, SIZE, Stable
 from hammer2_proofs.stateful.model import Change, Model, require
 from hammer2_proofs.stateful.process import Process
 
@@ -29,12 +29,18 @@ class _Call:
 class Run:
     """A store in the simulation, beside its model. Node and client numbers wrap around."""
 
-    def __init__(self, masters: int = 3, slaves: int = 0, seed: int = 0, layout: str = "local") -> None:
-        """Start healthy. The seed decides schedules, torn writes, the clients and queues, and automatic resync."""
-        crowded = is_crowded(seed)
+    def __init__(
+        self, masters: int = 3, slaves: int = 0, seed: int = 0, layout: str = "local", is_large: bool = False
+    ) -> None:
+        """Start healthy. The seed decides schedules, torn writes, the clients and queues, and automatic resync.
+
+        is_large: use large, slow disks, on which every file of more than one unit has 40 blocks.
+        """
+        self._size: Final = LARGE_SIZE if is_large else SIZE
+        crowded = seed % 4 == 3
         self._masters, self._nodes, self._majority = masters, range(masters + slaves), masters // 2 + 1
         self._chance: Final = Random(seed)  # noqa: S311 - reproducible, not secret
-        self._backups: Final = dict(enumerate(first_images(masters, slaves, crowded)))
+        self._backups: Final = dict(enumerate(first_images(masters, slaves, crowded, self._size)))
         self._model: Final = Model(first_contents(crowded))
         self._numbers: Final = count(2)
         self._calls: Final[list[_Call]] = []
@@ -53,7 +59,10 @@ class Run:
         """Whether anything has happened since the last restart that excuses a refusal."""
         self.site: Final = Deployment([*self._backups.values()], layout, self._chance, auto_resync=seed % 3 != 0)
         self.site.on_death = self._abandon_calls
-        self.site.drives.on_power_cut = self._power_fails
+        self.site.drives.on_power_cut = self._fuse_blows
+        self.site.on_view = self._check_on_media
+        self._fuse_kills = False
+        """Whether the fuse kills only the process that writes, so that the disks keep their caches."""
         self._has_power = True
         self._first_drives: Final = [self.site.drive(n) for n in self._nodes]
         self._replaced: Final[set[int]] = set()
@@ -69,9 +78,17 @@ class Run:
 
     # ---- time and calls
 
-    def _power_fails(self) -> None:
-        self.site.cut_power()
-        self._has_power = False
+    def _fuse_blows(self, process: object) -> None:
+        site = self.site
+        site.drives.fuse = None
+        clients = [c for c, client in site.clients.items() if client.process is process]
+        if self._fuse_kills and clients:
+            self._is_disturbed = True
+            site.kill_client(clients[0])
+            site.start_clients()
+        else:
+            site.cut_power()
+            self._has_power = False
 
     def _restart(self) -> None:
         self.site.cut_power()
@@ -129,6 +146,11 @@ class Run:
 
     def _disk(self, n: int) -> Stable:
         return Stable(self.site.drive(n))
+
+    def _check_on_media(self, tid: int) -> None:
+        if not (self._has_lost_media or self._worn):
+            holders = sum(tid_of(self._disk(n)) >= tid for n in range(self._masters))
+            require(holders >= self._majority, "read, and synced on no majority")
 
     def _present(self) -> int:
         return sum(n not in self.site.gone for n in range(self._masters))

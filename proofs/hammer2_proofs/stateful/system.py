@@ -21,13 +21,12 @@ from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_proofs.stateful.contents import Seen, alone, data_of, read_all, shares_blocks, tid_of, versions
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS
+from hammer2_proofs.stateful.drives import SIZE
 from hammer2_proofs.stateful.faults import Faults
 from hammer2_proofs.stateful.model import require
 
 HEALING_SECONDS: Final = 120
 """Once the faults have ended, the store heals itself within this virtual time."""
-_LOW_SPACE_BYTES: Final = 1 << 18
-"""With less free space, a copy of the largest file may not fit."""
 
 
 class System(Faults):
@@ -137,6 +136,11 @@ class System(Faults):
         for client in range(self.site.client_count):
             require(self._is_well(status := self._status(client)), f"unhealthy after resync: {status}")
 
+    @property
+    def _low_space(self) -> int:
+        """With less free space, a node may be unable to hold its old version beside the copy of the new one."""
+        return self._size * 2 // 3 if self._size > SIZE else self._size // 4
+
     def _is_well(self, status: Status | None) -> bool:
         return status is not None and all(not it.problem or it.problem == "it is full" for it in status.nodes)
 
@@ -146,7 +150,7 @@ class System(Faults):
             self.site.start_watcher()
         end, pause = self.site.scheduler.now + HEALING_SECONDS, 0.1
         while not self._is_well(status := self._status(0)):
-            if status and any(it.tid and it.free < _LOW_SPACE_BYTES for it in status.nodes):
+            if status and any(it.tid and it.free < self._low_space for it in status.nodes):
                 return
             require(self.site.scheduler.now < end, f"not healed {HEALING_SECONDS} s after the last fault: {status}")
             self._pass(pause := min(pause + 2.5, 10))

@@ -253,7 +253,7 @@ def test_a_slow_replace_shares_the_store(store, other):
     for n in range(60):
         store.put(0, f"{n}", LARGE[:4000])
     for n in range(3):
-        store.site.network.routes[0, n].bytes_per_second = 600_000
+        store.site.network.routes[0, n].bytes_per_second = 1.5e6
     times = keep_writing(store, other, 0.1)
     reports, seconds = store.start(0, lambda it: it.replace(2))()
     assert [it.why for it in reports] == [""] * 3

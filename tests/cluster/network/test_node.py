@@ -168,3 +168,12 @@ def test_disk_errors_refusals_and_takeovers_are_logged(bench, caplog):
         ("WARNING", "client 62 takes t"),
         ("WARNING", "refused a request"),
     ]
+
+
+def test_a_header_is_synced_before_the_next_client_can_read_it(bench):
+    bench.device = JournalingDevice(bench.device, b"")
+    bench.restart()
+    bench.ask(m.Commit(bench.ask(m.Lock(1)).token, 1, [m.Header(0, at_once(generations(bench.device)).newest.pack())]))
+    bench.now += m.LEASE_SECONDS + 1
+    assert bench.ask(m.Lock(2), b"b").token
+    assert [*map(type, bench.device.journal)] == [Sync, Write, Sync]
