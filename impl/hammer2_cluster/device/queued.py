@@ -120,7 +120,7 @@ class QueuedDevice:
         """When the worker took the running items."""
         self._writes = 0
         self._retry_at, self._pause = -math.inf, 0.0
-        self._is_urgent = self._is_hung = self._is_stopped = self._closes_below = False
+        self._owes_sync = self._is_urgent = self._is_hung = self._is_stopped = self._closes_below = False
         mutex = host.current().lock()
         self._work: Final = host.current().condition(mutex)
         self._changed: Final = host.current().condition(mutex)
@@ -275,6 +275,9 @@ class QueuedDevice:
                 if self.has_lost_writes:
                     self.last_sync = _finished()
                 self.has_lost_writes, self.problem = False, None
+                if self._owes_sync:  # reads show what the failed sync has left in the device's cache
+                    self._owes_sync, self.last_sync = False, Future()
+                    self._append(_Item(Sync(), self.last_sync))
 
     def drop_cache(self) -> None:
         """Let the next reads see the medium."""
@@ -382,6 +385,8 @@ class QueuedDevice:
         with self._changed:
             if failure is not None and (isinstance(failure, DisconnectedError) or not batch[0].is_awaited):
                 self._fail(failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}"))
+            if isinstance(batch[0].step, Sync) and self._batching is None:
+                self._owes_sync = failure is not None
             self._running, self._is_hung = [], False
             self.backlog -= sum(item.cost for item in batch)
             for done in (it.done for it in batch if it.done is not None and not it.done.done()):

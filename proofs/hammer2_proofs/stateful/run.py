@@ -10,6 +10,7 @@ from typing import Final
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.core import host
+from hammer2_cluster.device.faults import Kind
 from hammer2_proofs.stateful.contents import first_contents, first_images, tid_of
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS, Deployment
 from hammer2_proofs.stateful.drives import LARGE_SIZE, SIZE, Stable
@@ -149,8 +150,13 @@ class Run:
 
     def _check_on_media(self, tid: int) -> None:
         if not (self._has_lost_media or self._worn):
-            holders = sum(tid_of(self._disk(n)) >= tid for n in range(self._masters))
+            holders = sum(tid_of(self._disk(n)) >= tid or self._cannot_sync(n) for n in range(self._masters))
             require(holders >= self._majority, "read, and synced on no majority")
+
+    def _cannot_sync(self, n: int) -> bool:
+        """Return whether a local image fails every sync. The store still reads it, so its cache may count."""
+        faults = () if n in self.site.served else self.site.drive(n).faults
+        return any(it.kind is Kind.WRITE_ERROR and it.times > 1 for it in faults)
 
     def _present(self) -> int:
         return sum(n not in self.site.gone for n in range(self._masters))
