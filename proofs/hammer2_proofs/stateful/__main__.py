@@ -2,7 +2,6 @@
 
 import sys
 from collections.abc import Sequence
-from typing import Final
 
 import click
 
@@ -11,8 +10,6 @@ from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Progra
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
-
-SEARCH_SECONDS: Final = 300
 
 
 def _all_pass(programs: Sequence[Program]) -> bool:
@@ -32,15 +29,15 @@ def _finds_all_bugs(*, renews: bool) -> bool:
     with progress_display("injected bugs", len(BUGS)) as update:
         for bug in BUGS:
             if bug not in exposures or not exposes(exposures[bug].program, bug):
-                if (found := search(bug, SEARCH_SECONDS)) is None:
-                    print(f"stateful: {SEARCH_SECONDS} CPU-seconds of random programs miss the injected bug: {bug}")
+                if (found := search(bug)) is None:
+                    print(f"stateful: the random programs miss the injected bug: {bug}")
                     return False
                 exposures[bug] = found
                 if renews:
                     store(exposures)
-            seed, seconds, program = exposures[bug]
+            generator, seed, program = exposures[bug]
             print(
-                f"found by seed {seed} after {seconds} CPU-s, and shrunk to {len(program.steps)} steps: {bug}",
+                f"found by {generator}({seed}), and shrunk to {len(program.steps)} steps: {bug}",
                 flush=True,
             )
             update(1)

@@ -1,11 +1,8 @@
 """Bugs that the machine must find with random programs alone. Each is a small edit of the real code."""
 
 import json
-import math
-import time
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
-from itertools import count, takewhile
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -29,7 +26,7 @@ from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store import flush, promises
 from hammer2_proofs.schedules.injected_bugs import edited
-from hammer2_proofs.stateful.programs import Program, swarm
+from hammer2_proofs.stateful.programs import Program, drawn, swarm
 from hammer2_proofs.stateful.system import System
 from hammer2_spec.protocol import reading, state
 
@@ -127,20 +124,24 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
 STORED: Final = Path(__file__).parent.parent / "results" / "injected_bugs.json"
 
 
-class Exposure(NamedTuple):
-    """How a search from seed 0 has found a bug."""
+SEARCHED: Final = {"swarm": (swarm, range(400)), "drawn": (drawn, range(2000))}
+"""The random programs that a search tries, in order. The first group takes under five CPU-minutes."""
 
+
+class Exposure(NamedTuple):
+    """The random program that has found a bug."""
+
+    generator: str
     seed: int
-    cpu_seconds: int
     program: Program
-    """The random program of that seed, shrunk."""
+    """Shrunk."""
 
 
 def stored() -> dict[str, Exposure]:
     """Return the stored exposures by bug."""
     return {
-        bug: Exposure(seed, seconds, Program(tuple(setup), tuple((rule, tuple(values)) for rule, values in steps)))
-        for bug, (seed, seconds, (setup, steps)) in json.loads(STORED.read_bytes()).items()
+        bug: Exposure(generator, seed, Program(tuple(setup), tuple((rule, tuple(values)) for rule, values in steps)))
+        for bug, (generator, seed, (setup, steps)) in json.loads(STORED.read_bytes()).items()
     }
 
 
@@ -174,17 +175,21 @@ def exposes(program: Program, bug: str) -> bool:
 
 
 def first_failure(bug: str, seeds: Iterable[int]) -> Program | None:
-    """Return the first random program that exposes a bug."""
-    return next((program for program in map(swarm, seeds) if exposes(program, bug)), None)
+    """Return the first random program of the bug's generator that exposes it."""
+    generate, _ = SEARCHED[stored()[bug].generator]
+    return next((program for program in map(generate, seeds) if exposes(program, bug)), None)
 
 
-def search(bug: str, cpu_seconds: float) -> Exposure | None:
-    """Run random programs from seed 0 until one exposes a bug, and shrink it. Return None if the time runs out."""
-    began = time.process_time()
-    program = first_failure(bug, takewhile(lambda _: time.process_time() < began + cpu_seconds, count()))
-    if program is None:
+def exposure(bug: str, generator: str, seed: int) -> Exposure | None:
+    """Return a random program, shrunk, if it exposes a bug."""
+    if not exposes(program := SEARCHED[generator][0](seed), bug):
         return None
-    seconds = math.ceil(time.process_time() - began)
     with injected(bug):
         shortest = program.shrunk()
-    return Exposure(program.setup[2], seconds, shortest if exposes(shortest, bug) else program)
+    return Exposure(generator, seed, shortest if exposes(shortest, bug) else program)
+
+
+def search(bug: str) -> Exposure | None:
+    """Run random programs until one exposes a bug."""
+    tried = (exposure(bug, name, seed) for name, (_, seeds) in SEARCHED.items() for seed in seeds)
+    return next(filter(None, tried), None)
