@@ -19,6 +19,7 @@ from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.findings.entry import EFFORT, Entry, efforts
 from hammer2_oracle.findings.rendering import markdown
 from hammer2_oracle.findings.sections import links
+from hammer2_spec.decision.advice import GROUPS
 
 ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
@@ -32,10 +33,20 @@ same in a terminal. `make regenerate` writes these pages. Current HAMMER2 has [i
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
 The [glossary](../../glossary.md) explains HAMMER2's terms. The last two columns give the size of the counterexample,
-and the time that `findings --reproduce` takes to find it.
+and the time that `findings --reproduce` takes to find it. Apply the repairs in [the safe order](#the-safe-order).
 
 | finding | defect | claims | steps or slots | CPU-seconds |
 | --- | --- | --- | --- | --- |"""
+ORDER: Final = """
+## The safe order
+
+A repair can break a property on an input where the original was right. These steps do not, so a port may stop after any
+of them. `make verify` checks each step on every cluster of up to 4 slots, and on the fault-free runs of the operations.
+
+{steps}
+
+The steps of `resolve` cannot be split further. The last two give `repaired` and `repaired-2`, under which every rule
+holds. They are not split, because a run of the operations stops at its first violation, which would hide a new one."""
 TAIL: Final = """
 ## Suspicious code that is not a defect
 
@@ -70,7 +81,9 @@ def pages() -> dict[str, str]:
         size, seconds = efforts()[number]["size"], efforts()[number]["cpu_seconds"]
         index.append(f"| {links([number])} | {entry.title} | {', '.join(entry.claims)} | {size} | {seconds:.1f} |")
         found[f"{number}.md"] = f"{markdown(entry)}\n[All findings](README.md)\n"
-    return {"README.md": "\n".join([*index, TAIL]) + "\n", **found}
+    numbers = {entry.repair: number for number, entry in entries(original.KIND).items()}
+    steps = (f"{i}. {links(sorted(numbers[it] for it in group))}" for i, group in enumerate(GROUPS, 1))
+    return {"README.md": "\n".join([*index, ORDER.format(steps="\n".join(steps)), TAIL]) + "\n", **found}
 
 
 def measured(number: str) -> dict[str, Any]:

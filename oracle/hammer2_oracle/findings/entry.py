@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any, Final, NamedTuple
 
+from hammer2_oracle.vote.timeline import Timeline
 from hammer2_proofs.support.paths import DATA
 
 WIDTH: Final = 110
@@ -46,6 +47,8 @@ class Entry(ABC):
     """The switch that fixes it, if one does."""
     claims: Sequence[str] = ()
     description = ""
+    heading = ""
+    """The part of its kind's list that it belongs to, if the list has parts."""
 
     @abstractmethod
     def sections(self) -> Iterator[Section]:
@@ -54,6 +57,10 @@ class Entry(ABC):
     @abstractmethod
     def drawing(self) -> list[str]:
         """Draw the main counterexample."""
+
+    def timeline(self) -> Timeline | None:
+        """Return the main counterexample as a table, if it is a scan."""
+        return None
 
     @abstractmethod
     def as_json(self) -> dict[str, Any]:

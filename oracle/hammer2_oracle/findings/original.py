@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 import click
 
 from hammer2_cluster.core.program import from_here, pasted, python
+from hammer2_oracle.findings.advice import when_to_apply
 from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section, efforts
 from hammer2_oracle.findings.sections import affected_properties, introduction, reproduction
 from hammer2_oracle.operations.counterexamples import MOST_BAD, STORED, evidence
@@ -17,6 +18,7 @@ from hammer2_proofs.decision import stored_matrix
 from hammer2_proofs.decision.examples import Example, drawn, judge
 from hammer2_proofs.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.operations.search import Case
+from hammer2_spec.decision.advice import GROUPS
 from hammer2_spec.decision.configuration import FOREIGN
 from hammer2_spec.decision.properties import PROPERTIES, AnyProperty
 from hammer2_spec.findings import FINDINGS, Finding
@@ -131,7 +133,7 @@ class _Original(Entry):
 
     def sections(self) -> Iterator[Section]:
         yield from introduction(self.finding, f"repair `{self.repair}`")
-        yield Section("Repair", [self.finding.mended])
+        yield Section("Repair", [self.finding.mended, when_to_apply(self.repair, GROUPS)])
 
     def as_json(self) -> dict[str, Any]:
         return {"decision": self.decision, "finding": _as_json(self.number, self.finding, current_matrix())}
@@ -260,7 +262,7 @@ def _matrix(_decision: str) -> Iterator[str]:
 def _everything(decision: str) -> dict[str, Any]:
     stored = current_matrix()
     found = {number: _as_json(number, finding, stored) for number, finding in FINDINGS.items()}
-    return {"decision": decision, "findings": found, "matrix": stored}
+    return {"decision": decision, "findings": found, "matrix": stored, "safe_order": GROUPS}
 
 
 def _staleness() -> str:

@@ -6,13 +6,30 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.decision.registry import VOTES
+from hammer2_oracle.findings.advice import when_to_apply
 from hammer2_oracle.findings.entry import Again, Entry, Kind, Section
 from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain, statement
-from hammer2_proofs.vote.evaluation import PROPERTIES, decision_of, violated
+from hammer2_oracle.vote.timeline import Timeline, timeline
+from hammer2_proofs.vote.evaluation import PROPERTIES, answer, decision_of, violated
 from hammer2_proofs.vote.exploration import BOUNDS, explore
+from hammer2_spec.vote.advice import GROUPS, HARMED
+from hammer2_spec.vote.calls import Run
 from hammer2_spec.vote.findings import FINDINGS, Finding, Row, property_table
-from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM
+from hammer2_spec.vote.reach import LONE_MASTER, NOT_REACHED, REACHED, Reach
+from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
+
+REACHED_HEADING: Final = "Reached by the callers in DragonFly BSD f875a8eec7, the most serious first:"
+LONE_MASTER_HAZARD: Final = (
+    "The real hazard is a master that is mounted alone. The raised count is never written to disk, so each master of "
+    "three has a quorum of one when it is alone, and they can acknowledge conflicting writes. No repair of the vote "
+    "prevents that; the count must be stored."
+)
+
+
+def in_words(reach: Reach) -> str:
+    """State an effect."""
+    return f"A {reach.caller} {reach.effect.value}{', even if all nodes are healthy' if reach.healthy else ''}."
 
 
 class _InTheVote(Entry):
@@ -20,20 +37,50 @@ class _InTheVote(Entry):
         self.number, self.title, self.repair, self.examples = number, finding.title, finding.repair, finding.examples
         self.first = next(iter(self.examples.values()))
         self.decision = decision_of(self.first)
+        self.reached = REACHED.get(number, ())
+        self.heading = REACHED_HEADING if self.reached else "Not reached by the callers:"
+        self.description = " ".join(map(in_words, self.reached)) or NOT_REACHED[number]
 
     def sections(self) -> Iterator[Section]:
-        yield Section("Repair", [f"`--semantics +{self.repair}` applies it to the commands below."])
+        yield Section("Effect on the callers" if self.reached else "Not reached by the callers", [*self._effects()])
+        yield Section("Repair", [*self._advice()])
         for case in dict.fromkeys(self.examples.values()):
             expected = [f"Expected: {statement(case, name)}" for name, it in self.examples.items() if it == case]
             drawing = [f"$ {command_line(case, UPSTREAM)}", *explain(case, UPSTREAM)]
             yield Section(f"Counterexample in {decision_of(case)}", [*expected, drawing])
+
+    def _effects(self) -> Iterator[str | list[str]]:
+        for it in self.reached:
+            yield from (in_words(it), [f"$ {command_line(it.run, UPSTREAM)}"])
+        if not self.reached:
+            yield NOT_REACHED[self.number]
+        if self.repair == "counted_masters":
+            yield from (LONE_MASTER_HAZARD, [f"$ {command_line(LONE_MASTER, REPAIRED)}"])
+
+    def _advice(self) -> Iterator[str | list[str]]:
+        yield f"The repair is `{self.repair}`. {when_to_apply(self.repair, GROUPS)}"
+        if case := HARMED.get(self.repair):
+            alone = Repairs(**{self.repair: True})
+            broken = " and ".join(sorted(violated(case, alone) - violated(case, UPSTREAM)))
+            yield f"Alone, it breaks {broken} on an input where upstream is right:"
+            yield [f"$ {command_line(case, alone)}"]
+
+    def timeline(self) -> Timeline | None:
+        return timeline(self.first, answer(self.first, UPSTREAM)) if isinstance(self.first, Run) else None
 
     def drawing(self) -> list[str]:
         return [*explain(self.first, UPSTREAM)]
 
     def as_json(self) -> dict[str, Any]:
         shown = {name: case_as_json(case, UPSTREAM) for name, case in self.examples.items()}
-        return {"id": self.number, "title": self.title, "repair": self.repair, "examples": shown}
+        return {
+            "id": self.number,
+            "title": self.title,
+            "repair": self.repair,
+            "examples": shown,
+            **_ranked(self.number),
+            "safe_order": GROUPS,
+        }
 
     def search(self) -> Again:
         """Search with all repairs but this one, so that no other defect can supply the counterexample."""
@@ -60,7 +107,15 @@ class _InTheVote(Entry):
 
 
 def _entries() -> list[Entry]:
-    return [_InTheVote(number, finding) for number, finding in FINDINGS.items()]
+    return [_InTheVote(number, FINDINGS[number]) for number in (*REACHED, *NOT_REACHED)]
+
+
+def _ranked(number: str) -> dict[str, Any]:
+    effects = [
+        {"caller": caller, "effect": effect.value, "healthy": healthy, "reproduce": command_line(run, UPSTREAM)}
+        for caller, effect, healthy, run in REACHED.get(number, ())
+    ]
+    return {"rank": [*REACHED].index(number) + 1 if effects else None, "effects": effects}
 
 
 def _rows(decision: str) -> list[Row]:
@@ -73,8 +128,15 @@ def _matrix(decision: str) -> Iterator[str]:
 
 
 def _everything(decision: str) -> dict[str, Any]:
-    findings = [{"id": number, "title": it.title, "repair": it.repair} for number, it in FINDINGS.items()]
-    return {"decision": decision, "findings": findings, "properties": [row._asdict() for row in _rows(decision)]}
+    findings = [
+        {"id": number, "title": it.title, "repair": it.repair, **_ranked(number)} for number, it in FINDINGS.items()
+    ]
+    return {
+        "decision": decision,
+        "findings": findings,
+        "properties": [row._asdict() for row in _rows(decision)],
+        "safe_order": GROUPS,
+    }
 
 
 KIND: Final = Kind("today's HAMMER2", tuple(VOTES), _entries, _matrix, _everything)

@@ -115,6 +115,7 @@ typedef struct hammer2_xop_head {
 	hammer2_cluster_t	cluster;
 	uint64_t		run_mask;	/* the caller and the nodes that have not left */
 	hammer2_key_t		collect_key;
+	int			past_max;	/* with REPAIRED: the largest key is decided */
 	hammer2_xop_fifo_t	collect[HAMMER2_MAXCLUSTER];
 } hammer2_xop_head_t;
 

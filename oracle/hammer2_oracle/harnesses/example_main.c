@@ -3,6 +3,8 @@
  *
  *     cc -o port example_*.c && hammer2-cluster conform -- ./port
  *
+ * With all repairs: cc -DREPAIRED -o port example_main.c example_xop.c repaired_cluster.c
+ *
  * SPDX-License-Identifier: BSD-3-Clause
  */
 #include "example_hammer2.h"
@@ -10,4 +12,10 @@
 #define H2P_REFS(chain) ((chain)->refs)
 #include "hammer2_port.h"
 
-int main(void) { return h2p_serve("example", "1.0", "upstream"); }
+#ifdef REPAIRED
+#define SEMANTICS "repaired"
+#else
+#define SEMANTICS "upstream"
+#endif
+
+int main(void) { return h2p_serve("example", "1.0", SEMANTICS); }

@@ -1,10 +1,14 @@
 /*
  * The example port's queues: a ring for each node, which the caller merges by key. They behave as upstream's do,
- * defects included.
+ * defects included. -DREPAIRED adds three repairs, which are safe only together with repaired_cluster.c.
  *
  * SPDX-License-Identifier: BSD-3-Clause
  */
 #include "example_hammer2.h"
+
+#ifndef REPAIRED
+#define REPAIRED 0
+#endif
 
 /*
  * Append a chain, or an end mark (NULL), to a node's ring. The ring takes a reference.
@@ -39,12 +43,18 @@ refill(hammer2_xop_head_t *xop, int i)
 	hammer2_cluster_item_t *item = &xop->cluster.array[i];
 	hammer2_xop_fifo_t *fifo = &xop->collect[i];
 
-	while (item->chain == NULL || item->chain->bref.key < xop->collect_key) {
+	while (item->chain == NULL || item->chain->bref.key < xop->collect_key || xop->past_max) {
 		if (item->chain != NULL)
 			hammer2_chain_drop_unhold(item->chain);
 		item->chain = NULL;
-		if (fifo->ri == fifo->wi)
+		if (fifo->ri == fifo->wi) {
+			/* done_ends: a node that has left without an end mark has failed. */
+			if (REPAIRED && !(xop->run_mask & (1U << i)) && !(item->flags & HAMMER2_CITEM_NULL)) {
+				item->flags |= HAMMER2_CITEM_NULL;
+				item->error = HAMMER2_ERROR_EIO;
+			}
 			return;
+		}
 		item->chain = fifo->array[fifo->ri & HAMMER2_XOPFIFO_MASK];
 		item->error = fifo->errors[fifo->ri & HAMMER2_XOPFIFO_MASK];
 		fifo->ri++;
@@ -86,9 +96,12 @@ hammer2_xop_collect(hammer2_xop_head_t *xop, int flags)
 			continue;
 		}
 		xop->collect_key = lowest == HAMMER2_KEY_MAX ? lowest : lowest + 1;
-		if (error != HAMMER2_ERROR_ESRCH && error != HAMMER2_ERROR_EDEADLK)
+		/* top_key: the cursor cannot pass the largest key, so a flag does. */
+		xop->past_max = REPAIRED && lowest == HAMMER2_KEY_MAX;
+		/* report_conflict: EDEADLK is not skipped. */
+		if (error != HAMMER2_ERROR_ESRCH && (REPAIRED || error != HAMMER2_ERROR_EDEADLK))
 			return (error);
-		if (lowest == HAMMER2_KEY_MAX)
+		if (REPAIRED ? at_end : lowest == HAMMER2_KEY_MAX)
 			return (HAMMER2_ERROR_ENOENT);
 	}
 }

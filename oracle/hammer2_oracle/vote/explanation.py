@@ -82,13 +82,18 @@ def _draw_events(run: Run, answers: list[Collected]) -> Iterator[str]:
 
 
 def explain(case: Case, repairs: Repairs) -> Iterator[str]:
-    """Draw the reference's answers, with each property that they violate and the single repairs that restore it."""
+    """Draw the reference's answers, with each property that they violate and the findings that cause it."""
     yield from draw(case, answer(case, repairs), repairs)
     if not assumed(case):
         yield "the properties do not apply: this input is outside the assumptions of the specification"
+    as_upstream = violated(case, UPSTREAM)
     for name in sorted(violated(case, repairs)):
-        fixes = [f"+{it}" for it in Repairs._fields if name not in violated(case, repairs._replace(**{it: True}))]
-        yield f"violates {name}" + (f" (repair: {' or '.join(fixes)})" if fixes else "")
+        fixed = [
+            key for key, it in FINDINGS.items() if name not in violated(case, repairs._replace(**{it.repair: True}))
+        ]
+        causes = [key for key in fixed if name in FINDINGS[key].examples] or fixed
+        new = "" if name in as_upstream else ", which holds upstream: these repairs are not safe without the others"
+        yield f"violates {name}" + (f" ({' or '.join(causes)})" if causes else "") + new
 
 
 def statement(case: Case, name: str) -> str:
@@ -125,12 +130,17 @@ def differences_by_field(case: Case, expected: Answers, got: Answers) -> list[Di
     return [first[name] for name in expected[0]._fields if name in first] if first else []
 
 
+def shown(field: str, value: object) -> str:
+    """Write the value of an answer's field."""
+    formats: dict[str, Any] = {"code": code_name, "error": code_name, "flags": hex, "slot_flags": list}
+    return str(formats.get(field, str)(value))
+
+
 def draw_differences(found: Sequence[Difference]) -> Iterator[str]:
     """Write one line for each differing field."""
-    formats: dict[str, Any] = {"code": code_name, "error": code_name, "flags": hex, "slot_flags": list}
     for field, expected, got, step in found:
-        show = formats.get(field, str)
-        yield f"{'' if step is None else f'event {step}: '}{field}: expected {show(expected)}, got {show(got)}"
+        place = "" if step is None else f"event {step}: "
+        yield f"{place}{field}: expected {shown(field, expected)}, got {shown(field, got)}"
 
 
 def case_as_json(case: Case, repairs: Repairs) -> dict[str, Any]:

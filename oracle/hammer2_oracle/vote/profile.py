@@ -1,6 +1,6 @@
 """The standard that a port is held to: the full vote, or the one-node form of FreeBSD, NetBSD and OpenBSD."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from random import Random
 from typing import Final, NamedTuple
 
@@ -8,7 +8,18 @@ from hammer2_oracle.records.kinds import Difference
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.explanation import differences_by_field
 from hammer2_proofs.vote.cases import cases, random_call, random_run
-from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed
+from hammer2_proofs.vote.evaluation import (
+    PROPERTIES,
+    Answers,
+    Case,
+    answer,
+    assumed,
+    decision_of,
+    related,
+    violated,
+    violated_by,
+)
+from hammer2_proofs.vote.patterns import fits_the_rings, patterns
 from hammer2_spec.vote.calls import Call, Entry, Run
 from hammer2_spec.vote.check import FLAG_PROPERTIES
 from hammer2_spec.vote.collect import in_one_batch
@@ -27,7 +38,7 @@ class Profile(NamedTuple):
     def admits(self, case: Case) -> bool:
         """Test whether a port may be sent a case. A one-node port runs its backend to the end before it collects."""
         if not self.one_node:
-            return True
+            return isinstance(case, Call) or fits_the_rings(case, self.repairs)
         if case.nmasters != 1 or not assumed(case):
             return False
         if isinstance(case, Call):
@@ -38,6 +49,10 @@ class Profile(NamedTuple):
     def cases(self, decision: str, slots: int, count: int, seed: int) -> Iterator[Case]:
         """Yield the test cases."""
         yield from filter(self.admits, cases(decision, slots, 0 if self.one_node else count, seed))
+        fixed = patterns(decision, count, seed) if count else ()
+        if self.one_node:
+            fixed = (it if isinstance(it, Call) else in_one_batch(it) for it in fixed)
+        yield from filter(self.admits, fixed)
         random = Random(seed)  # noqa: S311 - not a secret
         for _ in range(count if self.one_node else 0):
             node = (random, (MASTER,), 1)
@@ -48,6 +63,23 @@ class Profile(NamedTuple):
     def properties(self, decision: str) -> list[str]:
         """Name the properties that apply. One-node ports set no flags."""
         return [name for name, it in PROPERTIES[decision].items() if not (self.one_node and it in FLAG_PROPERTIES)]
+
+    def judges(self, case: Case) -> bool:
+        """Test whether the properties apply to a case, and the port may be sent the reorderings that they need."""
+        return assumed(case) and all(map(self.admits, related(case)))
+
+    def violated_by(self, case: Case, ask: Callable[[Case], Answers]) -> set[str]:
+        """Name the properties that a port violates, on the reading of the case that suits its answers best."""
+
+        def on(reading: Case) -> set[str]:
+            sent = dict(zip(related(reading), related(case), strict=True))
+            return violated_by(reading, lambda it: ask(sent[it])) & {*self.properties(decision_of(case))}
+
+        return min(map(on, self._readings(case)), key=len) if self.one_node else violated_by(case, ask)
+
+    def violated_upstream(self, case: Case) -> set[str]:
+        """Name the properties that upstream violates on any reading of a case."""
+        return {name for it in self._readings(case) for name in violated(it, UPSTREAM)}
 
     def accepted(self, case: Case) -> list[Answers]:
         """List the right answers: the reference's, and for one node also those of the BSD ports."""

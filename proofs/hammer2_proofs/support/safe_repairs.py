@@ -96,20 +96,21 @@ class Planner(Generic[Input]):
                     return
         yield tuple(group)
 
+    def unsafe(self, recommended: Sequence[Group], show: Callable[[Input, Switches], str]) -> Iterator[str]:
+        """Describe each step that is unsafe. ``show`` returns the command that runs an input with some switches."""
+        applied = frozenset[str]()
+        for group in recommended:
+            if found := self.regression(applied, applied | {*group}):
+                yield f"{' + '.join(group)} breaks {found.property}: {show(found.input, applied | {*group})}"
+            applied |= {*group}
+
     def problems(
         self, recommended: Sequence[Group], switches: Sequence[str], show: Callable[[Input, Switches], str]
     ) -> Iterator[str]:
-        """Yield each recommended step that is unsafe, or else any difference from the derived plan.
-
-        ``show`` returns the command that reproduces an input with some switches.
-        """
-        applied, safe = frozenset[str](), True
-        for group in recommended:
-            if found := self.regression(applied, applied | {*group}):
-                safe = False
-                yield f"{' + '.join(group)} breaks {found.property}: {show(found.input, applied | {*group})}"
-            applied |= {*group}
-        if safe and (derived := self.plan(switches)) != [*recommended]:
+        """Describe each recommended step that is unsafe, or else any difference from the derived plan."""
+        if unsafe := [*self.unsafe(recommended, show)]:
+            yield from unsafe
+        elif (derived := self.plan(switches)) != [*recommended]:
             yield f"the smallest safe groups are {derived}, not {[*recommended]}"
 
 

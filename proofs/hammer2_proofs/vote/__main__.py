@@ -10,8 +10,10 @@ import click
 from hammer2_proofs.support.options import sample_option, seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.vote import reach
 from hammer2_proofs.vote.evaluation import PROPERTIES, decision_of, violated
 from hammer2_proofs.vote.exploration import BOUNDS, explore
+from hammer2_spec.vote.advice import GROUPS
 from hammer2_spec.vote.findings import FINDINGS, findings_of
 from hammer2_spec.vote.notation import arguments
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, describe
@@ -98,6 +100,28 @@ def explore_all(more_faults: int) -> None:
         states += upstream.states + repaired.states
     summary = f"collect: {len(refuted)} of {len(PROPERTIES['collect'])} properties refuted upstream, none when repaired"
     finish([*table_errors("collect", refuted)], f"{summary}; {states:,} states of {'; '.join(map(str, scans))}")
+
+
+@main.command
+def advice() -> None:
+    """Check that the recommended groups of repairs are safe, and the smallest safe ones."""
+    from hammer2_proofs.smt.regressions import Undecided  # noqa: PLC0415 - slow to import
+    from hammer2_proofs.vote.advice import SCANS, problems  # noqa: PLC0415 - slow to import
+
+    try:
+        wrong = [*problems()]
+    except Undecided as reason:
+        finish([f"z3 gave up: {reason}"], "", ExitStatus.UNDECIDED)
+    bounds = f"any call of 0 to 8 slots, or any scan of {'; '.join(map(str, SCANS))}"
+    finish(wrong, f"{len(GROUPS)} groups of repairs, of which none can be split, and none breaks {bounds}")
+
+
+@main.command
+def callers() -> None:
+    """Compute which findings the real callers reach."""
+    found, runs = reach.computed()
+    summary = f"the callers reach {len(found)} of {len(FINDINGS)} findings, in {runs:,} runs on up to 3 nodes"
+    finish([*reach.problems(found)], summary)
 
 
 @main.command("random")

@@ -65,7 +65,8 @@ def moves(slot: int, fed: tuple[Entry, ...], keys: tuple[int, ...]) -> list[tupl
     return [*((Event("feed", slot, entry), cost) for entry, cost in entries), (Event("done", slot), 1)]
 
 
-def _enabled(history: History, bounds: Bounds, budget: int) -> Iterator[tuple[Event, int]]:
+def enabled(history: History, bounds: Bounds, budget: int) -> Iterator[tuple[Event, int]]:
+    """Yield the next events that the remaining faults allow, each with its cost."""
     # A scan that repeats a key violates keys_ascend, and is not followed further.
     if history.ending is None and len(history.returned) <= len(bounds.keys):
         yield COLLECT, 0
@@ -86,7 +87,7 @@ def reachable(bounds: Bounds, repairs: Repairs, *, merge: bool = True) -> Iterat
     while frontier:
         events, state, history, budget = frontier.popleft()
         yield Run(bounds.types, bounds.nmasters, events), history
-        for event, cost in _enabled(history, bounds, budget):
+        for event, cost in enabled(history, bounds, budget):
             after = xop.step(state, event, repairs)
             later = history.after(event, after.answer)
             identity = (later, after.cursor if merge else after)

@@ -1,23 +1,36 @@
 """Shrink a failing call or run."""
 
 from collections.abc import Callable, Iterator
-from itertools import combinations
-from typing import Any
+from itertools import combinations, islice
+from typing import Any, Final
 
 from hammer2_proofs.vote.evaluation import Case
 from hammer2_spec.transition_system import replaced
 from hammer2_spec.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Run
 from hammer2_spec.vote.constants import EIO, HARD, LOCKED, MASTER, NULL, PFSBOUNDARY
 
+SHORT: Final = 12
+"""The most events for which every success restarts the search."""
+
 
 def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:
     """Simplify a case step by step, until every further step would make it pass."""
-    while simpler := next((it for it in _simpler(case) if it != case and fails(it)), None):
-        case = simpler
-    return case
+    start = 0
+    while True:
+        candidates = islice(enumerate(_simpler(case)), start, None)
+        if found := next(((i, it) for i, it in candidates if it != case and fails(it)), None):
+            # Retrying the earlier candidates after every success would make a long run take quadratic time.
+            start = found[0] if isinstance(case, Run) and len(case.events) > SHORT else 0
+            case = found[1]
+        elif start:
+            start = 0
+        else:
+            return case
 
 
 def _simpler(case: Case) -> Iterator[Case]:
+    if isinstance(case, Run) and len(case.events) > SHORT:
+        yield from (case._replace(events=case.events[: len(case.events) * part // 8]) for part in (4, 6, 7))
     size = len(case.slots if isinstance(case, Call) else case.types)
     for count in range(size + 1):
         for kept in combinations(range(size), count):
@@ -30,8 +43,9 @@ def _simpler(case: Case) -> Iterator[Case]:
     preferred = {"key": (1, 2, 3, 2**32, 2**63), "tid": (1, 2, 3, 0, 2**32, 2**63), "keybits": (0, 1), "type": (1, 3)}
     preferred |= {"bytes": (1024, 2048), "error": (0, EIO), "flags": (0, PFSBOUNDARY)}
     for field, values in preferred.items():
-        for old in sorted({getattr(chain, field) for chain in chains if chain.key is not None}):
-            yield from (_substitute(case, field, old, new) for new in _before(old, *values))
+        used = {getattr(chain, field) for chain in chains if chain.key is not None}
+        if len(used) <= len(values) + 3:  # the many keys of a long run cannot all be simple
+            yield from (_substitute(case, field, old, new) for old in sorted(used) for new in _before(old, *values))
 
 
 def _before(value: int, *preferred: int) -> tuple[Any, ...]:

@@ -19,7 +19,14 @@ FILES: Final = {
 }
 COMPANIONS: Final = {
     "c-port": ("hammer2_vote.h",),
-    "c-port-example": ("example_hammer2.h", "example_cluster.c", "example_xop.c", "hammer2_port.h", "hammer2_vote.h"),
+    "c-port-example": (
+        "example_hammer2.h",
+        "example_cluster.c",
+        "example_xop.c",
+        "repaired_cluster.c",
+        "hammer2_port.h",
+        "hammer2_vote.h",
+    ),
 }
 """The files that are written with the main one."""
 DIRECTORY: Final = Path(__file__).parents[2] / "harnesses"

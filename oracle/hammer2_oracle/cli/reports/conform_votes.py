@@ -26,7 +26,6 @@ from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.vote.evaluation import assumed
 from hammer2_spec.vote.repairs import parse
 
 CASES_PER_EXAMPLE: Final = {"check": 50, "collect": 5}
@@ -63,6 +62,8 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
             _test(Port(examination, profile), report, plan, allowed if options.properties_only else None)
             for it in report.counterexamples:
                 kept.append(vote_report.record(it, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
+            if report.counterexamples and not profile.one_node:
+                report.like_one_node = votes.is_like_one_node(Port(examination, profile), report.decision, plan.seed)
         examination.stop()
     except (KeyboardInterrupt, GivenUp, ProtocolError) as error:
         reports[-1].stopped = str(error) or "interrupted"
@@ -82,7 +83,7 @@ def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | 
     drawn = port.profile.cases(
         report.decision, plan.slots, plan.examples * CASES_PER_EXAMPLE[report.decision], plan.seed
     )
-    cases = list(drawn if allowed is None else filter(assumed, drawn))
+    cases = list(drawn if allowed is None else filter(port.profile.judges, drawn))
     try:
         with progress_display(report.decision, len(cases)) as update:
             if plan.infer:

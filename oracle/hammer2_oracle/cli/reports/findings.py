@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Sequence
+from itertools import groupby
 from typing import Any
 
 import click
@@ -42,8 +43,15 @@ def overview(decision: Decision | Vote, as_json: bool) -> ExitStatus:
         if index:
             screen.line()
         screen.line(f"Findings in {kind.subject}", "bold")
-        for entry in kind.entries():
-            screen.line(f"{entry.number}  {entry.title}{entry.repair and f' (+{entry.repair})'}")
+        for heading, listed in groupby(kind.entries(), key=lambda entry: entry.heading):
+            if heading:
+                screen.line(heading)
+            for entry in listed:
+                screen.line(f"{entry.number}  {entry.title}{entry.repair and f' (+{entry.repair})'}")
+    screen.line()
+    screen.line(
+        "Most repairs are unsafe alone. Each finding names the repairs that must precede and accompany its own."
+    )
     return ExitStatus.AGREE
 
 

@@ -24,8 +24,8 @@ from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.files import write_whole
-from hammer2_oracle.vote.records import CheckInput, CollectInput
-from hammer2_proofs.vote.evaluation import PROPERTIES, Case, decision_of
+from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply, answers_of
+from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, decision_of
 from hammer2_spec.semantics import Semantics, parse
 from hammer2_spec.vote import repairs
 
@@ -130,6 +130,14 @@ class VoteDivergence(Kept, tag="vote", kw_only=True):
         if "ev" in self.question:
             return msgspec.convert(self.question, CollectInput).case()
         return msgspec.convert(self.question, CheckInput).case()
+
+    def answers(self) -> Answers | None:
+        """Decode the port's answers."""
+        if self.got is None:
+            return None
+        if "ev" in self.question:
+            return answers_of(self.case(), msgspec.convert(self.got, list[CollectReply]))
+        return answers_of(self.case(), msgspec.convert(self.got[0], CheckOutput))
 
 
 AnyDivergence: TypeAlias = Divergence | OperationDivergence | ScenarioDivergence

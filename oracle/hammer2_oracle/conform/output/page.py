@@ -5,7 +5,7 @@ from typing import Final
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from hammer2_cluster.core.program import from_here, pasted
+from hammer2_oracle.conform.output import vote_pictures
 from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.output.pictures import Picture, picture
 from hammer2_oracle.conform.output.results import Results, Row
@@ -31,6 +31,5 @@ def html(results: Results) -> str:
 
 def _picture(row: Row) -> Picture | None:
     if isinstance(row.divergence, VoteDivergence):
-        commands = [pasted("replay", from_here(row.file))] if row.file else []
-        return Picture(row.group, Path(row.file).name, row.message, [], [], [], [], [], commands, row.lines)
+        return vote_pictures.picture(row.divergence, row.file)
     return None if row.divergence is None else picture(row.divergence, row.file)

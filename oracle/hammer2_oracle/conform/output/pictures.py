@@ -62,7 +62,7 @@ class Picture(NamedTuple):
     parts: list[str]
     commands: list[str]
     text: Sequence[str] = ()
-    """A drawing in text, instead of the tables."""
+    """Unused; kept for released programs."""
 
 
 def title(divergence: AnyDivergence) -> str:

@@ -50,7 +50,13 @@ def results(
     notes = dict.fromkeys(comparison(port, describe(it.profile.repairs), it.matches) for it in reports)
     semantics = " and ".join(dict.fromkeys(describe(it.profile.repairs) for it in reports))
     commands = [f"Test a fix with: {pasted('replay', from_here(str(path.parent)))}" for path in kept[:1]]
-    return Results(port, semantics, parts, rows, [*notes], commands=commands)
+    hints = _hints(reports)
+    return Results(port, semantics, parts, rows, [*notes, *hints], commands=[*hints, *commands])
+
+
+def _hints(reports: Sequence[VoteReport]) -> list[str]:
+    hint = "This port behaves like one that supports a single node. If it does, add --profile one-node."
+    return [hint] if any(it.like_one_node for it in reports) else []
 
 
 def _row(report: VoteReport, name: str | None) -> Row:
@@ -126,5 +132,6 @@ def as_json(examination: Examination, reports: Sequence[VoteReport], kept: Seque
         },
         "properties": {name: verdict for it in reports for name, verdict in it.properties.items()},
         "stopped": next((it.stopped for it in reports if it.stopped), None),
+        "hints": _hints(reports),
         "divergences": msgspec.to_builtins(kept),
     }

@@ -10,13 +10,20 @@ from hammer2_oracle.conform.port.examination import BATCH, Examination, Failed, 
 from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
 from hammer2_oracle.vote.explanation import command_line, draw, draw_differences, statement
 from hammer2_oracle.vote.profile import Profile
-from hammer2_proofs.vote.evaluation import Answers, Case, assumed, related, violated, violated_by
+from hammer2_proofs.vote.evaluation import Answers, Case, assumed, related
 from hammer2_proofs.vote.shrinking import shrink
+from hammer2_spec.vote.constants import HARD
+from hammer2_spec.vote.notation import parse_call, parse_run
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 HOLDS, AS_UPSTREAM, ONLY_HERE = VERDICTS = ("holds", "violated as upstream does", "violated only here")
-SHOWN: Final = 3
-"""The number of different counterexamples that a comparison reports."""
+KINDS: Final = (
+    *("code", "error", "key", "focus", "cursor", "focus_index", "slot_flags", "flags", "ddflag"),
+    *("released_references", "leaked_references"),
+)
+"""The kinds of difference, in the order of the report."""
+SHOWN: Final = len(KINDS)
+"""The most counterexamples that a comparison reports: one for each kind."""
 
 
 class NoAnswer(Exception):
@@ -66,7 +73,18 @@ class Port:
         """Test whether the port violates the named property or, without a name, differs from the reference."""
         if name is None:
             return bool(self.profile.differences(case, self.ask(case)))
-        return name in violated_by(case, self.ask) and not (only_here and name in violated(case, UPSTREAM))
+        if name not in self.profile.violated_by(case, self.ask):
+            return False
+        return not (only_here and name in self.profile.violated_upstream(case))
+
+    def kinds(self, case: Case) -> list[str]:
+        """Name the fields in which the port differs from the reference, the most important first."""
+        return sorted((it.field for it in self.profile.differences(case, self.ask(case))), key=KINDS.index)
+
+    def differs_in(self, kind: str, leading: bool, case: Case) -> bool:
+        """Test whether a case shows a kind of difference; with ``leading`` as its first, or else with the right code."""
+        kinds = self.kinds(case)
+        return kinds[:1] == [kind] if leading else kind in kinds and "code" not in kinds
 
     def crashes(self, case: Case) -> bool:
         """Test whether a case ends the port's process."""
@@ -104,6 +122,8 @@ class VoteReport:
     properties: dict[str, str] = field(default_factory=dict)
     counterexamples: list[Counterexample] = field(default_factory=list)
     stopped: str = ""
+    like_one_node: bool = False
+    """The port failed, and behaves like a one-node port."""
 
 
 def _fetched(port: Port, cases: Sequence[Case], progress: Callable[[int], None], reorder: bool) -> Iterator[Case]:
@@ -128,15 +148,47 @@ def infer(port: Port, cases: Sequence[Case]) -> Profile | None:
 
 
 def compare(port: Port, cases: Sequence[Case], report: VoteReport, progress: Callable[[int], None]) -> None:
-    """Count the cases that differ, and shrink the first for each leading field."""
-    first: dict[str, Case] = {}
+    """Count the cases that differ, and shrink one for each kind of difference.
+
+    A kind that only ever accompanies a more important one gets a case only if no other case shows it.
+    """
+    leading: dict[str, Case] = {}
+    anywhere: dict[str, Case] = {}
     for case in _fetched(port, cases, progress, reorder=False):
         report.cases += 1
-        if found := port.profile.differences(case, port.ask(case)):
+        if kinds := port.kinds(case):
             report.differed += 1
-            first.setdefault(found[0].field, case)
-    smallest = dict.fromkeys(port.smallest(case, port.fails) for case in first.values())
-    report.counterexamples += map(port.counterexample, list(smallest)[:SHOWN])
+            leading.setdefault(kinds[0], case)
+            if "code" not in kinds:  # a wrong code explains the other fields
+                anywhere = dict.fromkeys(kinds, case) | anywhere
+    shown: set[str] = set()
+    for kind in KINDS:
+        if kind in leading or (kind in anywhere and kind not in shown):
+            case = port.smallest(leading.get(kind) or anywhere[kind], partial(port.differs_in, kind, kind in leading))
+            shown.update(port.kinds(case))
+            if case not in (it.case for it in report.counterexamples):
+                report.counterexamples.append(port.counterexample(case))
+
+
+def is_like_one_node(port: Port, decision: str, seed: int) -> bool:
+    """Test whether a port cannot serve two healthy masters or sets no flags, but is mostly right for one node."""
+    probe: Case = parse_call(["master:1", "master:1"], 2)
+    if decision == "collect":
+        probe = parse_run(["master", "master", "0:1", "1:1", "collect"], 2)
+    reply = port.examination.vote([probe])
+    if isinstance(reply, list) and reply[0][0].flags & HARD:
+        return False
+    alone = Port(port.examination, port.profile._replace(one_node=True))
+    cases = [*alone.profile.cases(decision, 1, 100, seed)]
+    try:
+        alone.fetch(cases)
+    except NoAnswer:
+        return False
+    return sum(map(alone.fails, cases)) <= len(cases) // 2  # it may have bugs as well
+
+
+def _if_judged(profile: Profile, fails: Callable[[Case], bool], case: Case) -> bool:
+    return profile.judges(case) and fails(case)
 
 
 def judge_properties(
@@ -146,12 +198,13 @@ def judge_properties(
     first: dict[tuple[str, str], Case] = {}
     for case in _fetched(port, cases, progress, reorder=True):
         report.cases += 1
-        if names := violated_by(case, port.ask):
-            upstream = violated(case, UPSTREAM)
+        if names := port.profile.violated_by(case, port.ask):
+            upstream = port.profile.violated_upstream(case)
             for name in names:
                 first.setdefault((name, AS_UPSTREAM if name in upstream else ONLY_HERE), case)
     for name in port.profile.properties(report.decision):
         verdict = report.properties[name] = next((it for it in reversed(VERDICTS) if (name, it) in first), HOLDS)
         if VERDICTS.index(verdict) > VERDICTS.index(allowed.get(name, HOLDS)):
-            case = port.smallest(first[name, verdict], partial(port.fails, name=name, only_here=verdict == ONLY_HERE))
+            fails = partial(port.fails, name=name, only_here=verdict == ONLY_HERE)
+            case = port.smallest(first[name, verdict], partial(_if_judged, port.profile, fails))
             report.counterexamples.append(port.counterexample(case, name, verdict == ONLY_HERE))

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from hammer2_oracle.findings.catalogue import KINDS
 from hammer2_oracle.selfcheck.verify.runner import Run
+from hammer2_oracle.vote.timeline import Timeline
 from hammer2_proofs.decision import stored_matrix
 from hammer2_spec.vote.findings import property_table
 
@@ -25,6 +26,7 @@ class Counterexample(NamedTuple):
     title: str
     cause: str
     drawing: Sequence[str]
+    timeline: Timeline | None = None
 
 
 def property_tables(run: Run) -> Iterator[tuple[str, list[PropertyRow]]]:
@@ -52,4 +54,6 @@ def counterexamples(run: Run) -> Iterator[Counterexample]:
         return
     for kind in KINDS:
         for entry in kind.entries() if kind.can_be_replayed() else ():
-            yield Counterexample(kind.subject, entry.number, entry.title, entry.description, entry.drawing())
+            yield Counterexample(
+                kind.subject, entry.number, entry.title, entry.description, entry.drawing(), entry.timeline()
+            )

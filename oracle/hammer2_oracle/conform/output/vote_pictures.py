@@ -1,0 +1,50 @@
+"""The tables of a wrong call or scan on the HTML page."""
+
+from pathlib import Path
+
+from hammer2_cluster.core.program import from_here, pasted
+from hammer2_oracle.conform.output.divergence import VoteDivergence
+from hammer2_oracle.conform.output.pictures import Picture, Step, Value
+from hammer2_oracle.vote.explanation import command_line, shown, statement
+from hammer2_oracle.vote.profile import Profile
+from hammer2_oracle.vote.timeline import timeline
+from hammer2_proofs.vote.evaluation import Answers, decision_of
+from hammer2_spec.decision.notation import type_name
+from hammer2_spec.vote.calls import Call, Run
+from hammer2_spec.vote.constants import FEMOD, INVALID
+from hammer2_spec.vote.notation import code_name, format_slot
+from hammer2_spec.vote.repairs import parse
+
+
+def picture(divergence: VoteDivergence, path: str) -> Picture:
+    """Draw a scan as a timeline for each node, or a call with a column for each slot."""
+    case, got = divergence.case(), divergence.answers()
+    profile = Profile(parse(divergence.semantics), divergence.one_node)
+    found = profile.differences(case, got) if got is not None and not divergence.violates else []
+    values = [
+        Value(field if step is None else f"event {step}: {field}", "", shown(field, right), shown(field, wrong), True)
+        for field, right, wrong, step in found
+    ]
+    if isinstance(case, Run):
+        columns, rows = timeline(case, got)
+        marked = {it.step for it in found}
+        steps = [Step(str(i), cells, "got" * (i in marked), "", len(case.types)) for i, cells in enumerate(rows)]
+    else:
+        columns, steps = [f"{type_name(slot.type)} {i}" for i, slot in enumerate(case.slots)], _of_a_call(case, got)
+    quorum = "no PFS" if case.nmasters is None else f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
+    rules = [statement(case, divergence.violates)] if divergence.violates else []
+    commands = [command_line(case, profile.repairs), *([pasted("replay", from_here(path))] if path else [])]
+    title = f"{decision_of(case)}, {quorum}"
+    return Picture(title, Path(path).name, divergence.detail or "", columns, steps, values, rules, [], commands)
+
+
+def _of_a_call(call: Call, got: Answers | None) -> list[Step]:
+    states = [format_slot(slot, call.key).partition(":")[2] for slot in call.slots]
+    steps = [Step("tid or state", states, remark=f"vote on {'the end' if call.end else f'key {call.key}'}")]
+    for result in got or ():
+        marks = [
+            ("INVALID" if it & INVALID else "valid") + (" FEMOD" if it & FEMOD else "") for it in result.slot_flags
+        ]
+        focus = ["●" if i == result.focus else "" for i in range(len(call.slots))]
+        steps += [Step("flags after", marks), Step("focus", focus, remark=f"returns {code_name(result.code)}")]
+    return steps

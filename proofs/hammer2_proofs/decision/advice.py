@@ -1,0 +1,68 @@
+"""Find the configurations on which a change of repairs breaks a property of resolve."""
+
+from collections.abc import Iterator
+from functools import cache, partial
+from typing import Any, TypeAlias
+
+import z3
+
+from hammer2_proofs.decision import stored_matrix
+from hammer2_proofs.decision.counting import formula
+from hammer2_proofs.decision.examples import Example, drawn, judge
+from hammer2_proofs.decision.inputs import any_semantics
+from hammer2_proofs.decision.matrix import with_repairs
+from hammer2_proofs.decision.property_proofs import Question, cases, question
+from hammer2_proofs.smt.obligations import NotReproduced
+from hammer2_proofs.smt.regressions import witness
+from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
+from hammer2_spec.decision.properties import PROPERTIES
+from hammer2_spec.semantics import RESOLVE_REPAIRS
+
+Instance: TypeAlias = tuple[int, Example]
+"""The index of a property, and an input for it."""
+
+
+def violated(instance: Instance, switches: Switches) -> set[str]:
+    """Run an instance in CPython."""
+    prop = PROPERTIES[instance[0]]
+    return set() if judge(prop, instance[1], with_repairs(switches)).holds else {prop.name}
+
+
+@cache
+def _failure(index: int, slots: int, case: int) -> tuple[Question, z3.BoolRef]:
+    """Lift the condition that a property fails, once for all sets of repairs."""
+    asked = question(PROPERTIES[index], any_semantics(), slots, case)
+    return asked, z3.And(*map(formula, asked.given), z3.Not(formula(asked.holds)))
+
+
+def _under(condition: z3.BoolRef, switches: Switches) -> z3.BoolRef:
+    return z3.substitute(condition, *((z3.Bool(it), z3.BoolVal(it in switches)) for it in RESOLVE_REPAIRS))
+
+
+def suspects(most_slots: int, before: Switches, after: Switches) -> Iterator[Instance]:
+    """Ask z3 about each property that the matrix does not already prove under the new repairs."""
+    enough = {row["property"]: row["enough"] for row in stored_matrix.load()["rows"]}
+    unproved = [i for i, it in enumerate(PROPERTIES) if not any(map(after.issuperset, enough.get(it.name, ())))]
+    # A trailing absent slot changes nothing (``sizes``), so the largest size covers the others. Two slots are quicker.
+    for slots in sorted({0, min(2, most_slots), most_slots}):
+        for index in unproved:
+            for case in cases(PROPERTIES[index], slots):
+                asked, fails = _failure(index, slots, case)
+                read: Any = witness(z3.And(_under(fails, after), z3.Not(_under(fails, before))))
+                if read:
+                    other = asked.other and read(asked.other.configuration)
+                    found = index, Example(read(asked.inputs.configuration), other, case)
+                    if not violated(found, after) - violated(found, before):
+                        raise NotReproduced(f"{PROPERTIES[index].name} should get worse on {found[1]}")
+                    yield found
+
+
+def planner(most_slots: int) -> Planner[Instance]:
+    """Return a planner for clusters of up to this many slots."""
+    return Planner(Checker(violated, partial(suspects, most_slots)))
+
+
+def command(instance: Instance, switches: Switches) -> str:
+    """Return the commands that reproduce an instance."""
+    lines = drawn(PROPERTIES[instance[0]], instance[1], with_repairs(switches))
+    return "; ".join(line.removeprefix("$ ") for line in lines if line.startswith("$ "))

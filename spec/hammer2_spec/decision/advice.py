@@ -1,0 +1,23 @@
+"""The order in which a port of the 2015 code should apply the repairs.
+
+``python -m hammer2_proofs.operations.advice`` derives the groups of resolve, and fails if a group is unsafe.
+"""
+
+from typing import Final
+
+from hammer2_spec.semantics import RESOLVE_REPAIRS, VERSION_2_REPAIRS, Semantics
+
+RESOLVE_GROUPS: Final = (
+    ("no_focus_error",),
+    ("fresh_focus", "sound_votes"),
+    ("honest_access",),
+    ("majority_tid",),
+    ("ranked_roots",),
+    ("ranked_soft",),
+    ("no_pfs_root",),
+)
+OPERATIONS: Final = tuple(it for it in Semantics._fields if it not in (*RESOLVE_REPAIRS, *VERSION_2_REPAIRS))
+"""A run of the operations stops at its first violation, which hides the later ones. Only a set of repairs under which
+every rule holds is therefore known to be safe, and this group is not split."""
+
+GROUPS: Final = (*RESOLVE_GROUPS, OPERATIONS, VERSION_2_REPAIRS)

@@ -1,0 +1,152 @@
+"""conform on kernel-style ports that hammer2_port.h drives, with and without injected bugs."""
+
+import json
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_oracle.cli import main
+from hammer2_oracle.vote.profile import Profile
+from hammer2_proofs.vote.patterns import RING, fits_the_rings
+from hammer2_spec.vote.notation import parse_run
+from hammer2_spec.vote.repairs import UPSTREAM
+from tests.support.paths import ROOT
+from tests.support.toolchain_kit import needs
+
+pytestmark = pytest.mark.slow
+
+EXAMPLE = ("example_main.c", "example_xop.c", "example_cluster.c")
+QUICK = ("--slots", "1", "--examples", "2")
+DROP = "hammer2_chain_drop_unhold(item->chain);"
+LEAK = (DROP, "(void)item;")
+ROUNDING = ("pmp->pfs_nmasters / 2 + 1", "(pmp->pfs_nmasters + 1) / 2")
+DROPS_FLAGS = ("(cluster->flags & ~HAMMER2_CLUSTER_ZFLAGS) | granted", "granted")
+
+
+@pytest.fixture(autouse=True)
+def example(tmp_path, monkeypatch):
+    needs("a C compiler")
+    monkeypatch.chdir(tmp_path)
+    assert run("harness", "c-port-example").exit_code == 0
+    shutil.copy(ROOT / "tests" / "ports" / "one_node.c", tmp_path)
+
+
+def run(*words):
+    return CliRunner().invoke(main, words)
+
+
+def build(*edits, files=EXAMPLE, check=True):
+    for old, new in edits:
+        [file] = [it for it in map(Path, (*files, "example_hammer2.h")) if it.is_file() and old in it.read_text()]
+        file.write_text(file.read_text().replace(old, new))
+    command = ["cc", "-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror", "-o", "port", *files]
+    return subprocess.run(command, check=check, capture_output=True, text=True)
+
+
+def conform(*options):
+    result = run("conform", "--json", *options, "--", "./port")
+    report = json.loads(result.stdout)
+    assert report["status"] == result.exit_code
+    return report
+
+
+def test_the_example_passes_and_may_print(capfd):
+    build(("\t\txop->collect_key = lowest", '\t\tkprintf("a log line\\n");\n\t\txop->collect_key = lowest'))
+    assert conform(*QUICK)["status"] == 0
+    assert "a log line" in capfd.readouterr().err
+    assert conform(*QUICK, "--profile", "one-node")["status"] == 0
+
+
+def test_the_recommended_fix_passes_the_baseline_of_upstream():
+    build()
+    assert conform(*QUICK, "--baseline", "known.json", "--update-baseline")["status"] == 0
+    build(files=("-DREPAIRED", "example_main.c", "example_xop.c", "repaired_cluster.c"))
+    assert set(conform(*QUICK, "--baseline", "known.json")["properties"].values()) == {"holds"}
+    assert conform(*QUICK)["status"] == 0
+    build(("votes + pending >= quorum", "pending && holders + pending >= quorum"))
+    assert conform(*QUICK, "--baseline", "known.json")["properties"]["the_scan_terminates"] == "violated only here"
+
+
+@pytest.mark.parametrize(
+    ("bug", "kind", "slots", "feeds"),
+    [
+        (("array[fifo->ri & HAMMER2_XOPFIFO_MASK]", "array[fifo->ri & 7]"), "code", 1, 9),
+        (("\tfifo->wi++;", "\tfifo->wi += fifo->wi < 16;"), "code", 1, RING + 1),
+        (("0x000000FFU", "0x0000007FU"), "code", 8, 5),
+        (LEAK, "leaked_references", 1, 1),
+        ((DROP, f"{DROP[:-1]}, {DROP}"), "released_references", 1, 1),
+    ],
+)
+def test_a_bug_in_the_queues_is_found_and_shrunk(bug, kind, slots, feeds):
+    build(bug)
+    first = conform(*QUICK, "--decision", "collect")["divergences"][0]
+    assert first["detail"].startswith(f"differs in {kind}")
+    assert len(first["question"]["t"]) == slots
+    assert sum(event[0] in ("feed", "end") for event in first["question"]["ev"]) == feeds
+    assert run("replay", "divergences").exit_code == 1
+
+
+def test_harmless_flags_hide_neither_a_wrong_code_nor_another_field():
+    missing = "\tif (votes < quorum) {\n"
+    own_code = (missing, f"{missing}\t\tif (pmp->pfs_nmasters > cluster->nchains)\n\t\t\treturn (0x80000);\n")
+    build(DROPS_FLAGS, own_code, ("type == HAMMER2_BREF_TYPE_INODE", "type != 0"))
+    report = conform(*QUICK, "--decision", "check")
+    assert [it["detail"] for it in report["divergences"]] == [
+        "differs in code",
+        "differs in flags",
+        "differs in flags, ddflag",
+    ]
+    assert report["hints"] == []
+
+
+def test_the_page_draws_a_timeline_for_each_node():
+    build(ROUNDING, LEAK)
+    conform(*QUICK, "--html", "page.html")
+    page = Path("page.html").read_text()
+    assert '<th scope="col">master 0</th><th scope="col">caller</th>' in page
+    assert "<td>key 1, tid 1</td>" in page
+    assert "0 on the chain of event 0" in page
+    assert "<pre" not in page
+
+
+def test_a_one_node_port_is_told_its_profile_and_passes_with_it():
+    build(files=["one_node.c"])
+    assert "--profile one-node" in run("conform", *QUICK, "--", "./port").stdout
+    assert conform(*QUICK, "--profile", "one-node")["status"] == 0
+    assert conform(*QUICK, "--profile", "one-node", "--properties-only")["status"] == 0
+    build(("cluster->error = E_NOENT;", "cluster->error = 1;"), files=["one_node.c"])
+    assert conform(*QUICK, "--profile", "one-node", "--properties-only")["status"] == 1
+
+
+def test_a_queue_that_fails_to_grow_is_found():
+    build(("xop->fifo_size *= 2;", "if (chain) return 0;"), files=["one_node.c"])
+    assert conform(*QUICK, "--profile", "one-node", "--decision", "collect")["status"] == 1
+
+
+@pytest.mark.parametrize(
+    ("edit", "name"),
+    [
+        (("typedef uint64_t hammer2_key_t", "typedef int64_t hammer2_key_t"), "hammer2_key_t"),
+        (("typedef uint64_t hammer2_tid_t", "typedef uint32_t hammer2_tid_t"), "hammer2_tid_t"),
+        (("hammer2_tid_t\t\tmodify_tid", "int64_t modify_tid"), "bref_modify_tid"),
+        (("hammer2_key_t\t\tcollect_key", "uint32_t collect_key"), "collect_key"),
+    ],
+)
+def test_a_wrong_type_stops_the_build(edit, name):
+    assert f"{name}_must_be_unsigned_and_64_bits_wide" in build(edit, files=EXAMPLE[:1], check=False).stderr
+
+
+def test_the_command_writes_nothing_if_one_file_was_edited():
+    Path("example_xop.c").write_text("mine")
+    Path("example_main.c").unlink()
+    assert run("harness", "c-port-example").exit_code == 2
+    assert (Path("example_xop.c").read_text(), Path("example_main.c").exists()) == ("mine", False)
+
+
+def test_no_case_feeds_into_a_full_ring():
+    feeds = [f"0:1,key={key}" for key in range(RING + 1)]
+    assert fits_the_rings(parse_run(["master", *feeds[:-1], "collect", feeds[-1]], 1), UPSTREAM)
+    assert not Profile().admits(parse_run(["master", *feeds], 1))
