@@ -41,7 +41,8 @@ ORDER: Final = """
 ## The safe order
 
 A repair can break a property on an input where the original was right. These steps do not, so a port may stop after any
-of them. `make verify` checks each step on every cluster of up to 4 slots, and on the fault-free runs of the operations.
+of them. `make verify` checks each step on every cluster of up to 5 slots (3 for the properties that compare two calls),
+and on the fault-free runs of the operations.
 
 {steps}
 

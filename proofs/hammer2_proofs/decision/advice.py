@@ -15,7 +15,7 @@ from hammer2_proofs.decision.property_proofs import Question, cases, question
 from hammer2_proofs.smt.obligations import NotReproduced
 from hammer2_proofs.smt.regressions import witness
 from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
-from hammer2_spec.decision.properties import PROPERTIES
+from hammer2_spec.decision.properties import PROPERTIES, PairProperty
 from hammer2_spec.semantics import RESOLVE_REPAIRS
 
 Instance: TypeAlias = tuple[int, Example]
@@ -39,13 +39,20 @@ def _under(condition: z3.BoolRef, switches: Switches) -> z3.BoolRef:
     return z3.substitute(condition, *((z3.Bool(it), z3.BoolVal(it in switches)) for it in RESOLVE_REPAIRS))
 
 
+def pair_slots(most_slots: int) -> int:
+    """Return the bound for the properties that relate two calls, which are much harder."""
+    return max(min(most_slots, 3), most_slots - 2)
+
+
 def suspects(most_slots: int, before: Switches, after: Switches) -> Iterator[Instance]:
     """Ask z3 about each property that the matrix does not already prove under the new repairs."""
     enough = {row["property"]: row["enough"] for row in stored_matrix.load()["rows"]}
     unproved = [i for i, it in enumerate(PROPERTIES) if not any(map(after.issuperset, enough.get(it.name, ())))]
     # A trailing absent slot changes nothing (``sizes``), so the largest size covers the others. Two slots are quicker.
-    for slots in sorted({0, min(2, most_slots), most_slots}):
+    for size in sorted({0, min(2, most_slots), most_slots}):
         for index in unproved:
+            is_pair = isinstance(PROPERTIES[index], PairProperty)
+            slots = min(size, pair_slots(most_slots)) if is_pair else size
             for case in cases(PROPERTIES[index], slots):
                 asked, fails = _failure(index, slots, case)
                 read: Any = witness(z3.And(_under(fails, after), z3.Not(_under(fails, before))))

@@ -32,7 +32,7 @@ def broken_runs(groups: Sequence[Group]) -> Iterator[str]:
 
 
 @click.command(help=__doc__)
-@click.option("--slots", type=click.IntRange(0, 8), default=4, show_default=True, help="The largest cluster for z3.")
+@click.option("--slots", type=click.IntRange(0, 8), default=5, show_default=True, help="The largest cluster for z3.")
 def main(slots: int) -> None:
     """Print the unsafe groups, or a summary."""
     try:
@@ -44,8 +44,9 @@ def main(slots: int) -> None:
     if wrong:
         click.echo("\n".join([f"Reproduce with: {sys.executable} -m {__spec__.name} --slots {slots}", *wrong]))
         sys.exit(ExitStatus.DIFFER)
+    calls = f"call of resolve with 0 to {slots} slots, no pair of calls with 0 to {of_resolve.pair_slots(slots)}"
     runs = len(PROGRAMS) * len(WORLDS)
-    click.echo(f"{len(GROUPS)} groups of repairs break no resolve of 0 to {slots} slots, and none of {runs:,} runs")
+    click.echo(f"{len(GROUPS)} groups of repairs break no {calls}, and none of {runs:,} runs of the operations")
 
 
 if __name__ == "__main__":

@@ -43,7 +43,9 @@ def finished(caller: str, run: Run, repairs: Repairs) -> tuple[Run, History]:
 
 def interleavings(caller: str, cluster: Run, backends: Sequence[Backend]) -> Iterator[Run]:
     """Yield a shortest run to each state of upstream in which all nodes have left."""
-    scripts = [[(Event("feed", slot, it),) for it in backend.entries] or [()] for slot, backend in enumerate(backends)]
+    scripts: list[list[tuple[Event, ...]]] = [
+        [(Event("feed", slot, it),) for it in backend.entries] or [()] for slot, backend in enumerate(backends)
+    ]
     steps = [[*script[:-1], (*script[-1], Event("done", slot))] for slot, script in enumerate(scripts)]
     start: tuple[Event, ...] = ()
     frontier = deque([(start, xop.start(cluster.types, cluster.nmasters), empty_history(cluster), (0,) * len(steps))])

@@ -8,10 +8,9 @@ from typing import Final
 from hammer2_spec.semantics import RESOLVE_REPAIRS, VERSION_2_REPAIRS, Semantics
 
 RESOLVE_GROUPS: Final = (
-    ("no_focus_error",),
-    ("fresh_focus", "sound_votes"),
     ("honest_access",),
-    ("majority_tid",),
+    ("no_focus_error",),
+    ("fresh_focus", "sound_votes", "majority_tid"),
     ("ranked_roots",),
     ("ranked_soft",),
     ("no_pfs_root",),
