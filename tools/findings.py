@@ -46,8 +46,9 @@ and on the fault-free runs of the operations.
 
 {steps}
 
-The steps of `resolve` cannot be split further. The last two give `repaired` and `repaired-2`, under which every rule
-holds. They are not split, because a run of the operations stops at its first violation, which would hide a new one."""
+The steps of `resolve` cannot be split further. The last step gives `repaired-2`, under which every rule holds, with the
+properties of `resolve` read for the raised number of masters (F44). It is not split, because a run of the operations
+stops at its first violation, which would hide a new one."""
 TAIL: Final = """
 ## Suspicious code that is not a defect
 

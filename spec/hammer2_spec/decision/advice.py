@@ -5,7 +5,7 @@
 
 from typing import Final
 
-from hammer2_spec.semantics import RESOLVE_REPAIRS, VERSION_2_REPAIRS, Semantics
+from hammer2_spec.semantics import RESOLVE_REPAIRS, Semantics
 
 RESOLVE_GROUPS: Final = (
     ("honest_access",),
@@ -15,8 +15,8 @@ RESOLVE_GROUPS: Final = (
     ("ranked_soft",),
     ("no_pfs_root",),
 )
-OPERATIONS: Final = tuple(it for it in Semantics._fields if it not in (*RESOLVE_REPAIRS, *VERSION_2_REPAIRS))
+THE_REST: Final = tuple(it for it in Semantics._fields if it not in RESOLVE_REPAIRS)
 """A run of the operations stops at its first violation, which hides the later ones. Only a set of repairs under which
 every rule holds is therefore known to be safe, and this group is not split."""
 
-GROUPS: Final = (*RESOLVE_GROUPS, OPERATIONS, VERSION_2_REPAIRS)
+GROUPS: Final = (*RESOLVE_GROUPS, THE_REST)

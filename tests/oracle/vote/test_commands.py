@@ -106,9 +106,9 @@ def test_the_page_shows_the_real_table_and_counterexamples():
     text = PAGE.read_text()
     for row in property_table():
         assert "| `{}` | {} | {} | {} |".format(*row) in text
-    assert re.findall(r"(?m)^## (Q\d+): (.*)", text) == [(number, it.title) for number, it in FINDINGS.items()]
+    assert dict(re.findall(r"(?m)^### (Q\d+): (.*)", text)) == {number: it.title for number, it in FINDINGS.items()}
     shown = re.findall(r"    \$ hammer2-cluster (.*)\n((?:    .*\n)+)", text)
-    assert len(shown) == len(FINDINGS)
+    assert len(shown) == len(FINDINGS) + 2  # also the unsafe repair and the lone master
     for command, output in shown:
         assert run(*shlex.split(command)).stdout == textwrap.dedent(output)
 
@@ -119,7 +119,7 @@ def test_the_cited_recordings_show_the_findings(monkeypatch):
         "hammer2_proofs.vote.evaluation.assumed", lambda _: True
     )  # nmasters is too low in the run for Q11
     texts = {name: lzma.decompress(path.read_bytes()) for name, path in FILES.items()}
-    for finding, section in zip(FINDINGS.values(), PAGE.read_text().split("\n## Q")[1:], strict=True):
+    for finding, section in zip(FINDINGS.values(), sorted(PAGE.read_text().split("\n### Q")[1:]), strict=True):
         name, number = re.search(r"Recorded:\*\* (check|collect) id (\d+)", section).groups()
         line = re.search(rb'\{"id":%b,.*' % number.encode(), texts[name])[0]
         case = (CHECK if name == "check" else COLLECT).decode(line).case()

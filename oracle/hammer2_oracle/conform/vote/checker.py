@@ -82,7 +82,7 @@ class Port:
         return sorted((it.field for it in self.profile.differences(case, self.ask(case))), key=KINDS.index)
 
     def differs_in(self, kind: str, leading: bool, case: Case) -> bool:
-        """Test whether a case shows a kind of difference; with ``leading`` as its first, or else with the right code."""
+        """Test whether a case shows a kind of difference: as its first if ``leading``, else with the right code."""
         kinds = self.kinds(case)
         return kinds[:1] == [kind] if leading else kind in kinds and "code" not in kinds
 

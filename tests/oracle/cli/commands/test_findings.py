@@ -48,8 +48,8 @@ def in_one_line(text: str) -> str:
 
 
 def test_the_list_has_one_line_for_each_finding_and_the_matrices_need_a_flag() -> None:
-    lines = [line for line in printed().splitlines() if line and not line.startswith("Findings in ")]
-    assert [line[:3] for line in lines] == [*vote.FINDINGS, *FINDINGS, *PROTOCOL_NUMBERS]
+    lines = [line for line in printed().splitlines() if line[1:3].isdigit()]
+    assert [line[:3] for line in lines] == [*reach.REACHED, *reach.NOT_REACHED, *FINDINGS, *PROTOCOL_NUMBERS]
     for number, finding in FINDINGS.items():
         assert f"{number}  {finding.title} (+{finding.repair})" in lines
     text = printed("--matrices")
