@@ -39,7 +39,7 @@ def main(slots: int) -> None:
         wrong = [*of_resolve.planner(slots).problems(RESOLVE_GROUPS, RESOLVE_REPAIRS, of_resolve.command)]
         wrong += broken_runs(GROUPS)
     except (KeyboardInterrupt, Undecided) as reason:
-        click.echo(f"undecided: {reason or 'interrupted'}")
+        click.echo(f"undecided: {str(reason) or 'interrupted'}")
         sys.exit(ExitStatus.UNDECIDED)
     if wrong:
         click.echo("\n".join([f"Reproduce with: {sys.executable} -m {__spec__.name} --slots {slots}", *wrong]))

@@ -26,6 +26,7 @@ from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED
 from hammer2_spec.transition_system import for_display
+from hammer2_spec.vote import reach
 
 DECISION_FINDINGS = [number for number, finding in FINDINGS.items() if finding.repair in RESOLVE_REPAIRS]
 
