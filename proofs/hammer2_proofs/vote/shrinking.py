@@ -10,7 +10,7 @@ from hammer2_spec.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Run
 from hammer2_spec.vote.constants import EIO, HARD, LOCKED, MASTER, NULL, PFSBOUNDARY
 
 SHORT: Final = 12
-"""The most events for which every success restarts the search."""
+"""The most events in a run that is not large."""
 
 
 def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:
@@ -19,8 +19,8 @@ def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:
     while True:
         candidates = islice(enumerate(_simpler(case)), start, None)
         if found := next(((i, it) for i, it in candidates if it != case and fails(it)), None):
-            # Retrying the earlier candidates after every success would make a long run take quadratic time.
-            start = found[0] if isinstance(case, Run) and len(case.events) > SHORT else 0
+            # Retrying the earlier candidates after every success would make a large case take quadratic time.
+            start = found[0] if _is_large(case) else 0
             case = found[1]
         elif start:
             start = 0
@@ -28,11 +28,16 @@ def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:
             return case
 
 
+def _is_large(case: Case) -> bool:
+    return len(case.slots) > 4 if isinstance(case, Call) else len(case.types) > 4 or len(case.events) > SHORT
+
+
 def _simpler(case: Case) -> Iterator[Case]:
+    size = len(case.slots if isinstance(case, Call) else case.types)
     if isinstance(case, Run) and len(case.events) > SHORT:
         yield from (case._replace(events=case.events[: len(case.events) * part // 8]) for part in (4, 6, 7))
-    size = len(case.slots if isinstance(case, Call) else case.types)
-    for count in range(size + 1):
+    # All 256 subsets of eight slots would take too long; the middle sizes are reached by repeated removals.
+    for count in (it for it in range(size + 1) if it <= 2 or it >= size - 2):
         for kept in combinations(range(size), count):
             for nmasters in sorted({count, count + 1, (case.nmasters or 0) - 1}):
                 if 0 < nmasters <= (case.nmasters or 0):

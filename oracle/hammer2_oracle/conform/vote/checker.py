@@ -12,6 +12,7 @@ from hammer2_oracle.vote.explanation import command_line, draw, draw_differences
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.vote.evaluation import Answers, Case, assumed, related
 from hammer2_proofs.vote.shrinking import shrink
+from hammer2_spec.vote.calls import Run
 from hammer2_spec.vote.constants import HARD
 from hammer2_spec.vote.notation import parse_call, parse_run
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
@@ -158,9 +159,9 @@ def compare(port: Port, cases: Sequence[Case], report: VoteReport, progress: Cal
         report.cases += 1
         if kinds := port.kinds(case):
             report.differed += 1
-            leading.setdefault(kinds[0], case)
+            leading[kinds[0]] = min(leading.get(kinds[0], case), case, key=_length)
             if "code" not in kinds:  # a wrong code explains the other fields
-                anywhere = dict.fromkeys(kinds, case) | anywhere
+                anywhere |= {kind: min(anywhere.get(kind, case), case, key=_length) for kind in kinds}
     shown: set[str] = set()
     for kind in KINDS:
         if kind in leading or (kind in anywhere and kind not in shown):
@@ -168,6 +169,11 @@ def compare(port: Port, cases: Sequence[Case], report: VoteReport, progress: Cal
             shown.update(port.kinds(case))
             if case not in (it.case for it in report.counterexamples):
                 report.counterexamples.append(port.counterexample(case))
+
+
+def _length(case: Case) -> int:
+    """Measure the cost of shrinking a case."""
+    return len(case.events) if isinstance(case, Run) else 0
 
 
 def is_like_one_node(port: Port, decision: str, seed: int) -> bool:
