@@ -39,3 +39,5 @@ class Vote(NamedTuple):
 
 
 VOTES: Final = {"check": Vote("check", "hammer2_cluster_check"), "collect": Vote("collect", "hammer2_xop_collect")}
+SYNC: Final = Vote("sync", "hammer2_sync_slaves")
+"""The resynchronization thread, which acts on the vote. ``decision.sync`` implements it."""

@@ -3,15 +3,18 @@
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias, cast
 
-from hammer2_cluster.decision.registry import VOTES, Decision, Vote
+from hammer2_cluster.decision.registry import SYNC, VOTES, Decision, Vote
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read_records
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_spec.semantics import SEED, Semantics, is_repaired
-from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
+from hammer2_spec.sync import repairs as of_sync
+from hammer2_spec.vote import repairs as of_vote
+
+Repairs: TypeAlias = of_vote.Repairs | of_sync.Repairs
 
 BATCH_BYTES: Final = 2**20
 """The size of the records in one batch."""
@@ -154,11 +157,12 @@ def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Seman
     """Return the semantics that apply to a kind of record. Raise ValueError if the options exclude that kind."""
     if isinstance(decision, Vote) and kind.decision != decision.name:
         raise ValueError(f"is a record of {kind.decision}, not of {decision.name}; leave out --decision")
-    if kind.decision not in VOTES or isinstance(semantics, Repairs):
+    if kind.decision not in (*VOTES, SYNC.name) or not isinstance(semantics, Semantics):
         return semantics
     if semantics != SEED and not is_repaired(semantics):
         raise ValueError(f"is a {kind.name}, which has other repairs; select them with --decision {kind.decision}")
-    return UPSTREAM if semantics == SEED else REPAIRED
+    repairs = of_sync if kind.decision == SYNC.name else of_vote
+    return cast("Repairs", repairs.UPSTREAM if semantics == SEED else repairs.REPAIRED)
 
 
 def _batches(

@@ -1,20 +1,21 @@
 """Options that several commands share, and the command line that reproduces a run."""
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 import click
 
 from hammer2_cluster.core.program import NAME, pasted
-from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, VOTES, Decision, Vote
+from hammer2_cluster.decision.registry import DECISIONS, SEED_DECISION, SYNC, VOTES, Decision, Vote
 from hammer2_oracle.terminal.words import escaped, shortened
 from hammer2_spec.semantics import Semantics, describe, parse
-from hammer2_spec.vote import repairs
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_spec.sync import repairs as of_sync
+from hammer2_spec.vote import repairs as of_vote
 
 F = TypeVar("F", bound=Callable[..., Any])
+Repairs: TypeAlias = of_vote.Repairs | of_sync.Repairs
 
 KNOWN: Final[dict[str, Decision | Vote]] = {**DECISIONS, **VOTES}
 
@@ -28,7 +29,7 @@ class SemanticsType(click.ParamType[Semantics | Repairs]):
         """Parse a set of repairs."""
         if ctx and isinstance(vote := ctx.params.get("decision"), Vote):
             try:
-                return repairs.parse(str(value))
+                return of_sync.parse(str(value)) if vote == SYNC else of_vote.parse(str(value))
             except ValueError as error:
                 self.fail(f"{error}; {pasted('findings', '--decision', vote.name)} lists the repairs", param, ctx)
         try:
@@ -57,13 +58,16 @@ class DecisionType(click.ParamType[Decision | Vote]):
 
     name = "decision"
 
+    def __init__(self, known: Mapping[str, Decision | Vote] = KNOWN) -> None:
+        self.known = known
+
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Decision | Vote:
         """Look the decision up."""
         if isinstance(value, Decision | Vote):
             return value
-        if value not in KNOWN:
-            self.fail(f"unknown decision {value!r}, expected {' or '.join(KNOWN)}", param, ctx)
-        return KNOWN[str(value)]
+        if value not in self.known:
+            self.fail(f"unknown decision {value!r}, expected {' or '.join(self.known)}", param, ctx)
+        return self.known[str(value)]
 
 
 def semantics_option(default: str) -> Callable[[F], F]:
@@ -81,15 +85,24 @@ def semantics_option(default: str) -> Callable[[F], F]:
 
 def decision_option(function: F) -> F:
     """Add ``--decision``."""
+    return _decision_option(KNOWN, "check or collect")(function)
+
+
+def decision_or_sync_option(function: F) -> F:
+    """Add ``--decision`` to a command that also covers the resynchronization thread."""
+    return _decision_option({**KNOWN, SYNC.name: SYNC}, "check, collect or sync")(function)
+
+
+def _decision_option(known: Mapping[str, Decision | Vote], current: str) -> Callable[[F], F]:
     return click.option(
         "--decision",
-        type=DecisionType(),
-        metavar="|".join(KNOWN),
+        type=DecisionType(known),
+        metavar="|".join(known),
         default=SEED_DECISION,
         show_default=True,
         is_eager=True,  # --semantics depends on it
-        help="The function: resolve of 2015, or check or collect of current HAMMER2.",
-    )(function)
+        help=f"The function: resolve of 2015, or {current} of current HAMMER2.",
+    )
 
 
 def profile_option(function: F) -> F:
@@ -117,7 +130,9 @@ def reject_options(decision: str, *names: str) -> None:
 
 def semantics_name(semantics: Semantics | Repairs) -> str:
     """Write semantics as ``--semantics`` reads them."""
-    return repairs.describe(semantics) if isinstance(semantics, Repairs) else describe(semantics)
+    if isinstance(semantics, of_sync.Repairs):
+        return of_sync.describe(semantics)
+    return of_vote.describe(semantics) if isinstance(semantics, of_vote.Repairs) else describe(semantics)
 
 
 def timeout_option(function: F) -> F:

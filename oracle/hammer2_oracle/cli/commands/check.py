@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.decision.registry import Decision
-from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, semantics_option
+from hammer2_cluster.decision.registry import SYNC, Decision
+from hammer2_oracle.terminal.options import SECONDS, decision_or_sync_option, json_option, semantics_option
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.semantics import Semantics
 
@@ -29,7 +29,7 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
 @click.command("check")
 @click.argument("files", metavar="FILE...", nargs=-1)
 @semantics_option("seed")
-@decision_option
+@decision_or_sync_option
 @click.option(
     "--max-divergences",
     type=click.IntRange(min=0),
@@ -103,6 +103,8 @@ def check(  # noqa: PLR0913 - one for each option
     if html and vectors:
         raise click.UsageError("--html draws histories: expected FILE... instead of --vectors")
     if vectors is not None:
+        if decision.name == SYNC.name:
+            raise click.UsageError("there are no vector sets of sync: expected FILE... instead of --vectors")
         if as_json:
             raise click.UsageError("--vectors writes its JSON to the receipt; leave out --json")
         from hammer2_oracle.vectors.checking import run

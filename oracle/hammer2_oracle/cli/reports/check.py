@@ -9,12 +9,11 @@ import click
 
 from hammer2_cluster.core.program import quoted
 from hammer2_cluster.decision.registry import Decision, Vote
-from hammer2_oracle.records.check import Tally
+from hammer2_oracle.records.check import Repairs, Tally
 from hammer2_oracle.terminal.options import complain, reproduce, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.semantics import Semantics
-from hammer2_spec.vote.repairs import Repairs
 
 
 def report(

@@ -1,0 +1,255 @@
+"""hammer2_primary_sync_thread, hammer2_sync_slaves, and hammer2_sync_insert, _destroy and _replace.
+
+The thread asks the other nodes for an inode and its children, and changes its own node to match the vote.
+"""
+
+from dataclasses import dataclass
+from typing import Final
+
+import icontract
+
+from hammer2_cluster.core import slow_contracts
+from hammer2_cluster.decision.sync.chains import Chain, child_after, child_at, link, lookup, save, unlink
+from hammer2_cluster.decision.sync.host import Halt, Host
+from hammer2_spec.sync.repairs import UPSTREAM, Repairs
+from hammer2_spec.sync.runs import DATA, DIRENT, EAGAIN, Case, End, Outcome
+from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.constants import EINPROGRESS, EIO, ENOENT, INODE, OK, TOP
+
+ROOT_NUMBER: Final = 1
+STACK_LIMIT: Final = 1000
+"""A scan is put off when the stack grows beyond this."""
+GARBLED: Final = -1
+"""A name that was overwritten with a check code."""
+
+
+@dataclass(slots=True, eq=False)
+class Handle:
+    """The thread's view of one inode: its number, and its chain on each node."""
+
+    number: int
+    chains: list[Chain | None]
+
+
+@slow_contracts.require(lambda parent, mine: mine in parent.children)
+@slow_contracts.ensure(lambda parent, mine, result: (mine in parent.children) == (result != OK))
+def destroy(host: Host, parent: Chain, mine: Chain) -> int:
+    """Delete a chain with all below it."""
+    code = host.change("delete", mine.key)
+    if code == OK:
+        unlink(parent, mine)
+        host.observe("change")
+    return code
+
+
+@slow_contracts.ensure(lambda parent, result: result[0] != OK or result[1] in parent.children)
+@slow_contracts.ensure(lambda tid, result: result[0] != OK or result[1].tid == tid)
+def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Chain | None]:
+    """Create a copy of a chain, without its children. Return the code and the new chain."""
+    if not parent.can_have_children or any(it.key <= theirs.key < it.key + (1 << it.keybits) for it in parent.children):
+        raise Halt("panic")
+    first_tid = 0 if host.repairs.stamp_last else tid
+    code = host.change("create", theirs.key, first_tid)
+    if code != OK:
+        return code, None
+    mine = Chain(theirs.type, theirs.key, theirs.keybits, first_tid, theirs.bytes)
+    link(parent, mine)
+    code = modify(host, mine, tid)
+    if code == OK:
+        copy_contents(mine, theirs)
+    host.observe("change")
+    return code, mine
+
+
+@slow_contracts.snapshot(lambda mine: mine.tid, name="tid")
+@slow_contracts.ensure(lambda mine, tid, result, OLD: mine.tid == (tid if tid and result == OK else OLD.tid))
+def replace(host: Host, mine: Chain, theirs: Chain, tid: int) -> int:
+    """Overwrite a chain with their contents."""
+    code = mine.error or modify(host, mine, tid)
+    if code != OK:
+        return code
+    mine.keybits = theirs.keybits
+    if host.repairs.resize:  # upstream resizes the chain to the size that it already has
+        mine.bytes = theirs.bytes
+    if mine is host.roots[host.case.own]:
+        mine.attr = theirs.attr
+        mine.snap = max(mine.snap, theirs.snap)
+    else:
+        copy_contents(mine, theirs)
+    host.observe("change")
+    return OK
+
+
+def modify(host: Host, mine: Chain, tid: int) -> int:
+    """Make a chain writable, and give it the tid unless that is 0."""
+    code = host.change("modify", mine.key, tid)
+    if code == OK and tid != 0:
+        mine.tid = tid
+    return code
+
+
+def copy_contents(mine: Chain, theirs: Chain) -> None:
+    """Copy their contents over the length of my chain."""
+    if mine.type == DATA:
+        mine.value = theirs.value
+    elif mine.type == DIRENT:
+        if mine.bytes != 0 and theirs.bytes == 0:
+            raise Halt("crash")
+        mine.name = GARBLED if mine.bytes == 0 and theirs.bytes != 0 else theirs.name
+        mine.target = theirs.target
+    else:
+        mine.attr, mine.rest, mine.snap, mine.embedded = theirs.attr, theirs.rest, theirs.snap, theirs.embedded
+        if theirs.embedded is not None:
+            mine.children = []
+
+
+class Thread:
+    """The thread of one node."""
+
+    def __init__(self, host: Host) -> None:
+        self.host, self.repairs, self.own = host, host.repairs, host.case.own
+        self.root = Handle(ROOT_NUMBER, host.roots)
+        self.stack: list[Handle] = []
+        self.abandoned: list[Handle] = []
+
+    def run(self) -> Outcome:
+        """Make all passes."""
+        host = self.host
+        end: End = "done"
+        try:
+            for _ in range(host.case.passes):
+                host.log.append(("pass", self.make_pass()))
+                if self.repairs.drop_stack:
+                    self.stack = []
+                if "stop" in host.signals:
+                    self.abandoned += self.stack
+                    self.stack = []
+                host.signals.clear()
+                host.observe("pass")
+        except Halt as halt:
+            end = halt.end
+        return Outcome(tuple(host.log), end, save(self.own_inode(self.root)))
+
+    def make_pass(self) -> int:
+        """Visit the root, and the inodes that it defers, until it is finished."""
+        while True:
+            code = self.visit(self.root)
+            if code != EAGAIN:
+                return code
+            while self.stack:
+                height = len(self.stack)
+                code = self.visit(self.stack[-1])
+                if code not in (OK, EAGAIN, ENOENT):
+                    self.stack = []
+                    return code
+                if self.host.signals:
+                    self.stack = []
+                    return ENOENT if code == ENOENT else EINPROGRESS
+                if len(self.stack) == height:
+                    self.stack.pop()
+            if code == ENOENT:
+                return code
+
+    def own_inode(self, handle: Handle) -> Chain:
+        """Follow the handle's pointer to the own node's chain."""
+        inode = handle.chains[self.own]
+        if inode is None:
+            raise Halt("crash")
+        return inode
+
+    def visit(self, handle: Handle) -> int:
+        """Synchronize one inode. Return EAGAIN if inodes below it must be visited first."""
+        host = self.host
+        host.request("ask", handle.number, handle.chains)
+        code, theirs = host.collect()
+        if theirs is None:
+            return EIO if self.repairs.report_no_quorum else OK
+        inode, tid = self.own_inode(handle), theirs.tid
+        if self.repairs.replace_damaged and inode.error != 0:
+            return inode.error
+        if inode.tid == tid:
+            return OK
+
+        height = len(self.stack)
+        code = self.scan(handle, inode)
+        if code not in (OK, ENOENT):
+            return code
+        if len(self.stack) > height:
+            return EAGAIN
+
+        host.request("ask", handle.number, handle.chains)
+        code, theirs = host.collect()
+        if theirs is None:
+            return code
+        if inode.deleted:
+            raise Halt("panic")
+        code = replace(host, inode, theirs, tid)
+        return code if self.repairs.check_changes else OK
+
+    def scan(self, handle: Handle, inode: Chain) -> int:
+        """Merge their children into mine, and push the inodes among them that differ."""
+        host, height = self.host, len(self.stack)
+        host.request("scan", handle.number, handle.chains)
+        mine = lookup(inode, 0)
+        code, theirs = host.collect()
+        while code == OK or (code == ENOENT and mine is not None):
+            if mine is not None and (theirs is None or self.must_go(mine, theirs)):
+                failure = destroy(host, inode, mine)
+                if failure != OK and self.repairs.check_changes:
+                    return failure
+                mine = lookup(inode, min(mine.key + 1, TOP))
+                continue
+            assert theirs is not None  # noqa: S101 - the code is 0
+            if mine is None or mine.key > theirs.last or mine.tid != theirs.tid:
+                tid = 0 if theirs.type == INODE else theirs.tid  # an inode gets its tid after its children
+                if mine is None or mine.key > theirs.last:
+                    failure, mine = insert(host, inode, theirs, tid)
+                else:
+                    failure = replace(host, mine, theirs, tid)
+                if failure != OK and self.repairs.check_changes:
+                    return failure
+                if theirs.type == INODE:
+                    self.push(handle, theirs.key, mine)
+            if len(self.stack) > max(height, STACK_LIMIT):
+                break
+            code, theirs = host.collect()
+            mine = child_after(inode, mine)
+        return code
+
+    def must_go(self, mine: Chain, theirs: Chain) -> bool:
+        """Test whether the vote has passed over my chain, or it is damaged and about to be copied afresh."""
+        return mine.last < theirs.key or (self.repairs.replace_damaged and mine.error != 0 and mine.key <= theirs.last)
+
+    def push(self, parent: Handle, number: int, mine: Chain | None) -> None:
+        """Defer the visit of an inode. A handle that is still in memory keeps its chains of the other nodes."""
+        handle = next((it for it in self.stack + self.abandoned if it.number == number), None)
+        if handle is None:
+            if self.repairs.complete_handles:
+                handle = Handle(number, [child_at(it, number) for it in parent.chains])
+            else:
+                handle = Handle(number, self.host.hands())
+        handle.chains[self.own] = mine
+        self.stack.append(handle)
+
+
+def _is_well_formed(case: Case) -> bool:
+    size = len(case.types)
+    return (
+        0 <= case.own < size == len(case.nodes) <= MAXCLUSTER
+        and case.nodes[case.own] is not None
+        and {len(turn) for turn in case.turns} == {size}
+        and all(0 <= slot < size for event in case.events for slot in event.slots)
+    )
+
+
+def _count(outcome: Outcome, *kinds: str) -> int:
+    return sum(entry[0] in kinds for entry in outcome.log)
+
+
+@icontract.require(_is_well_formed)
+@icontract.ensure(lambda case, result: _count(result, "ask", "scan") <= case.limit)
+@icontract.ensure(lambda case, result: (result.end == "done") == (_count(result, "pass") == case.passes))
+@icontract.ensure(lambda case, result: result.tree.rest == case.nodes[case.own].rest)
+def synchronize(case: Case, repairs: Repairs = UPSTREAM, host: type[Host] = Host) -> Outcome:
+    """Run the thread of a case."""
+    return Thread(host(case, repairs)).run()

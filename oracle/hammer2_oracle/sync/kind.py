@@ -1,0 +1,92 @@
+"""Compare recorded runs of the resynchronization thread with the reference."""
+
+from collections.abc import Iterator, Sequence
+from itertools import zip_longest
+from typing import Any, Final
+
+import msgspec
+
+from hammer2_cluster.decision.registry import SYNC
+from hammer2_cluster.decision.sync.host import Halt, Host
+from hammer2_cluster.decision.sync.thread import synchronize
+from hammer2_cluster.decision.sync.chains import Chain
+from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
+from hammer2_oracle.sync.records import SyncRecord, row_of
+from hammer2_spec.sync.notation import entry_text
+from hammer2_spec.sync.repairs import Repairs
+from hammer2_spec.sync.runs import Outcome, Tree
+
+OVERRUN: Final = 100_000
+"""The reference is stopped when its log is this much longer than the record's, which bounds time and memory."""
+CONTEXT: Final = 4
+"""The number of log entries to show before a difference."""
+
+
+def judge(records: Sequence[SyncRecord], _decision: object, repairs: Repairs) -> Iterator[tuple[int, list[Difference]]]:
+    """Yield the index and the differing fields of each record that diverges."""
+    for i, record in enumerate(records):
+        most, got = len(record.log) + OVERRUN, record.outcome()
+        expected = synchronize(record.case(), repairs, _bounded_host(most))
+        if expected != got:
+            yield i, [it for it in differences(expected, got) if it.field == "log" or len(expected.log) <= most]
+
+
+def _bounded_host(most: int) -> type[Host]:
+    class Bounded(Host):
+        def collect(self) -> tuple[int, Chain | None]:
+            if len(self.log) > most:
+                raise Halt("limit")
+            return super().collect()
+
+    return Bounded
+
+
+def differences(expected: Outcome, got: Outcome) -> Iterator[Difference]:
+    """Yield the first differing log entry, the end, and the first differing chain."""
+    for step, (a, b) in enumerate(zip_longest(expected.log, got.log)):
+        if a != b:
+            yield Difference("log", a, b, step)
+            break
+    if expected.end != got.end:
+        yield Difference("end", expected.end, got.end)
+    if expected.tree != got.tree:
+        yield Difference("tree", *_first_difference(expected.tree, got.tree))
+
+
+def _first_difference(expected: Tree, got: Tree) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the path of a differing chain, with that chain of each tree, without its children."""
+    for pair in zip_longest(expected.walk(), got.walk()):
+        found = [it and (it[0], it[1]._replace(children=())) for it in pair]
+        if found[0] != found[1]:
+            path = min(it[0] for it in found if it)
+            a, b = ({"path": path, "chain": row_of(it[1]) if it and it[0] == path else None} for it in found)
+            return a, b
+    raise ValueError("the trees are equal")
+
+
+def draw(record: SyncRecord, found: list[Difference]) -> list[str]:
+    """Write each difference, and the log entries that lead to the first."""
+    lines = []
+    for field, expected, got, step in found:
+        if step is not None:
+            log = record.outcome().log
+            lines += [f"log[{i}]: {entry_text(log[i])}" for i in range(max(0, step - CONTEXT), step)]
+            a, b = (f"'{entry_text(it)}'" if it else "the end of the log" for it in (expected, got))
+            lines.append(f"log[{step}]: expected {a}, got {b}")
+        elif field == "tree":
+            a, b = (msgspec.json.encode(it["chain"]).decode() if it["chain"] else "no chain" for it in (expected, got))
+            lines.append(f"tree at /{'/'.join(map(str, expected['path']))}: expected {a}, got {b}")
+        else:
+            lines.append(f"{field}: expected {expected}, got {got}")
+    return lines
+
+
+KIND: Final = RecordKind(
+    name="sync record",
+    decode=msgspec.json.Decoder(SyncRecord).decode,
+    path_name=from_the_root,
+    judge=judge,
+    draw=draw,
+    identify=lambda record: None if record.id is msgspec.UNSET else str(record.id),
+    decision=SYNC.name,
+)

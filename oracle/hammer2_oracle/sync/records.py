@@ -1,0 +1,234 @@
+"""The JSON form of a run of the resynchronization thread (docs/reference/sync.md).
+
+Inputs must be possible. An output only needs the right shape, so that a wrong one diverges.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Annotated, Any, Final, Literal, NoReturn, TypeAlias, cast
+
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import astuple
+
+from hammer2_oracle.decision.record import I32, U8, U32, SlotIndex, Tid
+from hammer2_oracle.vote.records import Strict
+from hammer2_spec.sync.runs import DATA, DIRENT, Case, End, Event, LogEntry, Outcome, Tree
+from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.constants import INODE, TOP
+
+MAX_DEPTH: Final = 32
+"""Levels below a root, or below a written chain."""
+MAX_CHAINS: Final = 5_000
+"""Chains in one node, or in one written chain. The resulting tree may be larger."""
+MAX_REQUESTS: Final = 20_000
+MAX_LIST: Final = 10_000
+"""Turns, events and refusals."""
+
+Count: TypeAlias = Annotated[int, Meta(ge=0, le=MAX_REQUESTS)]
+
+
+class ChainRow(Strict, array_like=True):
+    """The fields that follow the type of every chain."""
+
+    key: Tid
+    keybits: Annotated[int, Meta(ge=0, le=64)]
+    tid: Tid
+    bytes: U32
+    error: I32
+
+
+class DataRow(ChainRow, tag=DATA):
+    """A data block."""
+
+    value: int
+
+
+class DirentRow(ChainRow, tag=DIRENT):
+    """A directory entry."""
+
+    name: int
+    target: int
+
+
+class InodeRow(ChainRow, tag=INODE):
+    """An inode. Its body is its children by ascending key, or a number that stands for embedded data."""
+
+    attr: int
+    rest: int
+    snap: Tid
+    body: "list[InodeRow | DataRow | DirentRow] | int"
+
+
+class EventRow(Strict, array_like=True):
+    """The number of the request before which an event happens."""
+
+    request: Tid
+
+
+class StopRow(EventRow, tag="stop"):
+    """The thread is told to stop."""
+
+
+class FreezeRow(EventRow, tag="freeze"):
+    """The thread is told to freeze."""
+
+
+class RemasterRow(EventRow, tag="remaster"):
+    """The thread is told that the masters have changed."""
+
+
+class FlushRow(EventRow, tag="flush"):
+    """The own node is flushed."""
+
+
+class FailRow(EventRow, tag="fail"):
+    """A node's scan fails after some chains."""
+
+    slot: SlotIndex
+    count: Tid
+    code: I32
+
+
+class WriteRow(EventRow, tag="write"):
+    """The front end replaces or removes a child of the inode at a path."""
+
+    slots: Annotated[tuple[SlotIndex, ...], Meta(max_length=MAXCLUSTER)]
+    path: Annotated[tuple[Tid, ...], Meta(max_length=MAX_DEPTH)]
+    key: Tid
+    tid: Tid
+    chain: InodeRow | DataRow | DirentRow | None
+
+
+LOG_LENGTHS: Final = {"ask": (2,), "scan": (2,), "got": (2, 4), "create": (4,), "modify": (4,), "delete": (3,), "pass": (2,)}
+
+
+class SyncRecord(Strict):
+    """The life of one thread. Keys and tids are below 2^64, and ``t``, ``nodes`` and each turn have the same length."""
+
+    m: U8
+    t: Annotated[tuple[U8, ...], Meta(min_length=1, max_length=MAXCLUSTER)]
+    own: SlotIndex
+    nodes: Annotated[list[InodeRow | None], Meta(max_length=MAXCLUSTER)]
+    turns: Annotated[tuple[tuple[Tid, ...], ...], Meta(min_length=1, max_length=MAX_LIST)]
+    ev: Annotated[list[StopRow | FreezeRow | RemasterRow | FlushRow | FailRow | WriteRow], Meta(max_length=MAX_LIST)]
+    refuse: Annotated[tuple[Tid, ...], Meta(max_length=MAX_LIST)]
+    passes: Count
+    limit: Count
+    log: tuple[tuple[int | Literal["ask", "scan", "got", "create", "modify", "delete", "pass"], ...], ...]
+    end: End
+    tree: InodeRow
+    id: int | UnsetType = UNSET
+    k: str | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        size = len(self.t)
+        for path, row in (("nodes", self.nodes), *((f"turns[{i}]", it) for i, it in enumerate(self.turns))):
+            if len(row) != size:
+                _reject(f"`array` of length {size}, like t", path)
+        if self.own >= size or self.nodes[self.own] is None:
+            _reject("a slot that has a node", "own")
+        for i, root in enumerate(self.nodes):
+            _check_input(root, f"nodes[{i}]")
+        for i, event in enumerate(self.ev):
+            _check_event(event, f"ev[{i}]", size)
+        for i, entry in enumerate(self.log):
+            if not entry or len(entry) not in LOG_LENGTHS.get(cast("str", entry[0]), ()) or str in map(type, entry[1:]):
+                _reject("a log entry that the format lists", f"log[{i}]")
+        for _ in _rows(self.tree, "tree", 2 * MAX_DEPTH + 1):
+            pass
+
+    def case(self) -> Case:
+        """Convert the inputs to the specification's type."""
+        nodes = tuple(None if it is None else _tree(it) for it in self.nodes)
+        events = tuple(map(_event, self.ev))
+        return Case(self.m, self.t, self.own, nodes, self.turns, events, self.refuse, self.passes, self.limit)
+
+    def outcome(self) -> Outcome:
+        """Convert the outputs to the specification's type."""
+        return Outcome(cast("tuple[LogEntry, ...]", self.log), self.end, _tree(self.tree))
+
+
+def _reject(expected: str, path: str) -> NoReturn:
+    raise ValueError(f"Expected {expected} - at `$.{path}`")
+
+
+def _children(row: ChainRow) -> Sequence[ChainRow]:
+    return row.body if isinstance(row, InodeRow) and isinstance(row.body, list) else ()
+
+
+def _rows(root: ChainRow, place: str, most: int) -> Iterator[tuple[str, ChainRow]]:
+    """Yield the path and the row of each chain, and limit the depth."""
+    waiting = [(place, root, 0)]
+    while waiting:
+        path, row, depth = waiting.pop()
+        if depth > most:
+            _reject(f"at most {most} levels below the root", place)
+        yield path, row
+        waiting += [(f"{path}[9][{i}]", it, depth + 1) for i, it in enumerate(_children(row))]
+
+
+def _check_input(root: ChainRow | None, place: str) -> None:
+    for count, (path, row) in enumerate(_rows(root, place, MAX_DEPTH) if root else ()):
+        if count == MAX_CHAINS:
+            _reject(f"at most {MAX_CHAINS:,} chains", place)
+        if row.key > TOP or row.tid > TOP or (isinstance(row, InodeRow) and row.snap > TOP):
+            _reject(f"`int` <= {TOP}", f"{path}[{1 if row.key > TOP else 3 if row.tid > TOP else 8}]")
+        children = _children(row)
+        for i in range(1, len(children)):
+            if children[i].key <= children[i - 1].key:
+                _reject("a key above that of the previous child", f"{path}[9][{i}][1]")
+
+
+def _check_event(row: EventRow, place: str, size: int) -> None:
+    if any(slot >= size for slot in _event(row, with_chain=False).slots):
+        _reject(f"slots below {size}", f"{place}[2]")
+    if isinstance(row, WriteRow):
+        for index, number in (*((3, it) for it in row.path), (4, row.key), (5, row.tid)):
+            if number > TOP:
+                _reject(f"`int` <= {TOP}", f"{place}[{index}]")
+        if row.chain and row.chain.key != row.key:
+            _reject(f"the key of the write, {row.key}", f"{place}[6][1]")
+        _check_input(row.chain, f"{place}[6]")
+
+
+def _tree(row: InodeRow | DataRow | DirentRow) -> Tree:
+    head = (row.key, row.keybits, row.tid, row.bytes, row.error)
+    if isinstance(row, DataRow):
+        return Tree(DATA, *head, value=row.value)
+    if isinstance(row, DirentRow):
+        return Tree(DIRENT, *head, name=row.name, target=row.target)
+    embedded, children = (row.body, ()) if isinstance(row.body, int) else (None, tuple(map(_tree, row.body)))
+    return Tree(INODE, *head, attr=row.attr, rest=row.rest, snap=row.snap, embedded=embedded, children=children)
+
+
+def _event(row: EventRow, with_chain: bool = True) -> Event:
+    if isinstance(row, FailRow):
+        return Event("fail", row.request, (row.slot,), row.count, row.code)
+    if isinstance(row, WriteRow):
+        chain = _tree(row.chain) if row.chain and with_chain else None
+        return Event("write", row.request, row.slots, path=row.path, key=row.key, tid=row.tid, chain=chain)
+    return Event(cast("Any", row.__struct_config__.tag), *astuple(row))
+
+
+# ---- writing
+
+
+def row_of(tree: Tree | None) -> list[Any] | None:
+    """Write a chain."""
+    if tree is None:
+        return None
+    if tree.type == INODE:
+        body = [*map(row_of, tree.children)] if tree.embedded is None else tree.embedded
+        return [*tree[:6], tree.attr, tree.rest, tree.snap, body]
+    return [*tree[:6], *([tree.value] if tree.type == DATA else [tree.name, tree.target])]
+
+
+def _event_row(it: Event) -> list[Any]:
+    if it.kind == "write":
+        return [it.kind, it.request, it.slots, it.path, it.key, it.tid, row_of(it.chain)]
+    return [it.kind, it.request, *((*it.slots, it.after, it.code) if it.kind == "fail" else ())]
+
+
+def record_of(case: Case, outcome: Outcome) -> dict[str, Any]:
+    """Write a case with its outcome as a SyncRecord."""
+    inputs = (*case[:3], [*map(row_of, case.nodes)], case.turns, [*map(_event_row, case.events)], *case[-3:])
+    return dict(zip(SyncRecord.__struct_fields__, (*inputs, *outcome[:2], row_of(outcome.tree)), strict=False))

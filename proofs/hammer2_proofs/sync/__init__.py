@@ -1,0 +1,1 @@
+"""Exploration and random testing of the resynchronization thread."""

@@ -1,0 +1,57 @@
+"""Run a case, and evaluate the properties on its history."""
+
+from typing import Literal
+
+from hammer2_cluster.decision.sync.chains import save
+from hammer2_cluster.decision.sync.host import Host
+from hammer2_cluster.decision.sync.thread import Thread
+from hammer2_spec.sync.properties import PROPERTIES, arrival_order_is_irrelevant
+from hammer2_spec.sync.repairs import Repairs
+from hammer2_spec.sync.runs import QUEUE, Case, History, Moment
+from hammer2_spec.transition_system import replaced
+
+
+class Observed(Host):
+    """A host that keeps the moments of its run."""
+
+    def __init__(self, case: Case, repairs: Repairs) -> None:
+        super().__init__(case, repairs)
+        self.moments = [Moment("start", case.nodes)]
+
+    def observe(self, cause: Literal["change", "event", "pass"]) -> None:
+        """Keep the present trees."""
+        nodes, own = self.moments[-1].nodes, self.case.own
+        if cause == "event":
+            nodes = tuple(None if root is None else save(root) for root in self.roots)
+        elif cause == "change" and (root := self.roots[own]):
+            nodes = replaced(nodes, own, save(root))
+        self.moments.append(Moment(cause, nodes, self.requests))
+
+    def history(self) -> History:
+        """Run the thread."""
+        outcome = Thread(self).run()
+        if outcome.end != "done":  # it may have stopped within a change
+            nodes = replaced(self.moments[-1].nodes, self.case.own, outcome.tree)
+            self.moments.append(Moment("change", nodes, self.requests))
+        return History(self.case, tuple(self.moments), outcome)
+
+
+def at_once(case: Case) -> Case:
+    """Let all nodes feed as much as they can before each collect."""
+    return case._replace(turns=((QUEUE,) * len(case.types),))
+
+
+def violated_in(history: History, batch: History) -> set[str]:
+    """Name the properties that a history violates. ``batch`` is that of ``at_once``."""
+    found = {it.__name__ for it in PROPERTIES if not it(history)}
+    return found if arrival_order_is_irrelevant(history, batch) else {*found, arrival_order_is_irrelevant.__name__}
+
+
+def history_of(case: Case, repairs: Repairs) -> History:
+    """Run a case with its own schedule."""
+    return Observed(case, repairs).history()
+
+
+def violated(case: Case, repairs: Repairs) -> set[str]:
+    """Name the properties that a case violates."""
+    return violated_in(history_of(case, repairs), history_of(at_once(case), repairs))

@@ -1,0 +1,130 @@
+"""The small clusters that are explored, and the disturbances that can strike them."""
+
+from collections.abc import Iterator
+from itertools import combinations, product
+from typing import Final, NamedTuple
+
+from hammer2_spec.sync.properties import chains, enough_requests, goal, quorum
+from hammer2_spec.sync.runs import DATA, DIRENT, QUEUE, Case, Event, History, Path, Tree
+from hammer2_spec.vote.constants import ECHECK, EIO, INODE, MASTER, SLAVE
+
+_BLOCK: Final = Tree(DATA, 0, 16, value=1)
+_ENTRY: Final = Tree(DIRENT, 8, bytes=0, name=1, target=2)
+
+
+def _file(*blocks: Tree) -> Tree:
+    return Tree(INODE, 2, children=blocks)
+
+
+SHAPES: Final = {
+    "empty": (),
+    "entry": (_ENTRY,),
+    "long entry": (_ENTRY._replace(bytes=1024, name=2),),
+    "embedded": (Tree(INODE, 2, embedded=1),),
+    "file": (_file(_BLOCK),),
+    "grown": (_file(_BLOCK._replace(bytes=2048, value=2)),),
+    "two blocks": (_file(_BLOCK, _BLOCK._replace(key=1 << 16)),),
+    "two files": (_file(_BLOCK), Tree(INODE, 3, embedded=1)),
+    "named file": (_file(_BLOCK), _ENTRY),
+    "directory": (_file(Tree(INODE, 4, children=(_BLOCK,))),),
+}
+"""The children of a root."""
+Steps = tuple[tuple[str, str], ...]
+ALL: Final[Steps] = tuple(product(SHAPES, repeat=2))
+FEW: Final[Steps] = (("empty", "file"), ("file", "grown"), ("entry", "named file"), ("two files", "embedded"))
+FILE: Final[Steps] = (("empty", "file"),)
+FLAT: Final[Steps] = (("empty", "entry"), ("entry", "entry"), ("entry", "empty"))
+
+
+class Bounds(NamedTuple):
+    """A cluster whose last slot is the own one, and whose file system has gone from one shape to another.
+
+    The own node has the old shape or the new one, or is ahead with the old shape. A *fault* is another node that is
+    behind or not there, or a damaged chain on any node. A *disturbance* is a signal, flush, write, failing scan or
+    refused change at any point. Each is followed by one more pass.
+    """
+
+    masters: int
+    slaves: int
+    steps: Steps
+    faults: int
+    disturbances: int
+
+    def __str__(self) -> str:
+        return "masters {}, slaves {}, pairs of trees {}, faults {}, disturbances {}".format(
+            self.masters, self.slaves, len(self.steps), self.faults, self.disturbances
+        )
+
+
+def stamped(shape: Tree, old: Tree | None, tid: int) -> Tree:
+    """Give the tid to each chain of a shape that differs from the old tree, and to the inodes above it."""
+    before = {it.key: it for it in old.children} if old else {}
+    children = tuple(stamped(it, before.get(it.key), tid) for it in shape.children)
+    if old and shape._replace(tid=old.tid, attr=old.attr, children=children) == old:
+        return old
+    return shape._replace(tid=tid, attr=tid * (shape.type == INODE), children=children)
+
+
+def _root(shape: str, old: Tree | None, tid: int) -> Tree:
+    return stamped(Tree(children=SHAPES[shape]), old, tid)._replace(tid=tid, attr=tid, snap=tid % 3)
+
+
+def damaged(tree: Tree, path: Path) -> Tree:
+    """Give one chain a check error."""
+    if not path:
+        return tree._replace(error=ECHECK)
+    return tree._replace(children=tuple(damaged(it, path[1:]) if it.key == path[0] else it for it in tree.children))
+
+
+def worlds(bounds: Bounds) -> Iterator[Case]:
+    """Yield the undisturbed cases. Some have damage that ``assumed`` excludes."""
+    types = (MASTER,) * bounds.masters + (SLAVE,) * bounds.slaves
+    own = len(types) - 1
+    for before, after in bounds.steps:
+        old = _root(before, None, 1)
+        new = _root(after, old, 2)
+        faulty = [old, None, *(damaged(new, path) for path in chains(new))]
+        mine = [(old, 0), (new, 0), (_root(before, new, 3), 0), *((damaged(old, path), 1) for path in chains(old))]
+        for tree, cost in mine:
+            for count in range(bounds.faults - cost + 1):
+                for slots, faults in product(combinations(range(own), count), product(faulty, repeat=count)):
+                    roots = [*(dict(zip(slots, faults, strict=True)).get(i, new) for i in range(own)), tree]
+                    nodes = tuple(it and it._replace(rest=i) for i, it in enumerate(roots))
+                    yield with_limit(Case(bounds.masters, types, own, nodes, ((QUEUE,) * len(types),)))
+
+
+def with_limit(case: Case) -> Case:
+    """Allow as many requests as the specification does."""
+    return case._replace(limit=enough_requests(case))
+
+
+def disturbed(history: History) -> Iterator[Case]:
+    """Yield the case with one more pass, and one more disturbance after the others at a point that this run reaches."""
+    case, log = history.case, history.outcome.log
+    longer = with_limit(case._replace(passes=case.passes + 1))
+    requests = [entry[0] for entry in log if entry[0] in ("ask", "scan")]
+    changes = [i for i, entry in enumerate(log) if entry[0] in ("create", "modify", "delete")]
+    for number in range(max(case.refuse, default=-1) + 1, len(changes)):
+        yield longer._replace(refuse=(*case.refuse, number))
+    for number in range(case.events[-1].request if case.events else 0, len(requests)):
+        events = [Event("stop", number), Event("freeze", number), Event("flush", number), *_writes(history, number)]
+        if requests[number] == "scan":
+            events += [Event("fail", number, (slot,), after, EIO) for slot in range(case.own) for after in (0, 1)]
+        yield from (with_limit(longer._replace(events=(*case.events, it))) for it in events)
+
+
+def _writes(history: History, number: int) -> Iterator[Event]:
+    """Add an entry, or replace or remove the file: on all current nodes and the own one, or on the smallest quorum."""
+    case = history.case
+    moment = next(it for it in reversed(history.moments) if it.requests <= number)
+    if (tree := goal(case, moment)) is None:
+        return
+    tid = 4 + len(case.events)
+    current = [i for i, it in enumerate(moment.nodes[:-1]) if it and it.tid == tree.tid]
+    if any(chain.error for i in current for chain in chains(moment.nodes[i]).values()):
+        return  # a write that passes over a damaged inode is a write on fewer slots
+    votes = case.types[case.own] == MASTER
+    entry = stamped(_ENTRY._replace(key=9), None, tid)
+    changes = [(9, entry), *([(2, None), (2, stamped(_file(), None, tid))] if (2,) in chains(tree) else [])]
+    for slots in dict.fromkeys([(*current, case.own), (*current[: quorum(case) - votes], case.own)]):
+        yield from (Event("write", number, slots, key=key, tid=tid, chain=chain) for key, chain in changes)

@@ -1,0 +1,110 @@
+"""Inputs and outputs of a resynchronization thread."""
+
+from collections.abc import Iterator
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+from hammer2_spec.vote.constants import INODE, TOP
+
+DATA: Final = 3
+DIRENT: Final = 4
+ENOSPC: Final = 0x20
+EAGAIN: Final = 0x100
+QUEUE: Final = 16
+"""The capacity of a node's queue."""
+
+Path: TypeAlias = tuple[int, ...]
+"""The keys that lead from the root to a chain."""
+End: TypeAlias = Literal["done", "hang", "limit", "panic", "crash"]
+LogEntry: TypeAlias = tuple[str, *tuple[int, ...]]
+
+
+class Tree(NamedTuple):
+    """A chain with everything below it. The fields that its type does not have are 0."""
+
+    type: int = INODE
+    key: int = 0
+    keybits: int = 0
+    tid: int = 0
+    bytes: int = 1024
+    error: int = 0
+    value: int = 0
+    """Stands for the contents of a data block."""
+    name: int = 0
+    target: int = 0
+    attr: int = 0
+    """Stands for an inode's mode, owner, times and quotas."""
+    rest: int = 0
+    """Stands for its other metadata, which in a root includes the identity of the PFS."""
+    snap: int = 0
+    embedded: int | None = None
+    children: tuple["Tree", ...] = ()
+
+    def walk(self, path: Path = ()) -> Iterator[tuple[Path, "Tree"]]:
+        """Yield this chain and all below it, parents first."""
+        yield path, self
+        for child in self.children:
+            yield from child.walk((*path, child.key))
+
+
+def last_key(key: int, keybits: int) -> int:
+    """Return the end of a chain's range."""
+    return min(key + (1 << keybits) - 1, TOP)
+
+
+class Event(NamedTuple):
+    """A signal, a flush of the own node, a failing scan or a front-end write, just before a request."""
+
+    kind: Literal["stop", "freeze", "remaster", "flush", "fail", "write"]
+    request: int
+    slots: tuple[int, ...] = ()
+    """The slot whose scan fails, or the slots that are written."""
+    after: int = 0
+    """The number of chains that a failing scan delivers."""
+    code: int = 0
+    path: Path = ()
+    """The inode in which a write replaces the child with ``key`` by ``chain``."""
+    key: int = 0
+    tid: int = 0
+    chain: Tree | None = None
+
+
+class Case(NamedTuple):
+    """A cluster, and everything that happens to it during the life of the thread of slot ``own``."""
+
+    nmasters: int
+    types: tuple[int, ...]
+    own: int
+    nodes: tuple[Tree | None, ...]
+    turns: tuple[tuple[int, ...], ...]
+    """The schedule, which repeats: the number of entries that each slot feeds in each turn."""
+    events: tuple[Event, ...] = ()
+    refuse: tuple[int, ...] = ()
+    """The numbers of the changes that the own node refuses."""
+    passes: int = 1
+    limit: int = 30
+    """The number of requests after which the run is cut off."""
+
+
+class Outcome(NamedTuple):
+    """The thread's actions, the reason why it ended, and the own node at that point."""
+
+    log: tuple[LogEntry, ...]
+    end: End
+    tree: Tree
+
+
+class Moment(NamedTuple):
+    """All nodes at the start, or after a change by the thread, an event or a pass."""
+
+    cause: Literal["start", "change", "event", "pass"]
+    nodes: tuple[Tree | None, ...]
+    requests: int = 0
+    """The number of requests so far."""
+
+
+class History(NamedTuple):
+    """A whole run. The thread can be interrupted at any of its moments."""
+
+    case: Case
+    moments: tuple[Moment, ...]
+    outcome: Outcome
