@@ -213,7 +213,7 @@ ACTIONS = (elect, promise, win, begin, send, accept, flush, read, confirm, commi
 
 
 def known_writes_survive(s: State, majority: Majority, n: MasterId) -> bool:
-    """On any majority of filled disks, the newest version has every write that was acknowledged or read."""
+    """On any majority of filled disks, the newest version has every write that was acknowledged or read (C97)."""
     newest = s.masters[n].disk
     is_newest = n in majority and all(not s.masters[k].blank and s.masters[k].disk.tid <= newest.tid for k in majority)
     return not is_newest or s.known <= newest.writes
@@ -226,7 +226,7 @@ def committed_versions_are_nested(s: State, c: ClientId) -> bool:
 
 
 def reads_return_earlier_writes(s: State, c: ClientId) -> bool:
-    """A hard read returns every write that was acknowledged or read before it began."""
+    """A hard read returns every write that was acknowledged or read before it began (C34)."""
     client = s.clients[c]
     return client.phase != Phase.READ or commit(s, c) is None or client.due <= client.version.writes
 

@@ -141,7 +141,7 @@ BUGS = {
         "if False:",
         narrowed(
             "hammer2_oracle.selfcheck.verify.defects",
-            "m.KINDS = [m.KINDS[1]._replace(entries=lambda: [F46])]",
+            "m.KINDS = [m.KINDS[2]._replace(entries=lambda: [F46])]",
             "F46 = m.entries()['F46']",
         ),
         "still fails with the repair",

@@ -7,10 +7,10 @@ To add a kind of finding, subclass ``Entry``, describe the kind in a ``Kind``, a
 from itertools import groupby
 from typing import Final
 
-from hammer2_oracle.findings import original, protocol, vote
+from hammer2_oracle.findings import original, protocol, sync, vote
 from hammer2_oracle.findings.entry import Entry, Kind
 
-KINDS: Final = (vote.KIND, original.KIND, protocol.KIND)
+KINDS: Final = (sync.KIND, vote.KIND, original.KIND, protocol.KIND)
 
 
 def entries(*kinds: Kind) -> dict[str, Entry]:

@@ -7,11 +7,11 @@ from typing import Any, Final
 import msgspec
 
 from hammer2_cluster.decision.registry import SYNC
+from hammer2_cluster.decision.sync.chains import Chain
 from hammer2_cluster.decision.sync.host import Halt, Host
 from hammer2_cluster.decision.sync.thread import synchronize
-from hammer2_cluster.decision.sync.chains import Chain
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
-from hammer2_oracle.sync.records import SyncRecord, row_of
+from hammer2_oracle.sync.records import SyncRecord, decode, row_of
 from hammer2_spec.sync.notation import entry_text
 from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import Outcome, Tree
@@ -83,7 +83,7 @@ def draw(record: SyncRecord, found: list[Difference]) -> list[str]:
 
 KIND: Final = RecordKind(
     name="sync record",
-    decode=msgspec.json.Decoder(SyncRecord).decode,
+    decode=decode,
     path_name=from_the_root,
     judge=judge,
     draw=draw,

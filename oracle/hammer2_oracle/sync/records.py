@@ -6,6 +6,7 @@ Inputs must be possible. An output only needs the right shape, so that a wrong o
 from collections.abc import Iterator, Sequence
 from typing import Annotated, Any, Final, Literal, NoReturn, TypeAlias, cast
 
+import msgspec
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import astuple
 
@@ -98,7 +99,15 @@ class WriteRow(EventRow, tag="write"):
     chain: InodeRow | DataRow | DirentRow | None
 
 
-LOG_LENGTHS: Final = {"ask": (2,), "scan": (2,), "got": (2, 4), "create": (4,), "modify": (4,), "delete": (3,), "pass": (2,)}
+LOG_LENGTHS: Final = {
+    "ask": (2,),
+    "scan": (2,),
+    "got": (2, 4),
+    "create": (4,),
+    "modify": (4,),
+    "delete": (3,),
+    "pass": (2,),
+}
 
 
 class SyncRecord(Strict):
@@ -145,6 +154,34 @@ class SyncRecord(Strict):
     def outcome(self) -> Outcome:
         """Convert the outputs to the specification's type."""
         return Outcome(cast("tuple[LogEntry, ...]", self.log), self.end, _tree(self.tree))
+
+
+DECODER: Final = msgspec.json.Decoder(SyncRecord)
+ROW_LENGTHS: Final = {DATA: 7, DIRENT: 8, INODE: 10, "fail": 5, "write": 7}
+"""All other events have 2 elements."""
+
+
+def decode(line: bytes) -> SyncRecord:
+    """Read a record, and locate a row that is too long, for which msgspec gives no path."""
+    try:
+        return DECODER.decode(line)
+    except msgspec.ValidationError as error:
+        if "at most length" not in str(error):
+            raise
+        record = msgspec.json.decode(line)
+        waiting = [("tree", record.get("tree"))]
+        waiting += [it for field in ("nodes", "ev") for it in _elements(field, record.get(field))]
+        for path, row in waiting:
+            if isinstance(row, list) and row and isinstance(row[0], int | str):
+                if len(row) > (most := ROW_LENGTHS.get(row[0], 2)):
+                    raise msgspec.ValidationError(f"Expected `array` of length {most} - at `$.{path}`") from None
+                # The list grows while it is read.
+                waiting += [(f"{path}[6]", row[-1])] if row[0] == "write" else _elements(f"{path}[9]", row[-1])
+        raise
+
+
+def _elements(path: str, value: object) -> list[tuple[str, Any]]:
+    return [(f"{path}[{i}]", it) for i, it in enumerate(value)] if isinstance(value, list) else []
 
 
 def _reject(expected: str, path: str) -> NoReturn:

@@ -5,7 +5,7 @@ from typing import Literal
 from hammer2_cluster.decision.sync.chains import save
 from hammer2_cluster.decision.sync.host import Host
 from hammer2_cluster.decision.sync.thread import Thread
-from hammer2_spec.sync.properties import PROPERTIES, arrival_order_is_irrelevant
+from hammer2_spec.sync.properties import PROPERTIES, arrival_order_is_irrelevant, assumed
 from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import QUEUE, Case, History, Moment
 from hammer2_spec.transition_system import replaced
@@ -55,3 +55,8 @@ def history_of(case: Case, repairs: Repairs) -> History:
 def violated(case: Case, repairs: Repairs) -> set[str]:
     """Name the properties that a case violates."""
     return violated_in(history_of(case, repairs), history_of(at_once(case), repairs))
+
+
+def violates(name: str, repairs: Repairs, case: Case) -> bool:
+    """Test whether a case meets the assumptions and violates a property."""
+    return name in violated(case, repairs) and assumed(history_of(case, repairs))

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.sync.evaluation import at_once, history_of, violated_in
 from hammer2_proofs.sync.orders import every_order
-from hammer2_proofs.sync.worlds import ALL, FEW, FILE, FLAT, Bounds, disturbed, worlds
+from hammer2_proofs.sync.worlds import ALL, FEW, FLAT, PAIR, Bounds, disturbed, worlds
 from hammer2_spec.sync.properties import assumed
 from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import Case
@@ -15,7 +15,7 @@ BOUNDS: Final = (
     Bounds(1, 0, FLAT, 1, 1),
     Bounds(1, 1, ALL, 1, 0),
     Bounds(1, 1, FEW, 0, 1),
-    Bounds(1, 1, FILE, 0, 2),
+    Bounds(1, 1, PAIR, 0, 2),
     Bounds(1, 2, FEW, 1, 0),
     Bounds(2, 0, FLAT, 1, 1),
     Bounds(2, 1, FEW, 1, 0),
@@ -28,6 +28,20 @@ BOUNDS: Final = (
     Bounds(4, 0, FLAT, 0, 1),
     Bounds(4, 1, FLAT, 1, 0),
 )
+SMALL_BOUNDS: Final = (
+    Bounds(1, 1, ALL, 0, 0),
+    Bounds(1, 1, (*FEW, ("last entry", "last entry")), 1, 0),
+    Bounds(1, 1, (*FEW[:2], FLAT[0]), 0, 1),
+    Bounds(1, 2, FEW[:2], 1, 0),
+    Bounds(2, 0, FLAT, 1, 0),
+    Bounds(2, 1, FEW[:2], 1, 0),
+    Bounds(3, 0, FEW[:2], 1, 0),
+    Bounds(3, 0, FLAT, 0, 1),
+    Bounds(3, 1, FEW[:1], 1, 0),
+    Bounds(3, 1, FLAT[:1], 0, 1),
+    Bounds(4, 0, FLAT, 1, 0),
+)
+"""For the quick check of the recommended steps, which explores once for each."""
 
 
 class Explored(NamedTuple):

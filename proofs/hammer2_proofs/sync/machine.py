@@ -51,7 +51,9 @@ def edited(tree: Tree, edit: tuple[int, str, int], tid: int) -> Tree:
 def _with(tree: Tree, path: Path, chain: Tree) -> Tree:
     if not path:
         return chain
-    return tree._replace(children=tuple(_with(it, path[1:], chain) if it.key == path[0] else it for it in tree.children))
+    return tree._replace(
+        children=tuple(_with(it, path[1:], chain) if it.key == path[0] else it for it in tree.children)
+    )
 
 
 class SyncMachine(RuleBasedStateMachine):

@@ -119,7 +119,7 @@ class Branching(Observed):
             return answer.code
         chain = self.sources[answer.focus][position]
         # The thread copies no children, and not the identity of a root.
-        return chain is self.roots[answer.focus] and (chain.tid, chain.attr, chain.snap) or save(chain)[:-1]
+        return (chain is self.roots[answer.focus] and (chain.tid, chain.attr, chain.snap)) or save(chain)[:-1]
 
     def _branch(self, view: Callable[[Answer], Hashable]) -> Answer:
         if len(self.possible) > 1:

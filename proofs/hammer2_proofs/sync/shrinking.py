@@ -7,14 +7,14 @@ from hammer2_proofs.sync.worlds import with_limit
 from hammer2_spec.sync.properties import chains
 from hammer2_spec.sync.runs import Case, Path, Tree
 from hammer2_spec.transition_system import replaced
-from hammer2_spec.vote.constants import MASTER
+from hammer2_spec.vote.constants import INODE, MASTER
 
 
 def size(case: Case) -> tuple[int, ...]:
-    """Order cases by their disturbances and faults, slots, chains, passes and turns."""
+    """Order cases by their disturbances and faults, slots, inodes, chains, passes and turns."""
     every = [it for root in case.nodes for it in chains(root).values()]
     faults = len(case.events) + len(case.refuse) + case.nodes.count(None) + sum(it.error != 0 for it in every)
-    return faults, len(case.types), len(every), case.passes, len(case.turns)
+    return faults, len(case.types), sum(it.type == INODE for it in every), len(every), case.passes, len(case.turns)
 
 
 def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from hammer2_spec.sync.properties import chains, enough_requests, goal, quorum
 from hammer2_spec.sync.runs import DATA, DIRENT, QUEUE, Case, Event, History, Path, Tree
-from hammer2_spec.vote.constants import ECHECK, EIO, INODE, MASTER, SLAVE
+from hammer2_spec.vote.constants import ECHECK, EIO, INODE, MASTER, SLAVE, TOP
 
 _BLOCK: Final = Tree(DATA, 0, 16, value=1)
 _ENTRY: Final = Tree(DIRENT, 8, bytes=0, name=1, target=2)
@@ -20,19 +20,21 @@ SHAPES: Final = {
     "empty": (),
     "entry": (_ENTRY,),
     "long entry": (_ENTRY._replace(bytes=1024, name=2),),
+    "last entry": (_ENTRY._replace(key=TOP),),
     "embedded": (Tree(INODE, 2, embedded=1),),
     "file": (_file(_BLOCK),),
     "grown": (_file(_BLOCK._replace(bytes=2048, value=2)),),
     "two blocks": (_file(_BLOCK, _BLOCK._replace(key=1 << 16)),),
     "two files": (_file(_BLOCK), Tree(INODE, 3, embedded=1)),
+    "two inodes": (_file(), Tree(INODE, 3)),
     "named file": (_file(_BLOCK), _ENTRY),
     "directory": (_file(Tree(INODE, 4, children=(_BLOCK,))),),
 }
 """The children of a root."""
 Steps = tuple[tuple[str, str], ...]
-ALL: Final[Steps] = tuple(product(SHAPES, repeat=2))
+ALL: Final[Steps] = tuple(product(SHAPES, SHAPES))
 FEW: Final[Steps] = (("empty", "file"), ("file", "grown"), ("entry", "named file"), ("two files", "embedded"))
-FILE: Final[Steps] = (("empty", "file"),)
+PAIR: Final[Steps] = (("empty", "two inodes"),)
 FLAT: Final[Steps] = (("empty", "entry"), ("entry", "entry"), ("entry", "empty"))
 
 
@@ -41,7 +43,7 @@ class Bounds(NamedTuple):
 
     The own node has the old shape or the new one, or is ahead with the old shape. A *fault* is another node that is
     behind or not there, or a damaged chain on any node. A *disturbance* is a signal, flush, write, failing scan or
-    refused change at any point. Each is followed by one more pass.
+    refused change at any point. Each is followed by one more pass. With two of them, the own node has the old shape.
     """
 
     masters: int
@@ -51,9 +53,8 @@ class Bounds(NamedTuple):
     disturbances: int
 
     def __str__(self) -> str:
-        return "masters {}, slaves {}, pairs of trees {}, faults {}, disturbances {}".format(
-            self.masters, self.slaves, len(self.steps), self.faults, self.disturbances
-        )
+        cluster = f"masters {self.masters}, slaves {self.slaves}, pairs of shapes {len(self.steps)}"
+        return f"{cluster}, faults {self.faults}, disturbances {self.disturbances}"
 
 
 def stamped(shape: Tree, old: Tree | None, tid: int) -> Tree:
@@ -85,7 +86,7 @@ def worlds(bounds: Bounds) -> Iterator[Case]:
         new = _root(after, old, 2)
         faulty = [old, None, *(damaged(new, path) for path in chains(new))]
         mine = [(old, 0), (new, 0), (_root(before, new, 3), 0), *((damaged(old, path), 1) for path in chains(old))]
-        for tree, cost in mine:
+        for tree, cost in mine[:1] if bounds.disturbances > 1 else mine:
             for count in range(bounds.faults - cost + 1):
                 for slots, faults in product(combinations(range(own), count), product(faulty, repeat=count)):
                     roots = [*(dict(zip(slots, faults, strict=True)).get(i, new) for i in range(own)), tree]

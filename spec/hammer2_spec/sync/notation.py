@@ -4,12 +4,12 @@ from collections.abc import Iterator
 
 from hammer2_spec.sync.runs import DATA, EAGAIN, ENOSPC, Event, LogEntry, Tree
 from hammer2_spec.vote import notation
-from hammer2_spec.vote.constants import INODE
+from hammer2_spec.vote.constants import ECHECK, INODE
 
 
 def code_name(code: int) -> str:
     """Name a return code."""
-    return {0: "0", ENOSPC: "ENOSPC", EAGAIN: "EAGAIN"}.get(code) or notation.code_name(code)
+    return {0: "0", ECHECK: "CHECK", ENOSPC: "ENOSPC", EAGAIN: "EAGAIN"}.get(code) or notation.code_name(code)
 
 
 def chain_text(it: Tree, is_root: bool = False) -> str:

@@ -1,6 +1,7 @@
 """The guarantees that a cluster needs from the thread that resynchronizes one node, the *own* node.
 
-They hold for every history that ``assumed`` accepts. A property of all moments also covers an interruption at any point.
+They hold for every history that ``assumed`` accepts. A property of all moments also covers an interruption at any
+point.
 """
 
 from collections.abc import Iterator, Mapping
@@ -141,16 +142,21 @@ def is_certified(case: Case, moment: Moment) -> bool:
 def enough_requests(case: Case) -> int:
     """Return a limit that a correct thread stays below: it visits an inode at most twice per pass and write."""
     written = [it.chain for it in case.events if it.kind == "write"]
-    inodes = {(bool(path), it.key) for root in (*case.nodes, *written) for path, it in chains(root).items() if it.type == INODE}
+    inodes = {
+        (bool(path), it.key)
+        for root in (*case.nodes, *written)
+        for path, it in chains(root).items()
+        if it.type == INODE
+    }
     return 6 * len(inodes) * (case.passes + len(written))
 
 
 def assumed(history: History) -> bool:
     """Test whether a run is one of a real cluster.
 
-    Every node answers eventually. The other nodes' tids identify their contents. So do the own node's at the start, when
-    it has no damage below a current inode: finding that is the job of a scrub. Tids are positive, a write has a new one,
-    overlapping siblings have the same range and type, and errors are I/O or check errors.
+    Every node answers eventually. The other nodes' tids identify their contents. So do the own node's at the start,
+    when it has no damage below a current inode: finding that is the job of a scrub. Tids are positive, a write has a
+    new one, overlapping siblings have the same range and type, and errors are I/O or check errors.
     """
     case, start = history.case, history.moments[0]
     writes = [it for it in case.events if it.kind == "write"]
@@ -205,7 +211,10 @@ def only_agreed_contents_are_written(history: History) -> bool:
     """A block or directory entry to which the thread gives a tid is an exact copy of one that a quorum had (C95)."""
     case = history.case
     return all(
-        any(sum(chains(intact(it)).get(path) == chain for it in masters(case, moment)) >= quorum(case) for moment in past)
+        any(
+            sum(chains(intact(it)).get(path) == chain for it in masters(case, moment)) >= quorum(case)
+            for moment in past
+        )
         for before, after, past in changes(history)
         for path, chain in after.items()
         if chain.type != INODE and chain.tid != 0 and before.get(path) != chain
@@ -283,7 +292,7 @@ def a_minority_cannot_stop_a_pass(history: History) -> bool:
 
 def arrival_order_is_irrelevant(history: History, at_once: History) -> bool:
     """The own node and the end of the run are the same as when all nodes answer at once."""
-    return history.outcome[1:] == at_once.outcome[1:]
+    return history.outcome.end == at_once.outcome.end and same((), history.outcome.tree, at_once.outcome.tree)
 
 
 PROPERTIES: Final = (

@@ -42,8 +42,6 @@ def destroy(host: Host, parent: Chain, mine: Chain) -> int:
     return code
 
 
-@slow_contracts.ensure(lambda parent, result: result[0] != OK or result[1] in parent.children)
-@slow_contracts.ensure(lambda tid, result: result[0] != OK or result[1].tid == tid)
 def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Chain | None]:
     """Create a copy of a chain, without its children. Return the code and the new chain."""
     if not parent.can_have_children or any(it.key <= theirs.key < it.key + (1 << it.keybits) for it in parent.children):
@@ -61,8 +59,6 @@ def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Cha
     return code, mine
 
 
-@slow_contracts.snapshot(lambda mine: mine.tid, name="tid")
-@slow_contracts.ensure(lambda mine, tid, result, OLD: mine.tid == (tid if tid and result == OK else OLD.tid))
 def replace(host: Host, mine: Chain, theirs: Chain, tid: int) -> int:
     """Overwrite a chain with their contents."""
     code = mine.error or modify(host, mine, tid)
@@ -74,6 +70,8 @@ def replace(host: Host, mine: Chain, theirs: Chain, tid: int) -> int:
     if mine is host.roots[host.case.own]:
         mine.attr = theirs.attr
         mine.snap = max(mine.snap, theirs.snap)
+    elif mine.type == DIRENT and mine.bytes != 0 and theirs.bytes == 0:
+        raise Halt("crash")
     else:
         copy_contents(mine, theirs)
     host.observe("change")
@@ -88,13 +86,19 @@ def modify(host: Host, mine: Chain, tid: int) -> int:
     return code
 
 
+@slow_contracts.require(lambda mine, theirs: mine.type != DIRENT or mine.bytes == 0 or theirs.bytes != 0)
+@slow_contracts.snapshot(lambda mine: (mine.key, mine.tid, mine.bytes), name="blockref")
+@slow_contracts.ensure(lambda mine, OLD: (mine.key, mine.tid, mine.bytes) == OLD.blockref)
+@slow_contracts.ensure(lambda mine, theirs: mine.type != DATA or mine.value == theirs.value)
+@slow_contracts.ensure(
+    lambda mine, theirs: mine.type != DIRENT or mine.bytes != theirs.bytes or mine.name == theirs.name
+)
+@slow_contracts.ensure(lambda mine, theirs: mine.type != INODE or mine.attr == theirs.attr)
 def copy_contents(mine: Chain, theirs: Chain) -> None:
     """Copy their contents over the length of my chain."""
     if mine.type == DATA:
         mine.value = theirs.value
     elif mine.type == DIRENT:
-        if mine.bytes != 0 and theirs.bytes == 0:
-            raise Halt("crash")
         mine.name = GARBLED if mine.bytes == 0 and theirs.bytes != 0 else theirs.name
         mine.target = theirs.target
     else:
@@ -237,6 +241,7 @@ def _is_well_formed(case: Case) -> bool:
     return (
         0 <= case.own < size == len(case.nodes) <= MAXCLUSTER
         and case.nodes[case.own] is not None
+        and min(case.passes, case.limit) >= 0
         and {len(turn) for turn in case.turns} == {size}
         and all(0 <= slot < size for event in case.events for slot in event.slots)
     )
@@ -246,10 +251,15 @@ def _count(outcome: Outcome, *kinds: str) -> int:
     return sum(entry[0] in kinds for entry in outcome.log)
 
 
+def _is_unchanged(case: Case, outcome: Outcome) -> bool:
+    return outcome.tree == case.nodes[case.own]
+
+
 @icontract.require(_is_well_formed)
 @icontract.ensure(lambda case, result: _count(result, "ask", "scan") <= case.limit)
 @icontract.ensure(lambda case, result: (result.end == "done") == (_count(result, "pass") == case.passes))
 @icontract.ensure(lambda case, result: result.tree.rest == case.nodes[case.own].rest)
+@icontract.ensure(lambda case, result: _is_unchanged(case, result) or bool(case.events) or _count(result, "scan") > 0)
 def synchronize(case: Case, repairs: Repairs = UPSTREAM, host: type[Host] = Host) -> Outcome:
     """Run the thread of a case."""
     return Thread(host(case, repairs)).run()

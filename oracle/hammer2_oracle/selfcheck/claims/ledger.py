@@ -24,12 +24,13 @@ from hammer2_oracle.selfcheck.claims.marked_tests import (
     marked_tests,
 )
 from hammer2_proofs.support import paths
-from hammer2_spec import cluster_rules
+from hammer2_spec import cluster_rules, survival
 from hammer2_spec.claims import CLAIMS, GAPS
 from hammer2_spec.decision.properties import PROPERTIES, sentence_of
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.semantics import RESOLVE_REPAIRS
+from hammer2_spec.sync import properties as sync_properties
 from hammer2_spec.transition_system import stable_name
 
 ROOT: Final = paths.ROOT
@@ -76,6 +77,8 @@ def checks() -> dict[str, list[Check]]:
         *_decision_checks(),
         *_operation_checks(),
         *_protocol_checks(),
+        *_survival_checks(),
+        *_sync_checks(),
         *_schedule_checks(),
         *_state_machine_checks(),
         *_test_checks(),
@@ -162,6 +165,17 @@ def _protocol_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
             _claims_cited_by(function),
             Check(Means.PROOF, stable_name(function).replace(" ", "_"), _statement_of(function), "protocol-proofs"),
         )
+
+
+def _survival_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
+    for function in survival.THEOREM:
+        yield _claims_cited_by(function), Check(Means.PROOF, function.__name__, _statement_of(function), "survival")
+
+
+def _sync_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
+    for name, function in sync_properties.BY_NAME.items():
+        statement = f"Today's thread, repaired: {_statement_of(function)}"
+        yield _claims_cited_by(function), Check(Means.EXPLORATION, name, statement, "sync-orders")
 
 
 def _schedule_checks() -> Iterator[tuple[tuple[str, ...], Check]]:

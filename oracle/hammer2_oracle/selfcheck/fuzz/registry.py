@@ -4,6 +4,7 @@ from typing import Final
 
 MACHINES: Final = {
     "vote": "hammer2_proofs.vote.machine:VoteMachine",
+    "sync": "hammer2_proofs.sync.machine:SyncMachine",
     "resolve": "hammer2_oracle.selfcheck.fuzz.resolve_machine:ResolveMachine",
     "operations": "hammer2_proofs.operations.machine:OperationsMachine",
     "cluster": "hammer2_proofs.stateful.machine:ClusterMachine",

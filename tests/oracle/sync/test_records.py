@@ -1,0 +1,130 @@
+"""`check` on records of the resynchronization thread."""
+
+import json
+import lzma
+from copy import deepcopy
+from functools import cache
+from itertools import islice
+
+import jsonschema
+import msgspec
+import pytest
+
+from hammer2_oracle import schemas
+from hammer2_oracle.cli import main
+from hammer2_oracle.sync.records import SyncRecord, record_of
+from tests.support.paths import ROOT
+
+
+@cache
+def recordings():
+    with lzma.open(ROOT / "data/golden/sync-public.jsonl.xz") as file:
+        return [json.loads(line) for line in islice(file, 0, None, 25)]
+
+
+@cache
+def example():
+    """A slave that lacks a file with one block."""
+    with lzma.open(ROOT / "data/golden/sync-public.jsonl.xz") as file:
+        return next(json.loads(line) for line in file if line.startswith(b'{"id":194,'))
+
+
+def edited(path, value):
+    record = place = deepcopy(example())
+    for step in path[:-1]:
+        place = place[step]
+    place[path[-1]] = value
+    return record
+
+
+@pytest.fixture
+def check(tmp_path, capsys):
+    def run(records, *options):
+        (tmp_path / "runs.jsonl").write_text("".join(json.dumps(it) + "\n" for it in records))
+        with pytest.raises(SystemExit) as ended:
+            raise SystemExit(main(["check", *options, str(tmp_path / "runs.jsonl")]))
+        return ended.value.code, *capsys.readouterr()
+
+    return run
+
+
+def test_recordings_agree_beside_records_of_collect(check):
+    collect = {"id": 1, "k": "scan", "m": 1, "t": [6], "ev": []}
+    status, out, _ = check([collect, *recordings(), collect], "--json")
+    assert (status, json.loads(out)["agreed"]) == (0, 242)
+
+
+def test_recordings_fit_the_schema_and_are_written_as_they_were_read():
+    validator = jsonschema.Draft202012Validator(json.loads(schemas.text_of("sync-record")))
+    for it in recordings()[::8]:
+        validator.validate(it)
+        record = msgspec.convert(it, SyncRecord)
+        assert json.loads(json.dumps(record_of(record.case(), record.outcome()))) | {"id": it["id"], "k": it["k"]} == it
+
+
+@pytest.mark.parametrize(
+    ("path", "value", "field", "shown"),
+    [
+        (["log", 4, 2], 4, "log", "log[4]: expected 'create 2 at tid 0', got 'create 2 at tid 4'"),
+        (["log"], [], "log", "log[0]: expected 'ask 1', got the end of the log"),
+        (["end"], "hang", "end", "end: expected done, got hang"),
+        (["tree", 9, 0, 9, 0, 6], 7, "tree", "tree at /2/0: expected [3,0,16,4,1024,0,5], got [3,0,16,4,1024,0,7]"),
+        (["tree", 9, 0, 9], [], "tree", "tree at /2/0: expected [3,0,16,4,1024,0,5], got no chain"),
+        (["tree", 9], 3, "tree", "tree at /: expected"),
+    ],
+)
+def test_an_edited_output_diverges(check, path, value, field, shown):
+    status, out, _ = check([edited(path, value)], "--json")
+    assert (status, [it["field"] for it in json.loads(out)["divergences"]]) == (1, [field])
+    assert shown in check([edited(path, value)])[1]
+
+
+def nested(depth):
+    return [1, 2, 0, 1, 1024, 0, 0, 0, 0, [nested(depth - 1)] if depth else []]
+
+
+BLOCK = [3, 0, 16, 4, 1024, 0, 5]
+
+
+@pytest.mark.parametrize(
+    ("path", "value", "field"),
+    [
+        (["own"], 2, "own"),
+        (["nodes", 1], None, "own"),
+        (["nodes"], [None], "nodes"),
+        (["nodes", 0], BLOCK, "nodes[0][0]"),
+        (["nodes", 0, 9, 0, 1], 2**64, "nodes[0][9][0][1]"),
+        (["nodes", 0, 9, 0, 2], 65, "nodes[0][9][0][2]"),
+        (["nodes", 0, 9, 0], [*BLOCK, 1], "nodes[0][9][0]"),
+        (["nodes", 0, 9, 0], BLOCK[:-1], "nodes[0][9][0]"),
+        (["nodes", 0, 9], [BLOCK, BLOCK], "nodes[0][9][1][1]"),
+        (["nodes", 0], nested(33), "nodes[0]"),
+        (["nodes", 0, 9], [[3, key, 0, 1, 1, 0, 0] for key in range(5000)], "nodes[0]"),
+        (["tree"], nested(100), "tree"),
+        (["tree", 9, 0], [*BLOCK, 1], "tree[9][0]"),
+        (["turns"], [], "turns"),
+        (["turns", 0], [1], "turns[0]"),
+        (["ev"], [["fail", 0, 2, 0, 1]], "ev[0][2]"),
+        (["ev"], [["flush", 0, 1]], "ev[0]"),
+        (["ev"], [["thaw", 0]], "ev[0][0]"),
+        (["ev"], [["write", 0, [0], [], 1, 9, BLOCK]], "ev[0][6][1]"),
+        (["limit"], 20_001, "limit"),
+        (["log", 0], ["ask"], "log[0]"),
+        (["log", 0], [], "log[0]"),
+        (["end"], "over", "end"),
+    ],
+)
+def test_a_malformed_record_gets_its_line_and_field(check, path, value, field):
+    status, out, error = check([example(), edited(path, value)])
+    assert status == 2
+    assert f"runs.jsonl:2: {field}: " in error
+    assert "1 agreed" in out
+
+
+def test_the_semantics_select_the_repairs(check):
+    assert check([example()], "--decision", "sync", "--semantics", "+resize")[0] == 0
+    status, out, _ = check([example()], "--decision", "sync", "--semantics", "repaired-vote,+stamp_last")
+    assert status == 1
+    assert "check --semantics repaired-vote,+stamp_last --decision sync" in out
+    assert check([example()], "--semantics", "repaired")[0] == 1
+    assert check([example()], "--decision", "collect")[0] == 2
