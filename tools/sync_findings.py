@@ -20,6 +20,7 @@ from hammer2_oracle.sync.records import decode, record_of
 from hammer2_proofs.support.paths import DATA
 from hammer2_proofs.sync.examples import smallest
 from hammer2_spec.sync.findings import FINDINGS, GROUPS, property_table
+from hammer2_spec.sync.repairs import applying
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "sync-findings.md"
 HEAD: Final = """# Findings in the resynchronization thread
@@ -30,7 +31,7 @@ These are the details of the S findings in [current HAMMER2](current-findings.md
 
 In a drawing, `>` starts a request and `*` marks an event. The root is inode 1, and has the key 0. A run is the smallest
 within [the bounds](sync.md#verification) in which the repair is needed. A recording is cited if it violates the same
-property, and would still do so with all other repairs.
+property, would still do so with all other repairs, and would not with this repair alone.
 
 ## The safe order
 
@@ -66,9 +67,10 @@ def search_again() -> None:
     lines = []
     for number, finding in FINDINGS.items():
         for name in finding.breaks:
-            if (found := smallest(finding.repair, name)) is None:
+            if (found := smallest(finding, name)) is None:
                 raise click.ClickException(f"{number}: no run violates {name}")
-            lines.append(msgspec.json.encode({"k": f"{number} {name}"} | record_of(found[0], synchronize(found[0]))))
+            record = record_of(found[0], synchronize(found[0], applying(finding.shown_with)))
+            lines.append(msgspec.json.encode({"k": f"{number} {name}"} | record))
     STORED.write_bytes(b"\n".join([*lines, b""]))
     with lzma.open(DATA / "golden" / "sync-public.jsonl.xz") as file:
         records = [decode(line) for line in sorted(file, key=len)]

@@ -15,9 +15,11 @@ from hammer2_proofs.sync.evaluation import violated
 from hammer2_proofs.sync.examples import evidence, smallest
 from hammer2_spec.sync.findings import FINDINGS, GROUPS, VOTE, Finding, property_table, repairs_of
 from hammer2_spec.sync.properties import BY_NAME
-from hammer2_spec.sync.repairs import REPAIRED, describe
+from hammer2_spec.sync.repairs import REPAIRED, applying, describe
 from hammer2_spec.sync.runs import Case
 from hammer2_spec.vote import findings as of_vote
+
+MASKED: Final = "Upstream, the defects of the vote stop the pass first. The runs below have the vote repaired."
 
 
 def step_of(finding: Finding) -> int:
@@ -42,15 +44,18 @@ class _InTheThread(Entry):
     def __init__(self, number: str, finding: Finding) -> None:
         self.number, self.title, self.finding = number, finding.title, finding
         self.repair, self.description = finding.repair, finding.cause
+        self.shown = applying(finding.shown_with)
 
     def examples(self) -> dict[str, Case]:
         return {name: stored()[f"{self.number} {name}"].case() for name in self.finding.breaks}
 
     def sections(self) -> Iterator[Section]:
         it, step = self.finding, step_of(self.finding)
-        yield Section("Defect", [it.cause])
+        yield Section("Defect", [it.cause, *[MASKED] * it.masked])
         for name, case in self.examples().items():
-            yield Section(f"Smallest run that violates {name}", [f"Expected: {BY_NAME[name].__doc__}", [*draw(case)]])
+            yield Section(
+                f"Smallest run that violates {name}", [f"Expected: {BY_NAME[name].__doc__}", [*draw(case, self.shown)]]
+            )
         source = f"Yes, from {origin(it)}." if it.of_the_vote else "No. It remains with the vote repaired."
         recorded = "No public recording shows it." if it.recorded is None else f"sync id {it.recorded}."
         facts = {"Loss": it.loss, "With healthy nodes": it.healthy, "From the vote": source}
@@ -59,20 +64,20 @@ class _InTheThread(Entry):
         yield Section("Assessment", [f"- **{label}:** {text}" for label, text in facts.items()])
 
     def drawing(self) -> list[str]:
-        return [*draw(self.examples()[self.finding.breaks[0]])]
+        return [*draw(self.examples()[self.finding.breaks[0]], self.shown)]
 
     def as_json(self) -> dict[str, Any]:
-        shown = {name: record_of(case, synchronize(case)) for name, case in self.examples().items()}
+        shown = {name: record_of(case, synchronize(case, self.shown)) for name, case in self.examples().items()}
         return _summary(self.number) | {"examples": shown}
 
     def search(self) -> Again:
         name = self.finding.breaks[0]
-        if (found := smallest(self.repair, name)) is None:
+        if (found := smallest(self.finding, name)) is None:
             raise click.ClickException(f"{self.repair} is not needed any more")
-        return Again(counted(len(synchronize(found[0]).log), "step"), f"{found[1]:,} runs", name)
+        return Again(counted(len(synchronize(found[0], self.shown).log), "step"), f"{found[1]:,} runs", name)
 
     def problems(self) -> Iterator[str]:
-        shown = {name: evidence(case, self.repair, name) for name, case in self.examples().items()}
+        shown = {name: evidence(case, self.finding, name) for name, case in self.examples().items()}
         yield from (f"{name} holds, or fails for another reason" for name, it in shown.items() if not any(it))
         if not any(necessary for necessary, _ in shown.values()):
             yield f"{self.repair} is not needed"

@@ -13,6 +13,7 @@ from hammer2_proofs.sync.examples import evidence
 from hammer2_proofs.sync.worlds import with_limit
 from hammer2_spec.sync.findings import Finding
 from hammer2_spec.sync.notation import entry_text, event_text, tree_lines
+from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import QUEUE, Case
 from hammer2_spec.vote.constants import MASTER
 
@@ -35,15 +36,15 @@ def stored() -> Mapping[str, SyncRecord]:
 
 
 def showing(record: SyncRecord, finding: Finding) -> bool:
-    """Test whether a recording violates a finding's first property, also when all other defects are repaired."""
+    """Test whether a recording violates a finding's first property, and the repair is necessary and sufficient."""
     case = record.case()
     case = case if record.end == "limit" else with_limit(case)
-    return evidence(case, finding.repair, finding.breaks[0])[0]
+    return not finding.masked and all(evidence(case, finding, finding.breaks[0]))
 
 
-def draw(case: Case) -> Iterator[str]:
-    """Draw the trees before upstream's run, the run, and the own tree after it."""
-    log, end, tree = synchronize(case)
+def draw(case: Case, repairs: Repairs) -> Iterator[str]:
+    """Draw the trees before a run, the run, and the own tree after it."""
+    log, end, tree = synchronize(case, repairs)
     alike: dict[tuple[str, ...], list[str]] = {}
     for slot in (it for it in range(len(case.types)) if it != case.own):
         alike.setdefault((*tree_lines(case.nodes[slot]),), []).append(_slot(case, slot))

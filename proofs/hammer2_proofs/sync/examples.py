@@ -3,11 +3,11 @@
 from itertools import product
 from typing import Final
 
-from hammer2_proofs.sync.evaluation import at_once, history_of, violated
+from hammer2_proofs.sync.evaluation import at_once, history_of, violated, violates
 from hammer2_proofs.sync.exploration import BOUNDS, SMALL_BOUNDS, runs
 from hammer2_proofs.sync.shrinking import shrink, size
-from hammer2_spec.sync.properties import assumed
-from hammer2_spec.sync.repairs import NAMES, UPSTREAM, Repairs, applying
+from hammer2_spec.sync.findings import Finding
+from hammer2_spec.sync.repairs import NAMES, Repairs, applying
 from hammer2_spec.sync.runs import Case
 
 STAGES: Final = (
@@ -24,25 +24,27 @@ def without(repair: str) -> Repairs:
     return applying({*NAMES} - {repair})
 
 
-def evidence(case: Case, repair: str, name: str) -> tuple[bool, bool]:
-    """Test whether a repair is necessary, and whether it is sufficient, to fix upstream's violation of a property."""
-    if name not in violated(case, UPSTREAM) or not assumed(history_of(case, UPSTREAM)):
+def evidence(case: Case, finding: Finding, name: str) -> tuple[bool, bool]:
+    """Test whether a repair is necessary, and whether it is sufficient, to fix the violation of a property."""
+    if not violates(name, applying(finding.shown_with), case):
         return False, False
-    return name in violated(case, without(repair)), name not in violated(case, applying({repair}))
+    alone = applying({*finding.shown_with, finding.repair})
+    return name in violated(case, without(finding.repair)), name not in violated(case, alone)
 
 
-def smallest(repair: str, name: str) -> tuple[Case, int] | None:
+def smallest(finding: Finding, name: str) -> tuple[Case, int] | None:
     """Return the smallest case that shows a finding best, and the number of runs that were searched.
 
     At best the repair is necessary and sufficient, and the thread does not notice anything.
     """
+    shown, needed = applying(finding.shown_with), without(finding.repair)
 
     def rank(case: Case) -> tuple[bool, bool, bool]:
-        necessary, sufficient = evidence(case, repair, name)
-        return necessary, sufficient, (necessary or sufficient) and history_of(case, UPSTREAM).outcome.end == "done"
+        necessary, sufficient = evidence(case, finding, name)
+        return necessary, sufficient, (necessary or sufficient) and history_of(case, shown).outcome.end == "done"
 
     searched = 0
-    for repairs, stage in (*product((without(repair), UPSTREAM), STAGES[:-1]), (without(repair), STAGES[-1])):
+    for repairs, stage in (*product((needed, shown), STAGES[:-1]), (needed, STAGES[-1])):
         found: list[Case] = []
         for bounds in stage:
             every = [*runs(bounds, repairs)]

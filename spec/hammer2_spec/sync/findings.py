@@ -52,11 +52,18 @@ class Finding(NamedTuple):
     recorded: int | None
     """The id of a public recording that violates the first property through this defect."""
     stand_in: str = "No. The thread and the vote decide it, and both ran unmodified."
+    masked: bool = False
+    """Upstream, defects of the vote strike first. Its runs are therefore those with the vote repaired."""
 
     @property
     def of_the_vote(self) -> bool:
         """Whether it goes away with the vote's repairs."""
         return self.repair in OF_THE_VOTE
+
+    @property
+    def shown_with(self) -> tuple[str, ...]:
+        """The repairs that are applied in its runs."""
+        return OF_THE_VOTE if self.masked else ()
 
 
 _REFUSAL: Final = (
@@ -74,7 +81,7 @@ FINDINGS: Final = {
         "and do not bring it back until the parent changes again. Each master's thread can do this to its own node.",
         "Yes, by timing alone: with a slave and an even number of masters, or with four masters.",
         "Make the vote wait while the pending masters can still complete a quorum.",
-        None,
+        2315,
     ),
     "S02": Finding(
         "A block that changes its size is copied at its old size",
@@ -86,7 +93,7 @@ FINDINGS: Final = {
         "The end of a block that has grown, or the name of a file, under the right tid. Or the kernel crashes.",
         "Yes, in every cluster and every arrival order. It is enough that a small file grows while a node is away.",
         "In `hammer2_sync_replace`, compute the new size from the focus instead of the own chain.",
-        None,
+        271,
     ),
     "S03": Finding(
         "A write marks a stale node as up to date",
@@ -98,7 +105,7 @@ FINDINGS: Final = {
         "Everything that the node had missed. It stays missing, and a master in this state votes with the right tid.",
         "Yes. Any write between a node's return and the end of its first pass does it.",
         "Leave a node out of writes until its root has the quorum's tid, as claim C83 requires.",
-        None,
+        4897,
         "Yes. The write is a stand-in that reaches the slots which the record names. The real front end did not run.",
     ),
     "S04": Finding(
@@ -110,7 +117,7 @@ FINDINGS: Final = {
         "The inode's new attributes, and the children that were not yet copied if the pass is interrupted.",
         "Yes. A periodic flush during a pass is enough.",
         "Do not pass the tid of a chain that the thread changed up to its parent. Only front-end writes do that.",
-        None,
+        4293,
         "Yes. The flush is a stand-in, which follows the rule by which `hammer2_flush` updates a parent.",
     ),
     "S05": Finding(
@@ -123,7 +130,7 @@ FINDINGS: Final = {
         "acknowledged write.",
         "Yes, if a write reaches only some masters between the thread's ask and its scan.",
         "Make collect return EDEADLK instead of skipping the key.",
-        None,
+        4601,
         "In part. The masters come to disagree through a write, which is a stand-in.",
     ),
     "S06": Finding(
@@ -135,7 +142,7 @@ FINDINGS: Final = {
         "Every change that failed, for good, although the pass returns 0. Or the kernel crashes.",
         "It takes a node that is out of space, even for a moment.",
         "End the visit with the code of the first change that fails.",
-        None,
+        3574,
         _REFUSAL,
     ),
     "S07": Finding(
@@ -146,7 +153,7 @@ FINDINGS: Final = {
         "The contents of the block or entry. Its tid is right, so that not even a repeated scan copies it again.",
         "It takes a node that runs out of space between the two calls.",
         "Create the chain with tid 0, and let the modify set the tid.",
-        None,
+        3622,
         _REFUSAL,
     ),
     "S08": Finding(
@@ -159,7 +166,7 @@ FINDINGS: Final = {
         "Yes: on each master of a cluster with one or two masters, and on a master of three while another one is "
         "behind.",
         "Let collect treat a node that has left, or was never started, as failed.",
-        None,
+        719,
         "In part. The scheduling is a stand-in without timeouts, in which nothing else wakes the thread.",
     ),
     "S09": Finding(
@@ -172,7 +179,7 @@ FINDINGS: Final = {
         "thread visits an empty damaged inode without end.",
         "No. It takes a damaged chain on the own node.",
         "Destroy a damaged chain that the scan meets, and insert it afresh. If the root is damaged, return its error.",
-        None,
+        4087,
         "In part. Chain errors are permanent in the stand-in, and the assertion is that of its create.",
     ),
     "S10": Finding(
@@ -183,7 +190,7 @@ FINDINGS: Final = {
         "The warning that the node is out of date, and that nothing is being done about it.",
         "No. It takes a damaged copy or missing masters. With the vote repaired, any lack of a quorum does it.",
         "Return EIO from the visit if its first ask fails.",
-        None,
+        5616,
     ),
     "S11": Finding(
         "One damaged copy on any node stops the resynchronization",
@@ -193,7 +200,7 @@ FINDINGS: Final = {
         "The node stays out of date, although a quorum has sound copies.",
         "No. It takes a damaged chain on one other node.",
         "Leave damaged copies out of the vote.",
-        None,
+        292,
     ),
     "S12": Finding(
         "One failing master stops the resynchronization",
@@ -203,7 +210,7 @@ FINDINGS: Final = {
         "The node stays out of date for as long as one master cannot read a directory.",
         "No. It takes a master whose scan fails.",
         "Count only the masters that finished without an error as votes for the end.",
-        None,
+        3608,
     ),
     "S13": Finding(
         "A master that answers late is left out of the whole subtree",
@@ -215,6 +222,7 @@ FINDINGS: Final = {
         "No. It takes a late master, and a fault on another.",
         "Fill a new handle by looking the inode up below its parent on each node.",
         None,
+        masked=True,
     ),
     "S14": Finding(
         "Handles of a failed pass are used again after their inodes are gone",
@@ -225,7 +233,7 @@ FINDINGS: Final = {
         "The kernel panics if the inode was deleted in the meantime.",
         "No. It takes a failed scan of the root, and a write before the next pass.",
         "Empty the stack, and release its handles, at the end of every pass.",
-        None,
+        5296,
         "In part. The write is a stand-in, and so is the assertion that a deleted chain is not modified.",
     ),
     "S15": Finding(
@@ -236,7 +244,7 @@ FINDINGS: Final = {
         "The kernel panics.",
         "Yes, but only with that one key.",
         "End the scan after the largest key.",
-        None,
+        5981,
         "In part. The assertion is that of the stand-in's create.",
     ),
 }

@@ -18,7 +18,7 @@ from hammer2_proofs.sync.orders import every_order
 from hammer2_proofs.sync.worlds import FEW, Bounds, with_limit, worlds
 from hammer2_spec.sync import properties
 from hammer2_spec.sync.findings import FINDINGS, GROUPS, VOTE, findings_of, repairs_of
-from hammer2_spec.sync.repairs import REPAIRED, UPSTREAM
+from hammer2_spec.sync.repairs import REPAIRED, UPSTREAM, applying
 from hammer2_spec.sync.runs import Event
 from tests.support.paths import ROOT
 
@@ -53,9 +53,10 @@ def test_a_finding_is_reproduced_and_its_recording_shows_it(entry):
     assert finding.recorded is None or showing(recordings()[finding.recorded], finding)
 
 
-def test_the_stored_runs_are_upstream_runs_of_the_findings():
+def test_the_stored_runs_are_runs_of_the_findings():
     assert [*stored()] == [f"{number} {name}" for number, it in FINDINGS.items() for name in it.breaks]
-    assert all(synchronize(it.case()) == it.outcome() for it in stored().values())
+    for label, it in stored().items():
+        assert synchronize(it.case(), applying(FINDINGS[label[:3]].shown_with)) == it.outcome()
 
 
 def test_the_property_table_holds_on_recorded_cases():
