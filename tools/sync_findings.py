@@ -30,13 +30,13 @@ These are the details of the S findings in [current HAMMER2](current-findings.md
 `hammer2-cluster findings S01` shows the same in a terminal, and `make regenerate` writes this page.
 
 In a drawing, `>` starts a request and `*` marks an event. The root is inode 1, and has the key 0. A run is the smallest
-within [the bounds](sync.md#verification) in which the repair is needed. A recording is cited if it violates the same
-property, would still do so with all other repairs, and would not with this repair alone.
+that [the search](sync.md#verification) found, shrunk until nothing more can go. A recording is cited if it
+violates the same property, would still do so with all other repairs, and would not with this repair alone.
 
 ## The safe order
 
 No step lets a property fail on an explored input where it held before, so a port may stop after any of them. `vote`
-stands for all repairs of the vote. They need `report_no_quorum`, or a thread that used to hang reports success instead.
+stands for all repairs of the vote. Alone they are not safe here: a thread that used to hang reports success instead.
 To try a repair, search for its name in [the reference](../../impl/hammer2_cluster/decision/sync/thread.py).
 
 | step | repairs | findings |
@@ -48,7 +48,7 @@ def page() -> str:
     lines = [HEAD]
     for step, group in enumerate(GROUPS, 1):
         numbers = ", ".join(number for number, it in FINDINGS.items() if step_of(it) == step)
-        lines.append(f"| {step} | {' and '.join(f'`{it}`' for it in group)} | {numbers} |")
+        lines.append(f"| {step} | {', '.join(f'`{it}`' for it in group)} | {numbers} |")
     lines += ["", f"`--decision sync --semantics {semantics_after(2)}` selects the first two steps."]
     lines += [
         "",

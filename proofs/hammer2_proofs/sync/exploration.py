@@ -34,7 +34,7 @@ SMALL_BOUNDS: Final = (
     Bounds(1, 1, (*FEW[:2], FLAT[0]), 0, 1),
     Bounds(1, 2, FEW[:2], 1, 0),
     Bounds(2, 0, FLAT, 1, 0),
-    Bounds(2, 1, FEW[:2], 1, 0),
+    Bounds(2, 1, (*FEW[:2], FLAT[1]), 1, 0),
     Bounds(3, 0, FEW[:2], 1, 0),
     Bounds(3, 0, FLAT, 0, 1),
     Bounds(3, 1, FEW[:1], 1, 0),

@@ -15,14 +15,10 @@ VOTE: Final = "vote"
 """In a recommendation: all repairs of the vote, which are safe only together."""
 GROUPS: Final[tuple[tuple[str, ...], ...]] = (
     ("resize",),
-    (VOTE, "report_no_quorum"),
-    ("skip_stale",),
-    ("quiet_flush",),
-    ("check_changes",),
+    (VOTE, "replace_damaged", "report_no_quorum"),
     ("stamp_last",),
-    ("replace_damaged",),
+    ("skip_stale", "quiet_flush", "check_changes", "drop_stack"),
     ("complete_handles",),
-    ("drop_stack",),
 )
 """The steps of the repair. A port may stop after any of them."""
 PRIORITY: Final = (

@@ -36,7 +36,7 @@ def event_text(it: Event) -> str:
     """Describe an event."""
     slots = f"slot{'s' * (len(it.slots) != 1)} {', '.join(map(str, it.slots))}"
     if it.kind == "fail":
-        return f"the scan of {slots} fails with {code_name(it.code)} after {it.after} chains"
+        return f"the scan of {slots} fails with {code_name(it.code)} after {it.after} chain" + "s" * (it.after != 1)
     if it.kind == "write":
         change = f"stores {chain_text(it.chain)}" if it.chain else f"removes key {it.key}"
         return f"a write with tid {it.tid} on {slots} {change} in {f'inode {it.path[-1]}' if it.path else 'the root'}"

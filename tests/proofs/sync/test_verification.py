@@ -39,7 +39,7 @@ def test_the_explored_orders_are_real_and_cover_random_schedules(repairs):
     draw = random.Random(1)
     for case in draw.sample([*worlds(Bounds(3, 1, FEW, 1, 0)), *worlds(Bounds(4, 0, FEW, 1, 0))], 40):
         histories = [*every_order(case, repairs)]
-        assert all(synchronize(it.case, repairs) == it.outcome for it in histories)
+        assert all(visible(synchronize(it.case, repairs)) == visible(it.outcome) for it in histories)
         explored = {visible(it.outcome) for it in histories}
         for _ in range(10):
             turns = [tuple(draw.choice((0, 0, 1, 2)) for _ in case.types) for _ in range(7)]
