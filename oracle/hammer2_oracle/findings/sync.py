@@ -7,6 +7,7 @@ import click
 
 from hammer2_cluster.decision.registry import SYNC
 from hammer2_cluster.decision.sync.thread import synchronize
+from hammer2_oracle.findings.advice import when_to_apply
 from hammer2_oracle.findings.entry import Again, Entry, Kind, Section
 from hammer2_oracle.sync.examples import draw, stored
 from hammer2_oracle.sync.records import record_of
@@ -50,7 +51,7 @@ class _InTheThread(Entry):
         return {name: stored()[f"{self.number} {name}"].case() for name in self.finding.breaks}
 
     def sections(self) -> Iterator[Section]:
-        it, step = self.finding, step_of(self.finding)
+        it = self.finding
         yield Section("Defect", [it.cause, *[MASKED] * it.masked])
         for name, case in self.examples().items():
             yield Section(
@@ -60,7 +61,10 @@ class _InTheThread(Entry):
         recorded = "No public recording shows it." if it.recorded is None else f"sync id {it.recorded}."
         facts = {"Loss": it.loss, "With healthy nodes": it.healthy, "From the vote": source}
         facts |= {"Rests on a stand-in": it.stand_in, "Recorded": recorded}
-        facts[f"Repair `{it.repair}`"] = f"{it.remedy} Apply it with all of step {step}, after any earlier steps."
+        company = " It belongs to `vote`, which stands for all repairs of the vote." * it.of_the_vote
+        facts[f"Repair `{it.repair}`"] = (
+            f"{it.remedy}{company} {when_to_apply(VOTE if it.of_the_vote else it.repair, GROUPS)}"
+        )
         yield Section("Assessment", [f"- **{label}:** {text}" for label, text in facts.items()])
 
     def drawing(self) -> list[str]:
