@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from enum import Enum
 from functools import cache
+from threading import Event
 from typing import Any, Final, Literal, TypeAlias, get_args
 
 import z3
@@ -32,6 +33,9 @@ TIMEOUT_SECONDS: Final = 900.0
 
 WORKER: Final = ThreadPoolExecutor(max_workers=1)
 """Solvers run in this thread, so that the main thread can respond to Ctrl-C."""
+
+INTERRUPTED: Final = Event()
+"""Set while the main thread waits for a query to stop after Ctrl-C."""
 
 POLL_SECONDS: Final = 0.05
 """The main thread polls, because after z3 restores Python's handler a signal no longer interrupts system calls."""
@@ -84,6 +88,8 @@ class Obligation:
     """Definitions that the hypotheses abstract from. They are added only if the abstract query has a model."""
     stratified: bool = False
     """Whether the query is claimed to be in the decidable fragment of ``fragment``. ``discharge`` checks that."""
+    procedure: "Ask | None" = None
+    """Puts the goal's query to the solver, in place of the default for that solver."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
@@ -115,9 +121,13 @@ def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TI
         return answer.result()
     except KeyboardInterrupt:
         done = WORKER.submit(int)  # a no-op that completes when the current query has ended
-        while not done.done():
-            z3.main_ctx().interrupt()
-            wait([done], POLL_SECONDS)
+        INTERRUPTED.set()
+        try:
+            while not done.done():
+                z3.main_ctx().interrupt()
+                wait([done], POLL_SECONDS)
+        finally:
+            INTERRUPTED.clear()
         raise
 
 
@@ -138,7 +148,7 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
     if obligation.goal is True:
         return result(Status.PROVED)
     question = [*obligation.hypotheses, negation(obligation.goal)]
-    found = _ask(solver, question, timeout)
+    found = _ask(solver, question, timeout, obligation.procedure)
     if callable(found) and obligation.refinement:  # the model may be spurious
         question += obligation.refinement
         found = _ask(solver, question, timeout)
@@ -192,14 +202,15 @@ def _term(condition: Truth) -> z3.BoolRef:
 
 Found: TypeAlias = Callable[[z3.ExprRef], z3.ExprRef] | str | None
 """A model as a function of terms, None for unsat, or the reason why the solver gave up."""
+Ask: TypeAlias = Callable[[Sequence[Truth], float], Found]
 
 
-def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float) -> Found:
+def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float, procedure: Ask | None = None) -> Found:
     """Query a solver. Solvers limit wall-clock time, so a query that was short of CPU time is repeated with more."""
     limit = timeout
     while True:
         wall, cpu = time.monotonic(), time.process_time()
-        found = ASK[solver](conditions, limit)
+        found = (procedure or ASK[solver])(conditions, limit)
         if not isinstance(found, str) or time.monotonic() - wall < 0.9 * limit:
             return found
         if time.process_time() - cpu >= 0.9 * timeout:
@@ -262,4 +273,4 @@ def _model_of_cvc5(solver: Any, symbols: Any) -> Found:  # noqa: ANN401 - cvc5 h
     return lambda term: model.eval(term, model_completion=True)
 
 
-ASK: Final[Mapping[Solver, Callable[[Sequence[Truth], float], Found]]] = {"z3": _ask_z3, "cvc5": _ask_cvc5}
+ASK: Final[Mapping[Solver, Ask]] = {"z3": _ask_z3, "cvc5": _ask_cvc5}

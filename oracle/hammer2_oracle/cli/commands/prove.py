@@ -1,14 +1,29 @@
 """``hammer2-cluster prove``: run the SMT proofs."""
 
+import re
 from pathlib import Path
+from typing import Any, Final
 
 import click
 
 from hammer2_cluster.decision.registry import Decision, Vote
-from hammer2_oracle.terminal.options import SECONDS, decision_option, json_option, reject_options, semantics_option
+from hammer2_oracle.conform import DIRECTORY
+from hammer2_oracle.terminal.options import (
+    SECONDS,
+    decision_option,
+    given_options,
+    json_option,
+    profile_option,
+    reject_options,
+    semantics_option,
+)
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec.semantics import REPAIRED, Semantics
+from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.repairs import Repairs
+
+FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
+SOURCE_OPTIONS: Final = ("headers", "defines", "function", "slots", "properties_only", "profile", "directory")
 
 
 @click.command("prove")
@@ -34,6 +49,26 @@ from hammer2_spec.vote.repairs import Repairs
     help="Write each obligation as an SMT-LIB script instead.",
 )
 @click.option("--mutation", "--teeth", "teeth", is_flag=True, help="Run mutation testing of resolve instead.")
+@click.option("--source", type=FILE, metavar="FILE", help="Prove the function in this C file instead of the reference.")
+@click.option("--header", "headers", type=FILE, multiple=True, metavar="FILE", help="With --source: read it first.")
+@click.option("--define", "defines", multiple=True, metavar="NAME[=VALUE]", help="With --source: define a macro.")
+@click.option("--function", default="", metavar="NAME", help="With --source: its name, if not HAMMER2's usual one.")
+@click.option(
+    "--slots",
+    type=click.IntRange(0, MAXCLUSTER),
+    help="With --source: the largest cluster.  [default: 8 for resolve, 4 for check]",
+)
+@click.option("--properties-only", is_flag=True, help="With --source: prove each property, not equality.")
+@profile_option
+@click.option(
+    "--save",
+    "directory",
+    type=click.Path(path_type=Path, file_okay=False),
+    default=DIRECTORY,
+    show_default=True,
+    metavar="DIR",
+    help="With --source: save counterexamples here, for replay.",
+)
 @semantics_option(default="repaired")
 @decision_option
 @json_option
@@ -47,6 +82,7 @@ def prove(
     semantics: Semantics | Repairs,
     decision: Decision | Vote,
     as_json: bool,
+    **port: Any,  # noqa: ANN401 - --source and its options
 ) -> ExitStatus:
     """Prove all obligations, or those whose names contain a NAME.
 
@@ -55,7 +91,14 @@ def prove(
     executed), vacuous (its assumptions are contradictory) or undecided.
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
+
+    --source proves a port's resolve or check from its C text, without compiling it: either that all outputs equal those
+    of the reference under --semantics, or each property.
     """
+    if port.get("source"):
+        return _prove_source(names, timeout, semantics, decision, as_json, port)
+    for option in given_options(*SOURCE_OPTIONS):
+        raise click.UsageError(f"{option.opts[0]} needs --source")
     if isinstance(decision, Vote) and isinstance(semantics, Repairs):
         reject_options(decision.name, "teeth")
         if decision.name == "collect":
@@ -98,3 +141,29 @@ def prove(
         return ExitStatus.AGREE
     solvers = SOLVERS if solver == "both" else tuple(name for name in SOLVERS if name == solver)
     return prove_report.prove(asked, names, solvers, timeout or TIMEOUT_SECONDS, semantics, decision, as_json)
+
+
+def _prove_source(
+    names: tuple[str, ...],
+    timeout: float | None,
+    semantics: Semantics | Repairs,
+    decision: Decision | Vote,
+    as_json: bool,
+    port: dict[str, Any],
+) -> ExitStatus:
+    for option in given_options("solver", "listing", "smt2", "teeth"):
+        raise click.UsageError(f"{option.opts[0]} does not apply to --source; leave it out")
+    if decision.name == "collect":
+        raise click.UsageError("--source proves --decision resolve or check; conform tests collect")
+    one_node = port["profile"] == "one-node"
+    if one_node and (not isinstance(decision, Vote) or port["slots"] not in (None, 1)):
+        raise click.UsageError("--profile one-node needs --decision check, and has exactly one slot")
+    for text in port["defines"]:
+        if not re.fullmatch(r"[A-Za-z_]\w*(\([\w, .]*\))?(=.*)?", text, re.ASCII):
+            raise click.UsageError(f"--define is {text!r}, expected NAME or NAME=VALUE")
+    from hammer2_oracle.cli.reports.prove_source import Request, run
+    from hammer2_proofs.c_prover.claims import Standard
+
+    standard = Standard(semantics, one_node, port["properties_only"])
+    given = {name: port[name] for name in ("source", "headers", "defines", "function", "slots", "directory")}
+    return run(Request(standard=standard, names=names, timeout=timeout, **given), as_json)

@@ -1,0 +1,316 @@
+"""Run ``hammer2-cluster prove --source``, print the results, and save the counterexamples."""
+
+import json
+import textwrap
+import time
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import click
+
+from hammer2_cluster.core.program import from_here, pasted
+from hammer2_cluster.decision.resolve import resolve
+from hammer2_oracle.conform.judging import Judgement, asserts, judge
+from hammer2_oracle.conform.output import divergence
+from hammer2_oracle.conform.output.divergence import Divergence, Stored, VoteDivergence
+from hammer2_oracle.conform.output.report import drawn
+from hammer2_oracle.conform.port.messages import PROTOCOL, Introduction, answer, question
+from hammer2_oracle.conform.port.messages import Answer as Reply
+from hammer2_oracle.conform.resolve.shrinking import smaller
+from hammer2_oracle.terminal.options import complain, semantics_name
+from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_oracle.vote import explanation
+from hammer2_oracle.vote.profile import Profile
+from hammer2_oracle.vote.records import input_of, output_of
+from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
+from hammer2_proofs.c_prover.claims import DEFINED, EQUAL, Standard
+from hammer2_proofs.c_prover.program import Unsupported
+from hammer2_proofs.c_prover.proof import Proof, Standing
+from hammer2_proofs.decision.examples import told
+from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Status
+from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.vote.shrinking import shrink
+from hammer2_spec.decision import notation
+from hammer2_spec.decision.configuration import Configuration
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.calls import Call
+from hammer2_spec.vote.repairs import Repairs
+
+DEFAULT_SLOTS: Final = {"resolve": 8, "check": 4}
+STATUS: Final = {Status.PROVED: ExitStatus.AGREE, Status.REFUTED: ExitStatus.DIFFER}
+WIDTH: Final = 116
+
+
+class Request(NamedTuple):
+    """The options of ``prove --source``."""
+
+    source: Path
+    headers: Sequence[Path]
+    defines: Sequence[str]
+    function: str
+    standard: Standard
+    names: Sequence[str]
+    slots: int | None
+    timeout: float | None
+    directory: Path
+
+    @property
+    def decision(self) -> str:
+        """The name of the reference's function."""
+        return "check" if isinstance(self.standard.semantics, Repairs) else "resolve"
+
+    @property
+    def sizes(self) -> range:
+        """The numbers of slots to prove."""
+        most = DEFAULT_SLOTS[self.decision] if self.slots is None else self.slots
+        return range(1, 2) if self.standard.one_node else range(most + 1)
+
+    @property
+    def command(self) -> str:
+        """The command line that repeats the run."""
+        semantics, one_node, properties_only = self.standard
+        words = ["--source", from_here(str(self.source)), "--decision", self.decision]
+        words += ["--semantics", semantics_name(semantics), *(["--properties-only"] if properties_only else [])]
+        words += ["--profile", "one-node"] if one_node else ["--slots", str(self.sizes[-1])]
+        words += [word for it in self.headers for word in ("--header", from_here(str(it)))]
+        words += [word for it in self.defines for word in ("--define", it)]
+        words += ["--function", self.function] if self.function else []
+        return pasted("prove", *words, *(["--timeout", f"{self.timeout:g}"] if self.timeout else []), *self.names)
+
+
+def run(request: Request, as_json: bool) -> ExitStatus:
+    """Prove the claims and report them. After Ctrl-C, report the sizes that are proved."""
+    started = time.process_time()
+    try:
+        proof = _proof(request)
+        with progress_display("proving") as update:
+            try:
+                for slots, name in proof.run(request.timeout or TIMEOUT_SECONDS):
+                    update(text=f"{name}, {_slots([slots])}")
+            except KeyboardInterrupt:
+                complain("stopped before all sizes were tried")
+    except Unsupported as error:
+        raise click.ClickException(str(error)) from None
+    except NotReproduced as error:
+        complain(f"undecided, because of a fault in the prover: {error}")
+        return ExitStatus.UNDECIDED
+    status = worst(*(STATUS.get(it.status, ExitStatus.UNDECIDED) for it in proof.standings))
+    kept = [record for it in proof.standings for record in _records(it, proof, request.command)]
+    try:
+        saved = divergence.save(kept, request.directory)
+    except OSError as error:
+        complain(f"cannot save the counterexamples: {error.filename}: {error.strerror}")
+        saved = []
+    seconds = time.process_time() - started
+    if as_json:
+        click.echo(json.dumps(_as_json(proof, request, saved) | {"status": status, "cpu_seconds": round(seconds, 3)}))
+        return status
+    screen = Screen()
+    for line in _preamble(proof.function):
+        screen.line(line)
+    for standing in proof.standings:
+        screen.line(_headline(standing), "" if standing.status is Status.PROVED else "bold red")
+        for line in _drawn(standing, proof.standard):
+            screen.line(f"    {line}")
+    if saved:
+        screen.line(f"Test a fix with: {pasted('replay', from_here(str(request.directory)))} -- COMMAND")
+    screen.line(f"{_summary(proof, status)}, {seconds:.0f} CPU-seconds", "bold red" if status else "bold green")
+    if status:
+        screen.line(f"Reproduce with: {request.command}")
+    return status
+
+
+def _proof(request: Request) -> Proof:
+    defined, *claims = request.standard.claims()
+    for name in request.names:
+        if not any(name in it.name for it in (defined, *claims)):
+            raise click.UsageError(f"no claim's name contains {name!r}; without a NAME, all claims are tried")
+    claims = [it for it in claims if not request.names or any(name in it.name for name in request.names)]
+    function = Function(request.source, request.decision, request.function, request.headers, request.defines)
+    return Proof(function, request.standard, [defined, *claims], request.sizes, _shrunk)
+
+
+def _shrunk(case: Lifted, fails: Callable[[Lifted], bool]) -> Lifted:
+    if isinstance(case, Call):
+        return shrink(case, fails)
+    as_sent = question(case).configuration  # the protocol gives a slot without a chain no type
+    case = as_sent if fails(as_sent) else case
+    while simpler := next(filter(fails, smaller(case)), None):
+        case = simpler
+    return case
+
+
+# ---------------------------------------------------------------- text
+
+
+def _slots(sizes: Sequence[int]) -> str:
+    return f"{sizes[0]} to {sizes[-1]} slots" if len(sizes) > 1 else f"{sizes[0]} slot{'s' * (sizes[0] != 1)}"
+
+
+def _preamble(function: Function) -> Iterator[str]:
+    known = function.unit.assumptions
+    yield f"{function.name} at {function.program.place}"
+    for title, items in {
+        "files read": known.files,
+        "constants read": sorted(known.read),
+        "constants assumed": [f"{name}={value}" for name, value in sorted(known.constants.items())],
+        "types assumed": sorted(known.types),
+        "functions assumed": sorted(known.functions),
+        "macros taken as undefined": known.undefined,
+    }.items():
+        if items:
+            text = f"{title}: {', '.join(items)}"
+            yield from textwrap.wrap(
+                text, WIDTH, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False
+            )
+
+
+def _headline(standing: Standing) -> str:
+    parts = [f"holds for {_slots(standing.proved)}"] if standing.proved else []
+    if standing.slots is not None:
+        parts.append(f"{'fails' if standing.counterexample else 'open'} for {_slots([standing.slots])}")
+    return f"{standing.status.value:<9} {standing.claim.name}: {', '.join(parts) or 'not tried'}"
+
+
+def _summary(proof: Proof, status: ExitStatus) -> str:
+    semantics, one_node, properties_only = proof.standard
+    name, claims = proof.function.name, proof.standings[1:]
+    if not claims:
+        subject = f"{name}, defined behaviour only"
+    elif properties_only:
+        subject = f"{name}, {sum(it.status is Status.PROVED for it in claims)} of {len(claims)} properties proved"
+    else:
+        subject = f"{name} against {semantics_name(semantics)}{' for one node' * one_node}"
+    if status is ExitStatus.DIFFER:
+        return f"{subject}: refuted with {_slots([min(it.slots or 0 for it in proof.standings if it.counterexample)])}"
+    proved = min((it.proved for it in proof.standings), key=len)
+    sizes = {"proved": proved, "undecided": proof.sizes[len(proved) :]}
+    return f"{subject}: {', '.join(f'{word} for {_slots(it)}' for word, it in sizes.items() if it)}"
+
+
+def _judged(case: Configuration, got: Answer, semantics: Semantics) -> Judgement:
+    """Name a failed assertion by the port's line, or like the reference if that asserts too."""
+    outputs: Lifted = got.outputs
+    reply, expected = answer(outputs), resolve(*case, semantics)
+    for place, _ in got.execution.assertions:
+        reply = Reply(
+            expected.outcome.text if expected.outcome else f"kkassert:L{place.line}", reply.F, reply.e, reply.g
+        )
+    return judge(case, reply, semantics)
+
+
+def _drawn(standing: Standing, standard: Standard) -> Iterator[str]:
+    found, semantics = standing.counterexample, standard.semantics
+    if found is None:
+        yield from [standing.detail] if standing.detail else []
+        return
+    yield found.hazard or f"violated: {standing.claim.sentence}"
+    for i, (case, got) in enumerate(found.calls):
+        yield from ["and then"] if i else []
+        yield from _drawn_call(case, got, standard, standing.claim.name)
+        yield from (f"{place}: the assertion fails" for place, _ in got.execution.assertions if not found.hazard)
+        if isinstance(case, Call) and isinstance(semantics, Repairs):
+            yield f"$ {explanation.command_line(case, semantics)}"
+        elif isinstance(case, Configuration):
+            yield f"$ {pasted('resolve', '--semantics', semantics_name(semantics), *notation.arguments(case))}"
+
+
+def _drawn_call(case: Case, got: Answer, standard: Standard, claim: str) -> Iterator[str]:
+    semantics: Lifted = standard.semantics
+    outputs: Lifted = got.outputs
+    if isinstance(case, Call):
+        profile = Profile(semantics, standard.one_node)
+        yield from ["the reference answers:"] if claim == DEFINED else []
+        yield from explanation.draw(case, profile.accepted(case)[0] if claim == DEFINED else [outputs], semantics)
+        yield from explanation.draw_differences(profile.differences(case, [outputs])) if claim == EQUAL else []
+    elif claim == EQUAL:
+        yield from (
+            line[4:]
+            for line in drawn(_judged(case, got, semantics), semantics)
+            if line.startswith("    ") and "$ " not in line
+        )
+        yield from ["the reference asserts on this input, so replay accepts any answer"] * asserts(case, semantics)
+    else:
+        yield from ["the reference answers:"] if claim == DEFINED else []
+        yield from told(case, [resolve(*case, semantics) if claim == DEFINED else outputs])
+
+
+# ---------------------------------------------------------------- records
+
+
+def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Stored]:
+    """Yield the divergences of a refuted claim. They name no command, because the port was never run."""
+    found, name = standing.counterexample, standing.claim.name
+    if found is None:
+        return
+    semantics: Lifted = proof.standard.semantics
+    parts: Lifted = [proof.function.decision]
+    common: dict[str, Any] = {
+        "standing": "failed" if found.hazard else "differs",
+        "detail": found.hazard or None,
+        "stable": True,
+        "semantics": semantics_name(semantics),
+        "implementation": [],
+        "introduction": Introduction(
+            PROTOCOL, proof.function.name[:100], "C", "source", parts, semantics_name(semantics)
+        ),
+        "reproduce": reproduce,
+    }
+    case, got = found.calls[0]
+    if isinstance(case, Call):
+        outputs: Lifted = got.outputs
+        yield VoteDivergence(
+            question=input_of(case),
+            expected=list(map(output_of, Profile(semantics).accepted(case)[0])),
+            got=None if found.hazard else [output_of(outputs)],
+            violates=None if name in (DEFINED, EQUAL) else name,
+            only_here=False,
+            one_node=proof.standard.one_node,
+            **common,
+        )
+        return
+    for it in (_judged(case, got, semantics) for case, got in found.calls if isinstance(case, Configuration)):
+        fields = [] if found.hazard else [field for field, _, _ in it.fields]
+        if fields or found.hazard:
+            yield Divergence(
+                question=question(it.configuration),
+                expected=answer(it.expected),
+                got=it.reply if fields and isinstance(it.reply, Reply) else None,
+                fields=fields,
+                like=[*it.like] if fields else [],
+                rules=[*it.rules(semantics)] if fields else [],
+                **common,
+            )
+
+
+def _as_json(proof: Proof, request: Request, saved: Sequence[Path]) -> dict[str, Any]:
+    known = proof.function.unit.assumptions
+    return {
+        "command": "prove --source",
+        "decision": request.decision,
+        "semantics": semantics_name(proof.standard.semantics),
+        "function": proof.function.name,
+        "slots": [*proof.sizes],
+        "files": known.files,
+        "constants_read": sorted(known.read),
+        "assumed": {
+            "constants": known.constants,
+            "types": sorted(known.types),
+            "functions": sorted(known.functions),
+            "undefined": known.undefined,
+        },
+        "claims": [
+            {
+                "name": it.claim.name,
+                "answer": it.status.value,
+                "proved_slots": it.proved,
+                "failed_slots": it.slots,
+                "detail": "\n".join(_drawn(it, proof.standard)) or None,
+            }
+            for it in proof.standings
+        ],
+        "saved": list(map(str, dict.fromkeys(saved))),
+        "reproduce": request.command,
+    }

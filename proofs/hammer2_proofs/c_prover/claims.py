@@ -1,0 +1,158 @@
+"""The claims about a port's function. Each is evaluated twice: lifted for the solver, and in CPython on a model."""
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+
+from hammer2_cluster.decision.cluster_check import check
+from hammer2_cluster.decision.resolve import resolve
+from hammer2_proofs.c_prover.calling import Case, Lifted
+from hammer2_proofs.decision.inputs import any_configuration
+from hammer2_proofs.decision.property_proofs import cases
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction, equal, negation
+from hammer2_proofs.vote.evaluation import PROPERTIES as VOTE_PROPERTIES
+from hammer2_proofs.vote.obligations import any_call
+from hammer2_spec.decision.configuration import Outcome, Verdict
+from hammer2_spec.decision.properties import PROPERTIES, AnyProperty, Property
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.calls import Call, Chain, Result, Slot
+from hammer2_spec.vote.check import FLAG_PROPERTIES, assumed, reorderings, slot_order_is_irrelevant
+from hammer2_spec.vote.constants import MASTER, NULL
+from hammer2_spec.vote.repairs import Repairs
+
+DEFINED: Final = "defined_behaviour"
+EQUAL: Final = "equals_the_reference"
+
+
+class Evaluator(Protocol):
+    """Evaluates the port and the specification, symbolically or concretely."""
+
+    def port(self, case: Case) -> Lifted:
+        """Return the port's outputs."""
+
+    def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
+        """Return the value of a function of the dialect."""
+
+    def holds(self, predicate: Callable[..., object], *arguments: object) -> Truth:
+        """Return whether a predicate of the dialect is defined and true."""
+
+
+Goal: TypeAlias = Callable[[Evaluator, Lifted, Lifted], Truth]
+"""A condition on an input and, for properties of two calls, on another input of the same size."""
+
+
+class Claim(NamedTuple):
+    """A statement, and the goals that prove it for a number of slots."""
+
+    name: str
+    sentence: str
+    goals: Callable[[int], Sequence[Goal]]
+
+
+class Standard(NamedTuple):
+    """The standard that a port is held to."""
+
+    semantics: Semantics | Repairs
+    one_node: bool = False
+    properties_only: bool = False
+
+    def inputs(self, slots: int) -> Iterator[tuple[Case, Case | None, list[Truth]]]:
+        """Yield two symbolic inputs and the ranges of their fields, with a PFS and then without one."""
+        if isinstance(self.semantics, Repairs):
+            call, domain = any_call(slots)
+            yield call, None, domain
+            if not (self.one_node or self.properties_only):
+                yield call._replace(nmasters=None), None, domain
+            return
+        first, other = any_configuration(slots), any_configuration(slots, "other_")
+        masters: Lifted = first.configuration.pfs_nmasters
+        for case in (first.configuration._replace(pfs_nmasters=it) for it in (masters.value, None)):
+            if self.properties_only:
+                yield case, other.configuration, [*first.domain, *other.domain]
+            else:
+                yield case, None, [*first.domain]
+
+    def admits(self, evaluator: Evaluator, case: Case) -> Truth:
+        """Return whether the claims apply to an input."""
+        if self.one_node:
+            return evaluator.holds(is_one_node, case)
+        return not (self.properties_only and isinstance(case, Call)) or evaluator.holds(assumed, case)
+
+    def claims(self) -> list[Claim]:
+        """List the claims. The first is always that of defined behaviour, which executing the port checks."""
+        sentence = "No call has undefined behaviour, and every loop ends."
+        defined = Claim(DEFINED, sentence, lambda _: [lambda it, case, _: it.port(case) is not None])
+        if not self.properties_only:
+            return [defined, Claim(EQUAL, "All outputs equal those of the reference.", lambda _: [*self._equalities()])]
+        if not isinstance(self.semantics, Repairs):
+            return [defined, *(Claim(it.name, it.sentence, partial(_resolve_goals, it)) for it in PROPERTIES)]
+        properties = (it for it in VOTE_PROPERTIES["check"].values() if not (self.one_node and it in FLAG_PROPERTIES))
+        return [defined, *(Claim(it.__name__, it.__doc__ or "", partial(_check_goals, it)) for it in properties)]
+
+    def _equalities(self) -> Iterator[Goal]:
+        if self.one_node:
+            yield partial(_equals_for_one_node, self.semantics)
+        elif isinstance(self.semantics, Repairs):
+            yield from (partial(_equals_check, self.semantics, it) for it in Result._fields)
+        else:
+            yield from (partial(_equals_resolve, self.semantics, it) for it in Verdict._fields)
+            yield partial(_asserts_like_resolve, self.semantics)
+
+
+def is_one_node(call: Call) -> bool:
+    """Accept the calls that one master can meet."""
+    if len(call.slots) != 1:
+        return False
+    slot = call.slots[0]
+    return call.nmasters == 1 and assumed(call) and slot.type == MASTER and slot.chain.key in (None, call.key)
+
+
+def as_one_node_sees(call: Call) -> Call:
+    """Remove what the one-node check ignores: tids, chain errors, and the difference between pending and ended."""
+    slot, chain = call.slots[0], call.slots[0].chain
+    plain = Chain(chain.key, chain.keybits, chain.type, chain.bytes, 1, 0, chain.flags)
+    return call._replace(slots=(Slot(slot.type, NULL, slot.error, plain),))
+
+
+def _equals_check(repairs: Repairs, field: str, it: Evaluator, call: Call, _: object) -> Truth:
+    return equal(getattr(it.port(call), field), getattr(it.python(check, call, repairs), field))
+
+
+def _equals_for_one_node(repairs: object, it: Evaluator, call: Call, _: object) -> Truth:
+    got, accepted = it.port(call), (it.python(check, x, repairs) for x in (call, it.python(as_one_node_sees, call)))
+    return disjunction(*(equal((got.code, got.error, got.focus), (x.code, x.error, x.focus)) for x in accepted))
+
+
+def _equals_resolve(semantics: Semantics, field: str, it: Evaluator, case: Case, _: object) -> Truth:
+    expected = it.python(resolve, *case, semantics)
+    same = equal(getattr(it.port(case), field), getattr(expected, field))
+    return disjunction(negation(equal(expected.outcome, Outcome.OK)), same)
+
+
+def _asserts_like_resolve(semantics: Semantics, it: Evaluator, case: Case, _: object) -> Truth:
+    """Compare the inputs on which the reference asserts. They come last, because ``replay`` accepts any answer."""
+    got, expected = it.port(case), it.python(resolve, *case, semantics)
+    same = conjunction(negation(equal(got.outcome, Outcome.OK)), equal(got[1:], expected[1:]))
+    return disjunction(equal(expected.outcome, Outcome.OK), same)
+
+
+def _check_goals(holds: Callable[..., bool], _: int) -> list[Goal]:
+    def single(it: Evaluator, call: Call, _: object) -> Truth:
+        return it.holds(holds, call, it.port(call))
+
+    def reordered(which: int, it: Evaluator, call: Call, _: object) -> Truth:
+        return it.holds(holds, it.port(call), it.port(it.python(reorderings, call)[which]))
+
+    return [partial(reordered, 0), partial(reordered, 1)] if holds is slot_order_is_irrelevant else [single]
+
+
+def _resolve_goals(prop: AnyProperty, slots: int) -> list[Goal]:
+    def goal(number: int, it: Evaluator, case: Case, other: Case) -> Truth:
+        arguments: list[Any] = [case, it.port(case)]
+        if not isinstance(prop, Property):
+            second = it.python(prop.second, *arguments, other, number)
+            arguments += [second, it.port(second)]
+        given = it.holds(prop.given, *arguments)
+        return given is False or disjunction(negation(given), it.holds(prop.holds, *arguments))
+
+    return [partial(goal, number) for number in cases(prop, slots)]

@@ -1,0 +1,324 @@
+"""Translate C expressions. Side effects and short circuits become instructions, and a pure expression remains."""
+
+from abc import ABC, abstractmethod
+from collections import ChainMap
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from typing import Final
+
+from pycparser import c_ast
+
+from hammer2_proofs.c_prover import sequencing
+from hammer2_proofs.c_prover.declarations import Node, Unit
+from hammer2_proofs.c_prover.machine import Machine
+from hammer2_proofs.c_prover.prelude import DEBUG
+from hammer2_proofs.c_prover.program import (
+    INT,
+    ULONG,
+    Address,
+    Array,
+    Code,
+    Constant,
+    Copy,
+    Expression,
+    Index,
+    Instruction,
+    Integer,
+    Jump,
+    Label,
+    Load,
+    Part,
+    Place,
+    Pointer,
+    Store,
+    Struct,
+    Type,
+    Unsupported,
+    Variable,
+    common,
+    outside,
+)
+from hammer2_proofs.c_prover.typing_rules import ONE, ZERO, Types, converted, is_null, literal, operation, size_of
+
+VOID: Final = Constant(None, 0)
+MOST_INSTRUCTIONS: Final = 50_000
+CONSTRUCTS: Final = {"Compound": "a statement expression", "CompoundLiteral": "a compound literal"}
+
+
+def pointer_to(variable: Variable, type: Type) -> Constant:
+    """Return the address of a variable."""
+    return Constant(Pointer(type), Address(variable))
+
+
+def target_of(address: Expression, place: Place) -> Type:
+    """Return the type that an address points to."""
+    if not isinstance(address.type, Pointer) or address.type.target is None:
+        raise outside(place, "a dereference of anything but a pointer to an object")
+    return address.type.target
+
+
+class Expressions(ABC):
+    """The part of the translator that handles expressions. An lvalue is translated to its address."""
+
+    def __init__(self, unit: Unit) -> None:
+        self.unit = unit
+        self.types = Types(unit, self._file_constant)
+        self.code: Code = []
+        self.names: ChainMap[str, Expression] = ChainMap()
+        self.scopes: list[object] = [object()]
+        self.bodies: list[range] = []
+        """The instructions of each inlined call."""
+        self.orders: list[tuple[Place, Callable[[], bool]]] = []
+        """Tests for a dependence on the order of evaluation. They wait until all pointers to variables are known."""
+
+    @abstractmethod
+    def call(self, node: Node) -> Expression:
+        """Translate a call."""
+
+    @abstractmethod
+    def table(self, declaration: Node, place: Place) -> Expression:
+        """Return the address of a constant with static storage."""
+
+    # ------------------------------------------------------------ instructions
+
+    def emit(self, place: Place, instruction: Instruction) -> None:
+        """Append an instruction."""
+        if len(self.code) >= MOST_INSTRUCTIONS:
+            raise Unsupported(place, f"the function has more than {MOST_INSTRUCTIONS:,} instructions with its helpers")
+        if isinstance(instruction, Label):
+            instruction.scopes = frozenset(self.scopes)
+        self.code.append((place, instruction))
+
+    @contextmanager
+    def scope(self, place: Place) -> Iterator[None]:
+        """Open a scope for names and variables."""
+        self.scopes.append(object())
+        self.names = self.names.new_child()
+        yield
+        self.names = self.names.parents
+        self.scopes.pop()
+        self.emit(place, Label())
+
+    def temporary(self, type: Type, name: str = "a temporary") -> Constant:
+        """Return the address of a new variable in the current scope."""
+        return pointer_to(Variable(name, self.scopes[-1]), type)
+
+    def assign(self, address: Expression, value: Expression, place: Place) -> None:
+        """Store a scalar or a structure."""
+        type = target_of(address, place)
+        if isinstance(type, Struct) and isinstance(value, Load) and value.type == type:
+            self.emit(place, Copy(address, value.address))
+        else:
+            self.emit(place, Store(address, converted(value, type, place)))
+
+    def saved(self, value: Expression, place: Place) -> Expression:
+        """Evaluate an expression now, and return its value."""
+        if isinstance(value, Constant):
+            return value
+        address = self.temporary(value.type)
+        self.assign(address, value, place)
+        return Load(value.type, address)
+
+    @contextmanager
+    def aside(self) -> Iterator[Code]:
+        """Collect instructions that are not part of the function."""
+        before = self.code, self.bodies
+        self.code, self.bodies = [], []
+        yield self.code
+        self.code, self.bodies = before
+
+    def constant(self, node: Node) -> int:
+        """Evaluate an integer constant expression."""
+        with self.aside() as code:
+            value, result = self.value(node), Variable("a constant", self.scopes[0])
+            self.assign(pointer_to(result, value.type), value, node.coord)
+        execution = Machine(code, frozenset(), 0, {}).run({})
+        [found] = execution.memory.get(result, {}).get((), [None])
+        if execution.hazards or not isinstance(found, int):
+            raise outside(node.coord, "a size or label that is not an integer constant")
+        return found
+
+    def _file_constant(self, node: Node) -> int:
+        names, self.names = self.names, ChainMap()
+        value = self.constant(node)
+        self.names = names
+        return value
+
+    def unsequenced(self, place: Place, operands: Sequence[Callable[[], Expression]]) -> list[Expression]:
+        """Translate operands that C may evaluate in any order. The locals of their helpers cannot interfere."""
+        found, effects = [], []
+        for operand in operands:
+            start = len(self.code)
+            found.append(operand())
+            effects.append(sequencing.effects([it for _, it in self.code[start:]], found[-1]))
+            effects[-1].writes.difference_update(
+                [it for it in effects[-1].writes if it and it.scope not in self.scopes]
+            )
+        self.orders.append((place, partial(sequencing.conflict, effects)))
+        return found
+
+    # ------------------------------------------------------------ lvalues
+
+    def _variable(self, node: Node) -> Expression | None:
+        if node.name in self.names:
+            return self.names[node.name]
+        declaration = None if node.name == DEBUG else self.unit.declaration("variable", node.name)
+        return self.table(declaration, node.coord) if declaration else None
+
+    def address(self, node: Node) -> Expression:
+        """Translate an lvalue."""
+        place = node.coord
+        match node:
+            case c_ast.ID() if found := self._variable(node):
+                return found
+            case c_ast.UnaryOp(op="*"):
+                return self.value(node.expr)
+            case c_ast.ArrayRef():
+                x, y = self.unsequenced(place, [partial(self.value, it) for it in (node.name, node.subscript)])
+                return operation("+", x, y, place)
+            case c_ast.StructRef():
+                base = self.value(node.name)
+                base = base.address if node.type == "." and isinstance(base, Load) else base
+                struct = target_of(base, place)
+                if isinstance(struct, Struct):
+                    return Part(Pointer(self.types.member(struct, node.field.name, place)), base, node.field.name)
+        raise outside(place, f"a write to {node.name}" if isinstance(node, c_ast.ID) else "this lvalue")
+
+    def _loaded(self, address: Expression, place: Place) -> Expression:
+        type = target_of(address, place)
+        if isinstance(type, Array):
+            return Part(Pointer(type.element), sequencing.escaped(address), Index(0, type.length))
+        return Load(type, address)
+
+    def type_of(self, node: Node) -> Type:
+        """Return the type of an operand of sizeof, which is not evaluated."""
+        if isinstance(node, c_ast.Typename):
+            return self.types.of(node, self.constant)
+        with self.aside():
+            value = self.value(node)
+        if isinstance(value, Part) and isinstance(value.step, Index) and not isinstance(node, c_ast.ExprList):
+            return target_of(value.address, node.coord)
+        return value.type
+
+    def update(
+        self, address: Expression, name: str, value: Expression, place: Place, *, old: bool = False
+    ) -> Expression:
+        """Apply an assignment operator, and return the new or the old value."""
+        type = target_of(address, place)
+        before = self.saved(Load(type, address), place) if name else value
+        value = operation(name, before, value, place) if name else value
+        after = self.saved(value if isinstance(type, Struct) else converted(value, type, place), place)
+        self.assign(address, after, place)
+        return before if old else after
+
+    # ------------------------------------------------------------ values
+
+    def value(self, node: Node) -> Expression:
+        """Translate an expression."""
+        place = node.coord
+        match node:
+            case c_ast.Constant():
+                return literal(node)
+            case c_ast.ID():
+                return self._name(node)
+            case c_ast.ArrayRef() | c_ast.StructRef() | c_ast.UnaryOp(op="*"):
+                return self._loaded(self.address(node), place)
+            case c_ast.UnaryOp():
+                return self._unary(node)
+            case c_ast.BinaryOp(op="&&" | "||"):
+                return self._conditional(node, lambda: ONE, lambda: ZERO)
+            case c_ast.BinaryOp():
+                x, y = self.unsequenced(place, [partial(self.value, it) for it in (node.left, node.right)])
+                return operation(node.op, x, y, place)
+            case c_ast.TernaryOp():
+                return self._conditional(node.cond, partial(self.value, node.iftrue), partial(self.value, node.iffalse))
+            case c_ast.Assignment():
+                start = len(self.code)
+                x, y = self.unsequenced(place, [partial(self.address, node.lvalue), partial(self.value, node.rvalue)])
+                own = (i for i in range(start, len(self.code)) if not any(i in body for body in self.bodies))
+                self.orders.append((place, partial(sequencing.writes_twice, [self.code[i][1] for i in own], x)))
+                return self.update(x, node.op[:-1], y, place)
+            case c_ast.Cast():
+                type = self.types.of(node.to_type, self.constant)
+                if type is None:
+                    self.discard(node.expr)
+                    return VOID
+                return converted(self.value(node.expr), type, place)
+            case c_ast.ExprList():
+                for it in node.exprs[:-1]:
+                    self.discard(it)
+                return self.value(node.exprs[-1])
+            case c_ast.FuncCall():
+                return self.call(node)
+        name = node.__class__.__name__
+        raise outside(place, CONSTRUCTS.get(name, name))
+
+    def discard(self, node: Node) -> None:
+        """Translate an expression for its side effects and its undefined behaviour."""
+        value = self.value(node)
+        # Neither `(void)unused;` nor a call whose result is ignored reads a value.
+        if not isinstance(node, c_ast.ID | c_ast.FuncCall):
+            self.saved(value, node.coord)
+
+    def _name(self, node: Node) -> Expression:
+        if address := self._variable(node):
+            return self._loaded(address, node.coord)
+        if node.name in self.unit.enumerators:
+            self.unit.assumptions.read |= {node.name} & self.unit.constants.keys()
+            return Constant(INT, self.types.enumerator(node.name))
+        if constant := self.unit.constant(node.name, node.coord):
+            return self.value(constant)
+        raise Unsupported(node.coord, f"{node.name} is not defined; give its header with --header, or use --define")
+
+    def _unary(self, node: Node) -> Expression:
+        place = node.coord
+        match node.op:
+            case "&":
+                address = self.address(node.expr)
+                if isinstance(address, Part) and isinstance(address.step, Index):  # &*array is no array
+                    address = self.saved(address, place)
+                return sequencing.escaped(address)
+            case "sizeof":
+                return Constant(ULONG, size_of(self.type_of(node.expr), place))
+            case "++" | "--" | "p++" | "p--":
+                return self.update(self.address(node.expr), node.op[-1], ONE, place, old=node.op[0] == "p")
+            case "!":
+                return operation("==", self.value(node.expr), ZERO, place)
+            case "+" | "-":
+                return operation(node.op, ZERO, self.value(node.expr), place)
+            case "~":
+                return operation("^", self.value(node.expr), Constant(INT, -1), place)
+        raise outside(place, node.op)
+
+    def branch(self, node: Node, target: Label, *, when: bool) -> None:
+        """Jump to the target if the truth of a condition equals ``when``."""
+        match node:
+            case c_ast.UnaryOp(op="!"):
+                self.branch(node.expr, target, when=not when)
+            case c_ast.BinaryOp(op="&&" | "||"):
+                decisive, onward = node.op == "||", Label()
+                self.branch(node.left, target if decisive == when else onward, when=decisive)
+                self.branch(node.right, target, when=when)
+                self.emit(node.coord, onward)
+            case _:
+                test = operation("!=" if when else "==", self.value(node), ZERO, node.coord)
+                self.emit(node.coord, Jump(test, target))
+
+    def _conditional(self, test: Node, yes: Callable[[], Expression], no: Callable[[], Expression]) -> Expression:
+        place, otherwise, finish, end = test.coord, Label(), Label(), Label()
+        self.branch(test, otherwise, when=False)
+        x = yes()
+        self.emit(place, Jump(ONE, finish))  # x is stored last, because the result's type depends on y
+        self.emit(place, otherwise)
+        y = no()
+        type = y.type if is_null(x) and isinstance(y.type, Pointer) and not is_null(y) else x.type
+        if isinstance(x.type, Integer) and isinstance(y.type, Integer):
+            type = common(x.type, y.type)
+        result = self.temporary(type)
+        for value, following in ((y, finish), (x, end)):
+            if type is not None:
+                self.assign(result, value, place)
+            self.emit(place, Jump(ONE, end))
+            self.emit(place, following)
+        return VOID if type is None else Load(type, result)

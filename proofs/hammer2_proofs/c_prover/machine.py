@@ -1,0 +1,273 @@
+"""Execute a program on symbolic or concrete inputs. All paths are followed, and merged where they meet."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple, TypeAlias
+
+from hammer2_proofs.c_prover import paths, words
+from hammer2_proofs.c_prover.program import (
+    Address,
+    Binary,
+    Code,
+    Constant,
+    Convert,
+    Copy,
+    Expression,
+    Index,
+    Integer,
+    Jump,
+    Label,
+    Load,
+    Part,
+    Path,
+    Place,
+    Pointer,
+    Stop,
+    Store,
+    Unsupported,
+    Variable,
+)
+from hammer2_proofs.c_prover.words import UNSET, Word
+from hammer2_proofs.smt.values import Truth, conjunction, negation
+
+Memory: TypeAlias = dict[Variable, dict[Path, Word]]
+"""The inner dictionaries are shared between states, and never changed."""
+
+BLANK: Final[Word] = {UNSET: True}
+MOST_ROUNDS: Final = 300
+"""The limit for a loop, each time that it is entered."""
+MOST_STEPS: Final = 2_000_000
+
+
+class Hazard(NamedTuple):
+    """Undefined behaviour, or a loop that does not end, with the inputs that lead to it."""
+
+    place: Place
+    behaviour: str
+    when: Truth
+
+
+@dataclass
+class State:
+    """The memory on some paths."""
+
+    guard: paths.Guard
+    memory: Memory
+
+
+@dataclass
+class Execution:
+    """The end of all paths. The memory is meaningful only for inputs without a hazard or an overrun."""
+
+    memory: Memory = field(default_factory=dict)
+    assertions: list[tuple[Place, Truth]] = field(default_factory=list)
+    """The assertions that may fail. The memory is then that at the failure."""
+    hazards: list[Hazard] = field(default_factory=list)
+    overruns: list[tuple[Place, Truth]] = field(default_factory=list)
+    """The loops that may need more rounds than were unrolled."""
+
+
+class _Rounds(NamedTuple):
+    total: int = 0
+    open: int = 0
+    """The rounds that depend on the input."""
+    guard: tuple[paths.Side, ...] = ()
+    earlier: Memory | None = None
+
+
+class _NoValue(Exception):
+    """Every alternative is undefined, and has been reported."""
+
+
+class Machine:
+    """One execution."""
+
+    def __init__(self, code: Code, outputs: frozenset[Address], unroll: int, more: Mapping[Place, int]) -> None:
+        """Only ``outputs`` may be written among the caller's objects. ``more`` overrides ``unroll`` for some loops."""
+        self._code, self._outputs, self._unroll, self._more = code, outputs, unroll, more
+        self._labels = {it: at for at, (_, it) in enumerate(code) if isinstance(it, Label)}
+        self._waiting: dict[int, list[State]] = {}
+        self._rounds: dict[int, _Rounds] = {}
+        self._ended: list[State] = []
+        self._execution = Execution()
+        self._state, self._place = State(paths.ALWAYS, {}), Place("", 0)
+
+    def run(self, memory: Memory) -> Execution:
+        """Execute the code. The earliest waiting instruction goes first, so that all paths to a label meet there."""
+        self._waiting[0] = [State(paths.ALWAYS, dict(memory))]
+        for _ in range(MOST_STEPS):
+            if not self._waiting:
+                self._execution.memory = _merged(self._ended).memory if self._ended else memory
+                return self._execution
+            at = min(self._waiting)
+            states = self._waiting.pop(at)
+            if at == len(self._code):
+                self._ended += states
+                continue
+            self._place, instruction = self._code[at]
+            if isinstance(instruction, Label):
+                states = [_within(state, instruction) for state in states]
+            self._state = _merged(states)
+            try:
+                self._step(at)
+            except _NoValue:
+                continue
+        raise Unsupported(self._place, f"the function takes more than {MOST_STEPS:,} steps")
+
+    def _step(self, at: int) -> None:
+        state = self._state
+        match self._code[at][1]:
+            case Store(address, value):
+                new = self._value(value)
+                for target, condition in self._targets(address):
+                    self._write(target, new, condition)
+            case Copy(address, source):
+                self._copy(address, source)
+            case Stop():
+                self._execution.assertions.append((self._place, paths.condition_of(state.guard)))
+                self._ended.append(state)
+                return
+            case Jump(condition, target):
+                test = words.truth(self._value(condition))
+                if test is True:
+                    self._jump(at, self._labels[target], state)
+                    return
+                if test is not False:
+                    taken, state.guard = paths.split(state.guard, test)
+                    self._jump(at, self._labels[target], State(taken, dict(state.memory)))
+        self._waiting.setdefault(at + 1, []).append(state)
+
+    def _jump(self, at: int, target: int, state: State) -> None:
+        if target <= at:
+            before = self._rounds.get(at, _Rounds())
+            total, earlier = before.total, before.earlier
+            self._rounds = {k: it for k, it in self._rounds.items() if not target <= k < at}  # inner loops start again
+            concrete = state.guard == paths.ALWAYS
+            if concrete and earlier is not None and _identical(earlier, state.memory):
+                self._execution.hazards.append(Hazard(self._place, "a loop that never ends", when=True))
+                return
+            open_ = before.open + (not concrete and state.guard != before.guard)
+            if total >= MOST_ROUNDS or open_ > self._more.get(self._place, self._unroll):
+                self._execution.overruns.append((self._place, paths.condition_of(state.guard)))
+                return
+            if total.bit_count() <= 1:  # Brent's cycle detection
+                earlier = dict(state.memory)
+            self._rounds[at] = _Rounds(total + 1, open_, state.guard, earlier)
+        self._waiting.setdefault(target, []).append(state)
+
+    def _report(self, when: Truth, behaviour: str) -> None:
+        if when is not False:
+            reached = conjunction(paths.condition_of(self._state.guard), when)
+            self._execution.hazards.append(Hazard(self._place, behaviour, reached))
+
+    # ------------------------------------------------------------ memory
+
+    def _targets(self, address: Expression) -> list[tuple[Address, Truth]]:
+        found = words.targets(self._value(address), self._report)
+        if not found:
+            raise _NoValue
+        return found if len(found) > 1 else [(found[0][0], True)]
+
+    def _write(self, target: Address, new: Word, condition: Truth) -> None:
+        variable, path = target
+        cells = self._state.memory.get(variable, {})
+        if variable.scope is None and target not in self._outputs:
+            if cells.get(path) is not BLANK:
+                raise Unsupported(self._place, f"a write to {target}, which is not an output of the function")
+            self._report(condition, f"a write to {target}, beyond the last slot")
+            return
+        self._state.memory[variable] = cells | {path: words.choose(condition, new, cells.get(path, BLANK))}
+
+    def _read(self, source: Address, condition: Truth) -> list[tuple[words.Alternative, Truth]]:
+        found = self._state.memory.get(source.variable, {}).get(source.path)
+        if found is None and source.variable.scope is None:
+            raise Unsupported(self._place, f"a read of {source}, which is not an input of the function")
+        found = BLANK if found is None else found
+        is_slot = source.variable.scope is None and any(isinstance(it, Index) for it in source.path)
+        beyond = ", beyond the last slot" if is_slot else ""
+        self._report(conjunction(condition, found.get(UNSET, False)), f"an uninitialized read of {source}{beyond}")
+        return [(it, conjunction(condition, c)) for it, c in found.items() if it is not UNSET]
+
+    def _parts(self, address: Address) -> dict[Path, Word]:
+        size = len(address.path)
+        cells = self._state.memory.get(address.variable, {})
+        return {path[size:]: it for path, it in cells.items() if path[:size] == address.path}
+
+    def _copy(self, address: Expression, source: Expression | None) -> None:
+        new: dict[Path, Word] = {}
+        for i, (origin, condition) in enumerate(self._targets(source) if source else ()):
+            new = _chosen(condition, self._parts(origin), new) if i else self._parts(origin)
+        for target, condition in self._targets(address):
+            self._state.memory.setdefault(target.variable, {})
+            for path in new | self._parts(target):
+                self._write(target.at(*path), new.get(path, BLANK), condition)
+
+    # ------------------------------------------------------------ expressions
+
+    def _value(self, expression: Expression) -> Word:
+        found = self._evaluate(expression)
+        if not found:
+            raise _NoValue
+        return found
+
+    def _evaluate(self, expression: Expression) -> Word:
+        match expression:
+            case Constant(_, value):
+                return {value: True}
+            case Load(_, address):
+                return words.word([it for source in self._targets(address) for it in self._read(*source)])
+            case Part(_, address, step):
+                return {it.at(step): condition for it, condition in self._targets(address)}
+            case Convert(type, operand):
+                return words.convert(self._value(operand), type)
+            case Binary(type, name, left, right):
+                x, y = self._value(left), self._value(right)
+                if name in ("==", "!="):
+                    return words.of_truth(words.equal(x, y) if name == "==" else negation(words.equal(x, y)))
+                if name in ("<", ">="):
+                    return words.of_truth(words.less(x, y) if name == "<" else negation(words.less(x, y)))
+                if not isinstance(type, Integer):
+                    return words.moved(x, y, self._report)
+                if isinstance(left.type, Pointer):
+                    return words.distance(x, y, self._report)
+                return words.binary(name, x, y, type, self._report)
+
+
+def _within(state: State, label: Label) -> State:
+    """End the variables of closed scopes. Pointers to them become uninitialized."""
+    ended = {it for it in state.memory if it.scope is not None and it.scope not in label.scopes}
+    memory = {it: cells for it, cells in state.memory.items() if it not in ended}
+
+    def dangles(x: words.Alternative) -> bool:
+        return isinstance(x, Address) and x.variable in ended
+
+    if any(it.escapes for it in ended):
+        for variable, cells in memory.items():
+            stale = {path: x for path, x in cells.items() if any(map(dangles, x))}
+            for path, x in stale.items():
+                fresh = words.word((UNSET if dangles(it) else it, c) for it, c in x.items())
+                memory[variable] = memory[variable] | {path: fresh}
+    return State(state.guard, memory)
+
+
+def _chosen(condition: Truth, x: dict[Path, Word], y: dict[Path, Word]) -> dict[Path, Word]:
+    return x if x is y else {it: words.choose(condition, x.get(it, BLANK), y.get(it, BLANK)) for it in x | y}
+
+
+def _merged(states: Sequence[State]) -> State:
+    if len(states) == 1:
+        return states[0]
+    guards = [it.guard for it in states]
+    memory = states[-1].memory
+    for state, condition in reversed(list(zip(states, paths.distinctions(guards), strict=True))[:-1]):
+        memory = {it: _chosen(condition, state.memory.get(it, {}), memory.get(it, {})) for it in state.memory | memory}
+    return State(paths.union(guards), memory)
+
+
+def _identical(a: Memory, b: Memory) -> bool:
+    def same(x: Word, y: Word) -> bool:
+        return x is y or (len(x) == 1 and x.keys() == y.keys())
+
+    return a.keys() == b.keys() and all(
+        a[it].keys() == b[it].keys() and all(same(x, b[it][path]) for path, x in a[it].items()) for it in a
+    )

@@ -1,0 +1,68 @@
+"""The conditions under which execution reaches a point. When both sides of a branch meet again, its test drops out."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from itertools import count
+from typing import Final, TypeAlias
+
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction, negation
+
+_SERIALS: Final = count()
+
+
+@dataclass(eq=False)
+class Side:
+    """One side of a branch."""
+
+    before: "Guard"
+    test: Truth
+    condition: Truth
+    other: "Side | None" = None
+    serial: int = field(default_factory=_SERIALS.__next__)
+
+
+Guard: TypeAlias = tuple[Side, ...]
+"""Disjoint sides, oldest first. Execution is on one of them."""
+
+ALWAYS: Final[Guard] = (Side((), test=True, condition=True),)
+
+
+def condition_of(guard: Guard) -> Truth:
+    """Return the condition on the inputs."""
+    return disjunction(*(side.condition for side in guard))
+
+
+def split(guard: Guard, test: Truth) -> tuple[Guard, Guard]:
+    """Return the guards with and without a test."""
+    yes, no = (Side(guard, it, conjunction(condition_of(guard), it)) for it in (test, negation(test)))
+    yes.other, no.other = no, yes
+    return (yes,), (no,)
+
+
+def union(guards: Iterable[Guard]) -> Guard:
+    """Join disjoint guards."""
+    ahead, sides = [side for guard in guards for side in guard], set[Side]()
+    while ahead:
+        side = ahead.pop()
+        if side.other in sides:
+            sides.remove(side.other)
+            ahead += side.before
+        else:
+            sides.add(side)
+    return tuple(sorted(sides, key=lambda it: it.serial))
+
+
+def distinctions(guards: Sequence[Guard]) -> list[Truth]:
+    """Return conditions that tell disjoint guards apart, without the tests that all of them share."""
+    frontier = dict.fromkeys(guards)
+    while len(frontier) > 1:
+        newest = max(frontier, key=lambda it: it[-1].serial)
+        del frontier[newest]
+        frontier |= dict.fromkeys(side.before for side in newest)
+
+    @cache
+    def relative(guard: Guard) -> Truth:
+        return guard in frontier or disjunction(*(conjunction(relative(it.before), it.test) for it in guard))
+
+    return list(map(relative, guards))

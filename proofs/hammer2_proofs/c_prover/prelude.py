@@ -1,0 +1,114 @@
+"""The declarations that stand in for the kernel's headers. A port's own declaration of a name takes precedence."""
+
+from collections.abc import Mapping
+from typing import Final
+
+from hammer2_spec import vocabulary
+from hammer2_spec.vote import constants as vote
+
+STANDARD: Final = """
+typedef signed char int8_t, s8; typedef unsigned char uint8_t, u_int8_t, u_char, u8;
+typedef short int16_t, s16; typedef unsigned short uint16_t, u_int16_t, u_short, u16;
+typedef int int32_t, s32; typedef unsigned uint32_t, u_int32_t, u_int, u32;
+typedef long int64_t, s64, intmax_t, ssize_t, ptrdiff_t;
+typedef unsigned long uint64_t, u_int64_t, u_long, u64, uintmax_t, size_t;
+typedef _Bool bool;
+"""
+
+HAMMER2: Final = """
+typedef uint64_t hammer2_tid_t, hammer2_key_t, hammer2_off_t;
+typedef struct hammer2_blockref hammer2_blockref_t;
+typedef struct hammer2_chain hammer2_chain_t;
+typedef struct hammer2_pfs hammer2_pfs_t;
+typedef struct hammer2_cluster_item hammer2_cluster_item_t;
+typedef struct hammer2_cluster hammer2_cluster_t;
+struct hammer2_blockref { uint8_t type, keybits; hammer2_key_t key; hammer2_tid_t mirror_tid, modify_tid; };
+struct hammer2_chain { hammer2_blockref_t bref; u_int bytes, flags; int error; };
+struct hammer2_pfs { uint8_t pfs_types[HAMMER2_MAXCLUSTER], pfs_nmasters; };
+struct hammer2_cluster_item { hammer2_chain_t *chain; int error; uint32_t flags; };
+struct hammer2_cluster {
+    hammer2_pfs_t *pmp; hammer2_chain_t *focus; hammer2_cluster_item_t array[HAMMER2_MAXCLUSTER];
+    uint32_t flags; int nchains, error, focus_index, ddflag;
+};
+"""
+
+MACROS: Final = (
+    "NULL ((void *)0)",
+    "__predict_true(x) ((x) != 0)",
+    "__predict_false(x) ((x) != 0)",
+    "likely(x) ((x) != 0)",
+    "unlikely(x) ((x) != 0)",
+    "__builtin_expect(x, y) ((long)(x))",
+    "MIN(a, b) ((a) < (b) ? (a) : (b))",
+    "MAX(a, b) ((a) > (b) ? (a) : (b))",
+    "nitems(a) (sizeof(a) / sizeof((a)[0]))",
+    "UINT32_C(x) x ## U",
+    "UINT64_C(x) x ## UL",
+    "INT64_C(x) x ## L",
+)
+
+LIMITS: Final = {
+    "true": "1",
+    "false": "0",
+    "UINT8_MAX": "255",
+    "UINT16_MAX": "65535",
+    **dict.fromkeys(("INT_MAX", "INT32_MAX"), "0x7fffffff"),
+    **dict.fromkeys(("INT_MIN", "INT32_MIN"), "-0x7fffffff - 1"),
+    **dict.fromkeys(("UINT_MAX", "UINT32_MAX"), "0xffffffffU"),
+    **dict.fromkeys(("LONG_MAX", "LLONG_MAX", "INT64_MAX"), "0x7fffffffffffffffL"),
+    **dict.fromkeys(("LONG_MIN", "LLONG_MIN", "INT64_MIN"), "-0x7fffffffffffffffL - 1"),
+    **dict.fromkeys(("ULONG_MAX", "ULLONG_MAX", "UINT64_MAX"), "0xffffffffffffffffUL"),
+}
+
+ASSERTIONS: Final = ("KKASSERT", "KASSERT", "KASSERTMSG", "MPASS", "assert")
+PANICS: Final = ("panic", "hpanic", "abort", "__assert", "__assert_fail")
+EXITS: Final = ("err", "errx", "exit")
+"""They count as panics, unless the port has a function of that name."""
+MESSAGES: Final = ("kprintf", "printf", "hprintf", "debug_hprintf", "fprintf", "printk")
+TEXTS: Final = ("__func__", "__FUNCTION__", "stderr", "stdout")
+"""Arguments of a message that are not evaluated."""
+ATOMICS: Final = {
+    f"atomic_{name}_{size}": operator
+    for name, operator in {"set": "|", "clear": "&", "add": "+", "subtract": "-"}.items()
+    for size in ("int", "long", "32", "64")
+}
+DEBUG: Final = "hammer2_debug"
+"""The only mutable global that may be read. Its value is taken to be 0."""
+
+
+def _named(prefix: str, numbers: Mapping[str, int], suffix: str = "") -> dict[str, str]:
+    return {f"HAMMER2_{prefix}{name}": f"{int(number):#x}{suffix}" for name, number in numbers.items()}
+
+
+def _of_vote(*names: str) -> dict[str, int]:
+    return {name: getattr(vote, name) for name in names}
+
+
+_COMMON: Final = {
+    DEBUG: "0",
+    "HAMMER2_MAXCLUSTER": str(vocabulary.MAXCLUSTER),
+    **_named("", {it: getattr(vocabulary, it) for it in ("TID_MIN", "TID_MAX", "KEY_MIN", "KEY_MAX")}, "ULL"),
+    **_named("PFSTYPE_", vocabulary.PfsType.__members__),
+    **_named("BREF_TYPE_", vocabulary.BrefType.__members__),
+    **_named("CHAIN_", _of_vote("PFSBOUNDARY")),
+}
+
+CONSTANTS: Final = {
+    "resolve": {
+        **_COMMON,
+        **_named("ERROR_", vocabulary.Error.__members__),
+        **_named("CLUSTER_", vocabulary.ClusterFlag.__members__),
+        **_named("CLUSTER_", {it: getattr(vocabulary, f"CLUSTER_{it}") for it in ("ZFLAGS", "RDOK", "WROK")}),
+    },
+    "check": {
+        **_COMMON,
+        **_named("", {"CHECK_NULL": 1, "BREF_TYPE_DIRENT": 4}),
+        **_named("CITEM_", _of_vote("INVALID", "FEMOD", "NULL")),
+        **_named("ERROR_", _of_vote("EIO", "ENOENT", "EINPROGRESS", "EDEADLK", "ESRCH")),
+        **_named("ERROR_", {"NONE": vote.OK, "CHECK": vote.ECHECK, "INCOMPLETE": 0x4}),
+        **_named("CLUSTER_", _of_vote("LOCKED", "RDHARD", "WRSOFT", "RDSOFT", "NOSOFT", "MSYNCED", "SSYNCED")),
+        **_named("CLUSTER_", {"WRHARD": vote.HARD & ~vote.RDHARD, "ZFLAGS": vote.ZFLAGS, "RDOK": 0x2200}),
+        **_named("CLUSTER_", {"WROK": 0x1100, "UNHARD": 0x400, "NOHARD": 0x800, "UNSOFT": 0x4000}),
+    },
+}
+"""The C text of each constant, in the revision that each function comes from."""

@@ -1,0 +1,198 @@
+"""Prove or refute the claims about a port's function, for one number of slots after another."""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import product
+from typing import NamedTuple, TypeAlias
+
+from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
+from hammer2_proofs.c_prover.claims import Claim, Goal, Standard
+from hammer2_proofs.c_prover.machine import MOST_ROUNDS
+from hammer2_proofs.c_prover.program import Place
+from hammer2_proofs.c_prover.propositional import Abstraction
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction, negation
+
+Shrink: TypeAlias = Callable[[Lifted, Callable[[Lifted], bool]], Case]
+"""Simplifies an input for as long as it fails."""
+
+
+class Counterexample(NamedTuple):
+    """The calls that refute a claim, with the port's answers. A property may relate two."""
+
+    calls: list[tuple[Case, Answer]]
+
+    @property
+    def hazard(self) -> str:
+        """The first undefined behaviour, or an empty string."""
+        found = self.calls[-1][1].execution.hazards
+        return f"{found[0].place}: {found[0].behaviour}" if found else ""
+
+
+@dataclass
+class Standing:
+    """The result for a claim so far."""
+
+    claim: Claim
+    status: Status = Status.UNDECIDED
+    proved: list[int] = field(default_factory=list)
+    """The numbers of slots for which it is proved."""
+    slots: int | None = None
+    """The number of slots for which it was refuted, or the solver gave up."""
+    detail: str = ""
+    counterexample: Counterexample | None = None
+
+
+class _Undecided(Exception):
+    """The solver gave up, or a loop is too long."""
+
+
+class _Undefined(Exception):
+    """The port has undefined behaviour on an input."""
+
+    def __init__(self, case: Case) -> None:
+        self.case = case
+
+
+class _Concrete:
+    """Evaluates goals on one input."""
+
+    def __init__(self, function: Function) -> None:
+        self._function = function
+        self.calls: dict[Case, Answer] = {}
+
+    def port(self, case: Case) -> Lifted:
+        if case not in self.calls:
+            self.calls[case] = self._function.run(case)
+        if self.calls[case].execution.hazards or self.calls[case].execution.overruns:
+            raise _Undefined(case)
+        return self.calls[case].outputs
+
+    def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
+        return function(*arguments)
+
+    def holds(self, predicate: Callable[..., object], *arguments: object) -> Truth:
+        try:
+            return bool(predicate(*arguments))
+        except (TypeError, IndexError):  # for example, it looks up a focus that is none or foreign
+            return False
+
+
+class _Symbolic:
+    """Evaluates goals on all inputs of one size."""
+
+    def __init__(self, function: Function, standard: Standard, inputs: Lifted, timeout: float) -> None:
+        self._function, self._timeout = function, timeout
+        self._known: dict[tuple[object, ...], tuple[object, Lifted]] = {}
+        self.case, self.other, domain = inputs
+        self._hypotheses = (conjunction(*domain), standard.admits(self, self.case))
+        self._ask = Abstraction(self._hypotheses).ask
+
+    def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
+        key = (function, *map(id, arguments))
+        if key not in self._known:
+            lifter = Lifter()
+            value = lifter.lift(function, *arguments)
+            self._known[key] = arguments, (value, disjunction(*(it.when for it in lifter.demanded)))
+        return self._known[key][1][0]
+
+    def holds(self, predicate: Callable[..., object], *arguments: object) -> Truth:
+        value = self.python(predicate, *arguments)
+        return conjunction(value, negation(self._known[predicate, *map(id, arguments)][1][1]))
+
+    def port(self, case: Case) -> Lifted:
+        """Execute the port, after proving that its loops end within their unrolling and that it has no hazard."""
+        more: dict[Place, int] = {}
+        unroll = len(case.slots) + 1
+        while (key := (id(case),)) not in self._known:
+            outputs, execution = self._function.run(case, unroll, more)
+            read = self.refute(negation(disjunction(*(it.when for it in execution.hazards))))
+            read = read or self.refute(negation(disjunction(*(when for _, when in execution.overruns))))
+            if read is None:
+                self._known[key] = case, outputs
+                break
+            exact = self._function.run(read(case)).execution
+            if exact.hazards:
+                raise _Undefined(read(case))
+            loops = {place for place, when in execution.overruns if read(when)}
+            if not loops:
+                raise NotReproduced(f"{self._function.name} has no undefined behaviour on {read(case)}")
+            if exact.overruns or any(more.get(it, unroll) >= MOST_ROUNDS for it in loops):
+                raise _Undecided(f"{min(loops)}: the loop may take more than {MOST_ROUNDS} rounds")
+            more |= {it: 2 * more.get(it, unroll) for it in loops}
+        return self._known[key][1]
+
+    def refute(self, goal: Truth) -> Callable[[Lifted], Lifted] | None:
+        """Return a counterexample, or None if the goal is proved."""
+        found: list[Read] = []
+
+        def keep(read: Read) -> str:
+            found.append(read)
+            return ""
+
+        result = discharge(
+            Obligation(self._function.name, self._hypotheses, goal, keep, procedure=self._ask), "z3", self._timeout
+        )
+        if result.status is not Status.PROVED and not found:
+            raise _Undecided(result.detail or result.status.value)
+        return found[0] if found else None
+
+
+class Proof:
+    """The standing of each claim. It is meaningful at any time, so that an interrupted run can be reported."""
+
+    def __init__(
+        self, function: Function, standard: Standard, claims: Sequence[Claim], sizes: Sequence[int], shrink: Shrink
+    ) -> None:
+        """The first claim is that of defined behaviour. The others mean nothing where it fails."""
+        self.function, self.standard, self.sizes, self._shrink = function, standard, sizes, shrink
+        self.standings = [Standing(it) for it in claims]
+
+    def run(self, timeout: float = TIMEOUT_SECONDS) -> Iterator[tuple[int, str]]:
+        """Yield the number of slots and the claim before each step. Raise Unsupported or NotReproduced.
+
+        Sizes are tried in rising order, so a counterexample has the fewest slots.
+        """
+        defined = self.standings[0]
+        for slots in self.sizes:
+            pending = [it for it in self.standings if it.slots is None]
+            if len(pending) == 1 < len(self.standings):
+                return
+            parts = [_Symbolic(self.function, self.standard, it, timeout) for it in self.standard.inputs(slots)]
+            for standing in pending:
+                yield slots, standing.claim.name
+                try:
+                    self._attempt(standing, parts, slots)
+                except _Undecided as reason:
+                    standing.slots, standing.detail = slots, str(reason)
+                except _Undefined as undefined:
+                    defined.proved = [it for it in defined.proved if it != slots]
+                    self._refuted(defined, defined.claim.goals(slots)[0], undefined.case, None)
+                if defined.slots is not None:
+                    return
+
+    def _attempt(self, standing: Standing, parts: Sequence[_Symbolic], slots: int) -> None:
+        for goal, symbolic in product(standing.claim.goals(slots), parts):
+            if read := symbolic.refute(goal(symbolic, symbolic.case, symbolic.other)):
+                self._refuted(standing, goal, read(symbolic.case), read(symbolic.other))
+                return
+        standing.proved.append(slots)
+        if slots == self.sizes[-1]:
+            standing.status = Status.PROVED
+
+    def _refuted(self, standing: Standing, goal: Goal, case: Case, other: Case | None) -> None:
+        def evaluated(candidate: Case) -> Counterexample | None:
+            concrete = _Concrete(self.function)
+            if len(candidate.slots) != len(case.slots) or not self.standard.admits(concrete, candidate):
+                return None
+            try:
+                holds = goal(concrete, candidate, other)
+            except _Undefined:
+                holds = standing is not self.standings[0] or not concrete.calls[candidate].execution.hazards
+            return None if holds else Counterexample([*concrete.calls.items()])
+
+        if evaluated(case) is None:
+            raise NotReproduced(f"{standing.claim.name} holds for {case}")
+        standing.counterexample = evaluated(self._shrink(case, lambda it: evaluated(it) is not None))
+        standing.status, standing.slots = Status.REFUTED, len(case.slots)

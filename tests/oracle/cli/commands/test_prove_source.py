@@ -1,0 +1,325 @@
+"""`hammer2-cluster prove --source`: verdicts on a port's C, refusals, and saved counterexamples."""
+
+import json
+import re
+import shlex
+import subprocess
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from hammer2_oracle.cli import main
+from hammer2_oracle.vote.profile import Profile
+from hammer2_proofs.c_prover import claims, proof
+from hammer2_proofs.vote.cases import cases
+from hammer2_proofs.vote.evaluation import answer
+from hammer2_spec.vote.findings import FINDINGS
+from hammer2_spec.vote.repairs import UPSTREAM
+from tests.support.c_kit import EXAMPLE, HARNESSES, HEADER, RESOLVE, as_check, edited, write_port
+from tests.support.toolchain_kit import needs
+
+CHECK = ("--decision", "check", "--semantics", "upstream")
+NEWER = "chain->bref.modify_tid > best"
+SIGNED = (NEWER, "(int64_t)chain->bref.modify_tid > (int64_t)best")
+
+
+@pytest.fixture(autouse=True)
+def _in_a_temporary_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def run(*arguments):
+    return CliRunner().invoke(main, arguments, catch_exceptions=False)
+
+
+def prove(text, *options, header=HEADER):
+    return run("prove", "--source", str(write_port(Path(), text, header)), *options)
+
+
+def standings(result):
+    return {it["name"]: it for it in json.loads(result.stdout)["claims"]}
+
+
+@pytest.mark.parametrize(
+    ("changes", "slots", "shown"),
+    [
+        (SIGNED, 1, "master:9223372036854775808"),
+        (("hammer2_tid_t best, limit", "uint32_t best; hammer2_tid_t limit"), 1, "master:4294967296"),
+        (
+            ("pending = 0;\n\t\tfor (i = 0; i < cluster->nchains", "pending = 0; for (i = 0; i < cluster->nchains - 1"),
+            1,
+            "code: ",
+        ),
+        ((NEWER, f"{NEWER} && chain->bref.modify_tid != 0x123456789abcdef1"), 1, f"master:{0x123456789ABCDEF1}"),
+        (("\t\t\t\tvotes = 0;\n", ""), 2, "slot 1"),
+        (("KKASSERT(pmp != NULL || cluster->nchains == 0)", "KKASSERT(pmp != NULL)"), 0, "the assertion fails"),
+    ],
+)
+def test_a_bug_is_refuted_with_the_fewest_slots(changes, slots, shown):
+    result = prove(edited(EXAMPLE, *changes), *CHECK)
+    assert result.exit_code == 1
+    assert f": refuted with {slots} slot" in result.stdout
+    assert shown in result.stdout
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        ("uint64_t hammer2_tid_t", "uint32_t hammer2_tid_t"),
+        ("uint64_t hammer2_key_t", "int hammer2_key_t"),
+        ("0x00020000\n\n", "3\n"),
+    ],
+)
+def test_the_types_and_constants_of_the_header_count(change):
+    assert prove(EXAMPLE, *CHECK, header=edited(HEADER, *change)).exit_code == 1
+
+
+def test_harmless_rewrites_are_proved():
+    text = edited(
+        EXAMPLE,
+        *("while (votes < quorum && best != 0) {", "again: if (!(votes >= quorum || !best)) {"),
+        *("\t}\n\tif (votes < quorum) {", "goto again; }\n\tif (quorum - votes > 0) {"),
+        *("pfs_nmasters / 2 + 1", "pfs_nmasters + 2 >> 1"),
+        *(NEWER, "!(best >= chain->bref.modify_tid)"),
+        *("cluster->array[i].flags &= ~HAMMER2_CITEM_FEMOD", "atomic_clear_int(&(cluster->array + i)->flags, 2)"),
+        *("i < cluster->nchains; i++) {", "i < HAMMER2_MAXCLUSTER; i++) { if (i == cluster->nchains) break;"),
+    )
+    result = prove(text, *CHECK, "--slots", "2")
+    assert (result.exit_code, result.stdout.count("holds for 0 to 2 slots")) == (0, 2)
+
+
+def test_another_way_to_resolve_is_proved_for_the_original_and_refuted_for_the_repairs():
+    assert "proved for 0 to 4 slots" in prove(RESOLVE, "--semantics", "seed", "--slots", "4").stdout
+    result = prove(RESOLVE, "--semantics", "+majority_tid")
+    assert result.exit_code == 1
+    assert "expected focus" in result.stdout or "flags: expected" in result.stdout
+    assert len(list(Path("divergences").iterdir())) == 1
+
+
+def test_a_missing_assertion_is_refuted():
+    result = prove(edited(RESOLVE, "KKASSERT(kind != type);", ""), "--semantics", "seed")
+    assert "refuted with 2 slots" in result.stdout
+    assert "replay accepts any answer" in result.stdout
+
+
+def test_the_properties_of_check_fail_as_the_findings_say():
+    result = prove(EXAMPLE, "--decision", "check", "--properties-only", "--slots", "2", "--json")
+    found = standings(result)
+    known = {name: it for finding in FINDINGS.values() for name, it in finding.examples.items() if name in found}
+    refuted = {name for name, it in found.items() if it["answer"] == "refuted"}
+    assert result.exit_code == 1
+    assert {name for name, call in known.items() if len(call.slots) <= 2} <= refuted <= set(known)
+    assert found["success_needs_a_quorum"]["proved_slots"] == [0, 1, 2]
+
+
+def test_the_properties_of_resolve_are_judged_for_the_c():
+    found = standings(prove(RESOLVE, "--properties-only", "--slots", "2", "--json"))
+    assert len(found) == 36
+    assert {it["answer"] for it in found.values()} == {"proved", "refuted"}
+    assert any("and then" in (it["detail"] or "") for it in found.values())
+
+
+ONE_NODE = """KKASSERT(cluster->nchains == 1); cluster->error = cluster->array[0].error;
+    if (flags) return cluster->error ? cluster->error : (cluster->error = HAMMER2_ERROR_ENOENT);
+    cluster->focus = cluster->array[0].chain; return cluster->error;"""
+
+
+def test_a_one_node_port_needs_its_profile():
+    text, header = '#include "example_hammer2.h"\n' + as_check(ONE_NODE), edited(HEADER, "ddflag;", "other;")
+    assert "proved for 1 slot" in prove(text, *CHECK, "--profile", "one-node", header=header).stdout
+    assert prove(text, *CHECK, header=header).exit_code == 1
+    assert prove(edited(text, "ERROR_ENOENT", "ERROR_EIO"), *CHECK, "--profile", "one-node").exit_code == 1
+
+
+def test_the_one_node_profile_is_that_of_conform():
+    profile, calls = Profile(one_node=True), list(cases("check", 1, 500, 1))
+    admitted = list(filter(profile.admits, calls))
+    assert list(filter(claims.is_one_node, calls)) == admitted != []
+    assert all(profile.accepted(it)[1] == answer(claims.as_one_node_sees(it), UPSTREAM) for it in admitted)
+
+
+@pytest.mark.parametrize(
+    ("body", "behaviour"),
+    [
+        ("return cluster->pmp->pfs_nmasters;", "a null dereference"),
+        ("int a[2] = {0}; return a[key & 2];", "an index out of range of a"),
+        ("int a[2] = {0}; return a[flags - 1];", "an index out of range of a"),
+        ("return cluster->array[8].error;", "an index out of range of cluster.array"),
+        ("return cluster->array[cluster->nchains].error;", "cluster.array[0].error, beyond the last slot"),
+        ("int n; if (key != 77) n = 0; return n;", "an uninitialized read of n"),
+        ("for (int i = 0; i < 2; i++) { int n; if (i) return n; n = 1; }", "an uninitialized read of n"),
+        ("int *p; { int n = 1; p = &n; } return *p;", "an uninitialized read of p"),
+        ("if (key) return 0;", "an uninitialized read of the result"),
+        ("return cluster->focus_index + 1;", "signed overflow"),
+        ("return flags << 31;", "signed overflow"),
+        ("return 1u << key;", "a shift count out of range"),
+        ("return 1 / flags;", "division by zero"),
+        ("while (key == 5) ; return 0;", "a loop that never ends"),
+    ],
+)
+def test_undefined_behaviour_is_refuted(body, behaviour):
+    result = prove("\n" + as_check(body), *CHECK)
+    assert result.exit_code == 1
+    assert re.search(rf"port\.c:2: .*{re.escape(behaviour)}", result.stdout)
+
+
+def test_a_loop_beyond_the_limit_is_undecided():
+    result = prove(as_check("for (int i = 0; i < 1000; i++) ; return 0;"), *CHECK)
+    assert result.exit_code == 3
+    assert "port.c:1: the loop may take more than 300 rounds" in result.stdout
+
+
+def test_an_output_that_keeps_its_old_value_is_refuted():
+    result = prove(edited(EXAMPLE, "cluster->focus = NULL;", ""), *CHECK)
+    assert result.exit_code == 1
+    assert "cluster.focus" in result.stdout
+
+
+@pytest.mark.parametrize(
+    ("body", "named"),
+    [
+        ("if (0) { double x = 1; }", "the type double"),
+        ('__asm__ volatile ("nop");', "__asm__"),
+        ("hammer2_chain_lock(cluster->focus);", "hammer2_chain_lock is not defined"),
+        ("return HAMMER2_OTHER;", "HAMMER2_OTHER is not defined"),
+        ("mtx_t lock;", "the type mtx_t"),
+        ("static int calls; calls++;", "static variable calls"),
+        ("return counter;", "static variable counter"),
+        ("return hammer2_cluster_check(cluster, key, 0);", "recursive call"),
+        ("return *(int *)&key;", "conversion between pointer types"),
+        ("return flags++ + flags;", "order of evaluation"),
+        ("flags = flags++;", "order of evaluation"),
+        ("int *p = &flags; return (*p)++ + flags;", "order of evaluation"),
+        ("int *p; goto b; a: return (*p)++ + flags; b: p = &flags; goto a;", "order of evaluation"),
+        ("return ({ 1; });", "statement expression"),
+        ("union { int a; } u;", "a union"),
+        ("int a[flags];", "not an integer constant"),
+        ("cluster->nchains = 0;", "a write to cluster.nchains"),
+        ("return cluster->refs;", "no known member refs"),
+        ("return 1 +;", "cannot parse"),
+    ],
+)
+def test_a_construct_outside_the_subset_is_named_with_its_line(body, named):
+    result = prove("int counter;\n#define NOTHING\n" + as_check(f"{body} return 0;"), *CHECK)
+    assert (result.exit_code, result.stdout) == (2, "")
+    assert re.search(rf"port\.c:3: .*{re.escape(named)}", result.stderr)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        "\0",
+        "}",
+        "int f() {",
+        "#if 1\n",
+        "#error no\n",
+        "#ifdef\n#endif\n",
+        '#include "port.c"\n',
+        "#define\n",
+        "int hammer2_cluster_check(void) {}",
+    ],
+)
+def test_a_broken_file_gets_one_line(text):
+    result = prove(text, *CHECK)
+    assert (result.exit_code, len(result.stderr.splitlines())) == (2, 1)
+    assert "port.c" in result.stderr
+
+
+KERNEL = """#include <sys/param.h>
+MALLOC_DEFINE(M_X, "x", "caf\xe9");
+RB_GENERATE(tree, node, entry, compare)
+static __inline int other(struct vnode *vp) { TAILQ_FOREACH(x, &y, z) { __asm("nop"); } }
+#ifdef BROKEN
+#define HAMMER2_PFSTYPE_MASTER 7
+#endif
+"""
+
+
+@pytest.mark.parametrize(
+    "save",
+    [
+        lambda text: text.replace("\n", "\r\n").encode("latin-1"),
+        lambda text: text.encode("utf-8-sig"),
+        lambda text: text.encode("utf-16"),
+        lambda text: "".join(
+            f"{n or 'title'} {it}\n" for n, it in enumerate(["", *text.replace(" ", "\xa0").splitlines()])
+        ).encode(),
+    ],
+    ids=["crlf-latin-1", "bom", "utf-16", "listing"],
+)
+def test_a_kernel_file_is_read_as_it_was_saved(save):
+    Path("port.c").write_bytes(save(KERNEL + RESOLVE))
+    result = run("prove", "--source", "port.c", "--semantics", "seed", "--slots", "1")
+    assert result.exit_code == 0
+    assert "hammer2_cluster_resolve at port.c:26\n" in result.stdout
+
+
+def test_the_report_says_what_was_read_and_what_was_assumed():
+    Path("disk.h").write_text("enum { HAMMER2_PFSTYPE_SLAVE = 3 };\n#define HAMMER2_PFSTYPE_SUPROOT (1 << 3)\n")
+    options = ("--semantics", "seed", "--slots", "1", "--header", "disk.h")
+    report = json.loads(prove(KERNEL + RESOLVE, *options, "--json").stdout)
+    assert report["constants_read"] == ["HAMMER2_PFSTYPE_SLAVE", "HAMMER2_PFSTYPE_SUPROOT"]
+    assert report["assumed"]["constants"]["HAMMER2_PFSTYPE_MASTER"] == "0x6"
+    assert report["assumed"]["undefined"] == ["BROKEN"]
+    assert "hammer2_tid_t" in report["assumed"]["types"]
+    broken = prove(KERNEL + RESOLVE, *options, "--define", "BROKEN")
+    again = run(*shlex.split(broken.stdout.splitlines()[-1].removeprefix("Reproduce with: "))[1:])
+    assert (broken.exit_code, again.exit_code) == (1, 1)
+
+
+def test_a_timeout_is_undecided():
+    result = prove(EXAMPLE, *CHECK, "--timeout", "0.001")
+    assert result.exit_code == 3
+    assert "undecided for" in result.stdout
+
+
+def test_ctrl_c_reports_the_sizes_that_were_proved(monkeypatch):
+    attempt = proof.Proof._attempt  # noqa: SLF001 - the place to interrupt
+
+    def interrupted(self, standing, parts, slots):
+        if slots == 2:
+            raise KeyboardInterrupt
+        attempt(self, standing, parts, slots)
+
+    monkeypatch.setattr(proof.Proof, "_attempt", interrupted)
+    result = prove(EXAMPLE, *CHECK)
+    assert result.exit_code == 3
+    assert "proved for 0 to 1 slots, undecided for 2 to 4 slots" in result.stdout
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        ("--decision", "collect"),
+        ("--list",),
+        ("--profile", "one-node"),
+        ("--slots", "9"),
+        ("nothing",),
+        ("--define", "1"),
+    ],
+)
+def test_bad_usage(options):
+    assert prove(RESOLVE, *options).exit_code == 2
+
+
+def test_the_options_need_a_source():
+    assert "--slots needs --source" in run("prove", "--slots", "2").stderr
+
+
+def test_a_counterexample_is_replayed_on_the_compiled_port():
+    needs("a C compiler")
+    assert run("harness", "c-port-example").exit_code == 0
+    assert prove(edited(EXAMPLE, *SIGNED), *CHECK).exit_code == 1
+    for source, status in (("port.c", 1), (HARNESSES / "example_cluster.c", 0)):
+        subprocess.run(["cc", "-o", "port", source, "example_main.c", "example_xop.c"], check=True)  # noqa: S607 - from PATH
+        assert run("replay", "divergences", "--", "./port").exit_code == status
+    alone = run("replay", "divergences")
+    assert alone.exit_code == 2
+    assert "-- COMMAND" in alone.stderr
+
+
+def test_a_syntax_error_inside_a_function_has_its_own_line():
+    line = EXAMPLE[: EXAMPLE.index("holders++")].count("\n") + 1
+    assert f"port.c:{line}: cannot parse" in prove(edited(EXAMPLE, "holders++", "holders +"), *CHECK).stderr
