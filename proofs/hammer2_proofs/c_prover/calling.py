@@ -66,6 +66,14 @@ class Function:
             expected = "int (cluster, key, flags)" if decision == "check" else "void (cluster)"
             raise Unsupported(self.program.place, f"{self.name} does not have the signature of {decision}: {expected}")
 
+    @property
+    def is_for_one_node(self) -> bool:
+        """Whether the cluster lacks its flags, as in the ports of FreeBSD, NetBSD and OpenBSD."""
+        match self.program.parameters[0][1]:
+            case Pointer(Struct(tag)):
+                return "flags" not in self.unit.members(tag)
+        return False
+
     def run(self, case: Case, unroll: int = MOST_ROUNDS, more: Mapping[Place, int] | None = None) -> Answer:
         """Execute one call. Raise Unsupported if it touches a member that is neither an input nor an output."""
         caller = _Caller(self)

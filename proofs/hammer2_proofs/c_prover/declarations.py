@@ -204,8 +204,8 @@ class Unit:
             nodes: list[Node] = parser.parse(text).ext[len(names) :]
         except c_parser.ParseError as error:
             line = re.search(r":(\d+)", str(error))
-            token = None if line else parser._peek()  # noqa: SLF001 - some of pycparser's errors have no position
-            at = min((int(line[1]) if line else token.lineno if token else len(text)) - 2, len(tokens) - 1)
+            ahead_of = None if line else parser._peek()  # noqa: SLF001 - some of pycparser's errors have no position
+            at = min((int(line[1]) if line else ahead_of.lineno if ahead_of else len(text)) - 2, len(tokens) - 1)
             near = " ".join(it.text for it in tokens[max(at - 2, 0) : at + 2])
             raise Unsupported(
                 tokens[at].place, f"cannot parse `{near}`: a syntax error, or an unknown type or macro"

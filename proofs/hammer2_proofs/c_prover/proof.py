@@ -2,8 +2,10 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import product
-from typing import NamedTuple, TypeAlias
+from random import Random
+from typing import Final, NamedTuple, TypeAlias
 
 from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
 from hammer2_proofs.c_prover.claims import Claim, Goal, Standard
@@ -13,6 +15,12 @@ from hammer2_proofs.c_prover.propositional import Abstraction
 from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
 from hammer2_proofs.smt.values import Truth, conjunction, disjunction, negation
+from hammer2_proofs.vote.cases import random_call
+from hammer2_spec.vote.constants import MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT
+
+SAMPLED_FROM: Final = 7
+"""From this number of slots on, check is tested on random calls before its proof is tried."""
+SAMPLES: Final = 100
 
 Shrink: TypeAlias = Callable[[Lifted, Callable[[Lifted], bool]], Case]
 """Simplifies an input for as long as it fails."""
@@ -65,8 +73,10 @@ class _Concrete:
     def port(self, case: Case) -> Lifted:
         if case not in self.calls:
             self.calls[case] = self._function.run(case)
-        if self.calls[case].execution.hazards or self.calls[case].execution.overruns:
+        if self.calls[case].execution.hazards:
             raise _Undefined(case)
+        for place, _ in self.calls[case].execution.overruns:
+            raise _Undecided(f"{place}: the loop may take more than {MOST_ROUNDS} rounds")
         return self.calls[case].outputs
 
     def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
@@ -148,28 +158,52 @@ class Proof:
         """The first claim is that of defined behaviour. The others mean nothing where it fails."""
         self.function, self.standard, self.sizes, self._shrink = function, standard, sizes, shrink
         self.standings = [Standing(it) for it in claims]
+        self._samples: list[Case] = []
+        self._concrete = _Concrete(function)
 
     def run(self, timeout: float = TIMEOUT_SECONDS) -> Iterator[tuple[int, str]]:
         """Yield the number of slots and the claim before each step. Raise Unsupported or NotReproduced.
 
-        Sizes are tried in rising order, so a counterexample has the fewest slots.
+        Sizes are tried in rising order, so a counterexample from the solver has the fewest slots.
         """
         defined = self.standings[0]
         for slots in self.sizes:
             pending = [it for it in self.standings if it.slots is None]
-            if len(pending) == 1 < len(self.standings):
+            if self._settled:
                 return
             parts = [_Symbolic(self.function, self.standard, it, timeout) for it in self.standard.inputs(slots)]
-            for standing in pending:
+            steps = [(it, partial(self._attempt, it, parts, slots)) for it in pending]
+            if slots == SAMPLED_FROM:
+                steps[:0] = [(it, partial(self._sample, it)) for it in pending]
+            for standing, step in steps:
+                if standing.slots is not None or self._settled:
+                    continue
                 yield slots, standing.claim.name
                 try:
-                    self._attempt(standing, parts, slots)
+                    step()
                 except _Undecided as reason:
                     standing.slots, standing.detail = slots, str(reason)
                 except _Undefined as undefined:
-                    defined.proved = [it for it in defined.proved if it != slots]
+                    defined.proved = [it for it in defined.proved if it < len(undefined.case.slots)]
                     self._refuted(defined, defined.claim.goals(slots)[0], undefined.case, None)
-                if defined.slots is not None:
+
+    @property
+    def _settled(self) -> bool:
+        """Whether no claim is left that larger sizes could decide."""
+        defined, *others = self.standings
+        return defined.slots is not None or (bool(others) and all(it.slots is not None for it in others))
+
+    def _sample(self, standing: Standing) -> None:
+        """Look for a counterexample among random calls of the sizes whose proof takes too long to wait for."""
+        if not self._samples and self.function.decision == "check":
+            random = Random(SAMPLED_FROM)  # noqa: S311 - not a secret
+            for slots in (it for it in self.sizes for _ in range(SAMPLES) if it >= SAMPLED_FROM):
+                types = random.choices([MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT], [12, 2, 1, 1, 1], k=slots)
+                self._samples.append(random_call(random, tuple(types), random.randint(1, slots)))
+        for call in self._samples:
+            for goal in standing.claim.goals(len(call.slots)) if self.standard.admits(self._concrete, call) else ():
+                if not goal(self._concrete, call, None):
+                    self._refuted(standing, goal, call, None)
                     return
 
     def _attempt(self, standing: Standing, parts: Sequence[_Symbolic], slots: int) -> None:
@@ -188,8 +222,8 @@ class Proof:
                 return None
             try:
                 holds = goal(concrete, candidate, other)
-            except _Undefined:
-                holds = standing is not self.standings[0] or not concrete.calls[candidate].execution.hazards
+            except (_Undefined, _Undecided) as error:
+                holds = standing is not self.standings[0] or isinstance(error, _Undecided)
             return None if holds else Counterexample([*concrete.calls.items()])
 
         if evaluated(case) is None:

@@ -198,8 +198,7 @@ STATEMENTS = [
     "int a[2]; memset(a, 0, sizeof(a)); a[flags] = 3; return a[0] + sizeof(a);",
     "enum colour c = RED; return (c - 1 > 0) + table[key % 3] + narrow(key);",
     "int n = 1; { int n = 2; n++; } uint8_t x = 255; x += flags; return n + x++;",
-    "hammer2_cluster_item_t *p; for (p = cluster->array; p < cluster->array + 2 && p->error; p++);"
-    "return p - cluster->array;",
+    "hammer2_cluster_item_t *a = cluster->array, *p; for (p = a; p < a + 2 && p->error; p++); return p - a;",
     "int n = table[0] + table[1]; for (const short *p = table; p != table + 3; p++) n += *p; return n;",
     "cluster->focus = cluster->array[flags].chain; KKASSERT(key > 5); cluster->error = 4; return (1, 2);",
 ]

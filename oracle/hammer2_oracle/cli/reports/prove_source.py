@@ -114,6 +114,8 @@ def run(request: Request, as_json: bool) -> ExitStatus:
         screen.line(_headline(standing), "" if standing.status is Status.PROVED else "bold red")
         for line in _drawn(standing, proof.standard):
             screen.line(f"    {line}")
+    if status and request.decision == "check" and not request.standard.one_node and proof.function.is_for_one_node:
+        screen.line("The cluster has no flags, as in the ports for one node. Try --profile one-node.")
     if saved:
         screen.line(f"Test a fix with: {pasted('replay', from_here(str(request.directory)))} -- COMMAND")
     screen.line(f"{_summary(proof, status)}, {seconds:.0f} CPU-seconds", "bold red" if status else "bold green")
@@ -206,10 +208,13 @@ def _drawn(standing: Standing, standard: Standard) -> Iterator[str]:
     if found is None:
         yield from [standing.detail] if standing.detail else []
         return
-    yield found.hazard or f"violated: {standing.claim.sentence}"
+    name = standing.claim.name
+    yield found.hazard or ("differs from the reference" if name == EQUAL else f"violated: {standing.claim.sentence}")
+    if not standard.one_node and len(standing.proved) < len(found.calls[0][0].slots):
+        yield f"a counterexample with {_slots([len(standing.proved)])} is not ruled out"
     for i, (case, got) in enumerate(found.calls):
         yield from ["and then"] if i else []
-        yield from _drawn_call(case, got, standard, standing.claim.name)
+        yield from _drawn_call(case, got, standard, name)
         yield from (f"{place}: the assertion fails" for place, _ in got.execution.assertions if not found.hazard)
         if isinstance(case, Call) and isinstance(semantics, Repairs):
             yield f"$ {explanation.command_line(case, semantics)}"

@@ -75,6 +75,13 @@ def test_the_types_and_constants_of_the_header_count(change):
     assert prove(EXAMPLE, *CHECK, header=edited(HEADER, *change)).exit_code == 1
 
 
+def test_large_sizes_are_sampled_before_their_proof(monkeypatch):
+    monkeypatch.setattr(proof, "SAMPLED_FROM", 1)
+    result = prove(edited(EXAMPLE, "if (!is_voter(pmp", "if (i == 1 || !is_voter(pmp"), *CHECK, "--slots", "2")
+    assert "refuted with 2 slots" in result.stdout
+    assert "a counterexample with 1 slot is not ruled out" in result.stdout
+
+
 def test_harmless_rewrites_are_proved():
     text = edited(
         EXAMPLE,
@@ -126,9 +133,12 @@ ONE_NODE = """KKASSERT(cluster->nchains == 1); cluster->error = cluster->array[0
 
 
 def test_a_one_node_port_needs_its_profile():
-    text, header = '#include "example_hammer2.h"\n' + as_check(ONE_NODE), edited(HEADER, "ddflag;", "other;")
+    text, header = (
+        '#include "example_hammer2.h"\n' + as_check(ONE_NODE),
+        edited(HEADER, "\tuint32_t\t\tflags;\n\tint\t\t\tddflag;", ""),
+    )
     assert "proved for 1 slot" in prove(text, *CHECK, "--profile", "one-node", header=header).stdout
-    assert prove(text, *CHECK, header=header).exit_code == 1
+    assert "Try --profile one-node" in prove(text, *CHECK, header=header).stdout
     assert prove(edited(text, "ERROR_ENOENT", "ERROR_EIO"), *CHECK, "--profile", "one-node").exit_code == 1
 
 
