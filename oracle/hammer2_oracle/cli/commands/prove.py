@@ -82,7 +82,7 @@ def prove(
     semantics: Semantics | Repairs,
     decision: Decision | Vote,
     as_json: bool,
-    **port: Any,  # noqa: ANN401 - --source and its options
+    **port: Any,  # noqa: ANN401 - the options of --source
 ) -> ExitStatus:
     """Prove all obligations, or those whose names contain a NAME.
 
