@@ -25,6 +25,7 @@ from hammer2_spec.findings import FINDINGS
 from hammer2_spec.literal_findings import LITERAL_FINDINGS, LiteralFinding
 from hammer2_spec.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED
+from hammer2_spec.sync import findings as of_sync
 from hammer2_spec.transition_system import for_display
 from hammer2_spec.vote import reach
 
@@ -50,7 +51,13 @@ def in_one_line(text: str) -> str:
 
 def test_the_list_has_one_line_for_each_finding_and_the_matrices_need_a_flag() -> None:
     lines = [line for line in printed().splitlines() if line[1:3].isdigit()]
-    assert [line[:3] for line in lines] == [*reach.REACHED, *reach.NOT_REACHED, *FINDINGS, *PROTOCOL_NUMBERS]
+    assert [line[:3] for line in lines] == [
+        *of_sync.FINDINGS,
+        *reach.REACHED,
+        *reach.NOT_REACHED,
+        *FINDINGS,
+        *PROTOCOL_NUMBERS,
+    ]
     for number, finding in FINDINGS.items():
         assert f"{number}  {finding.title} (+{finding.repair})" in lines
     text = printed("--matrices")
