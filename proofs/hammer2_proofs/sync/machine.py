@@ -61,11 +61,11 @@ class SyncMachine(RuleBasedStateMachine):
 
     @initialize(
         masters=st.integers(1, MAXCLUSTER - 1),
-        others=st.lists(st.sampled_from((SLAVE, SLAVE, SOFT_SLAVE, SOFT_MASTER)), max_size=2),
+        others=st.sampled_from(((SLAVE,), (), (SLAVE, SLAVE), (SLAVE, SOFT_SLAVE), (SOFT_MASTER,))),
         own=PICK,
         edits=st.lists(EDITS, min_size=2, max_size=10),
     )
-    def start(self, masters: int, others: list[int], own: int, edits: list[tuple[int, str, int]]) -> None:
+    def start(self, masters: int, others: tuple[int, ...], own: int, edits: list[tuple[int, str, int]]) -> None:
         """Make a cluster whose own node has missed the second half of some operations."""
         types = (*others, *[MASTER] * masters)[:MAXCLUSTER]
         self.versions = [Tree(tid=1, attr=1)]

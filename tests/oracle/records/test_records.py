@@ -32,7 +32,8 @@ GOLDEN = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"
 Json: TypeAlias = Any
 
 ANY_KIND = (
-    "resolve vector or operation trace or protocol trace or ITF trace or check record or collect record or receipt"
+    "resolve vector or operation trace or protocol trace or ITF trace or check record or collect record "
+    "or sync record or receipt"
 )
 GOOD: dict[str, Json] = {
     "k": "a", "m": 2, "f": 10756, "p": 1, "s": [None, [8, 1, 3]], "o": "ok", "F": 1, "e": 3, "g": 13060

@@ -185,7 +185,8 @@ def test_unreadable_input_decides_the_status_and_divergences_are_still_reported(
     assert result.stderr.splitlines() == [
         (
             f"hammer2-cluster: {bad}:2: expected the fields of a resolve vector or operation trace or protocol trace "
-            "or ITF trace or check record or collect record or receipt, got {} (and 1 more line of this file)"
+            "or ITF trace or check record or collect record or sync record or receipt, got {} "
+            "(and 1 more line of this file)"
         ),
         f"hammer2-cluster: {tmp_path}: Is a directory",
         f"hammer2-cluster: {empty}: is empty, expected at least one record",
