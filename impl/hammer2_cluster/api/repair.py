@@ -192,6 +192,7 @@ class Repair:
         same = {n for n, _ in self._audited.items() & self._volume_ids().items()}  # another client may replace a node
         media, sound = self._connection.media, [it.node for it in reports if it.in_step and it.node in same]
         self._connection.reset()
+        self._connection.warnings.clear()  # those of earlier turns; the reports replace them
         media.note(notes.UNREADABLE, {n: problems[n] for n in problems.keys() & same}, sound)
         for topic in (notes.CAUSES, notes.UNWRITABLE):
             media.note(topic, {}, [it.node for it in self._reports if it.in_step])

@@ -260,6 +260,10 @@ def test_a_slow_replace_shares_the_store(store, other):
     assert max(times) < 1 < seconds / 3
 
 
+def test_a_replace_leaves_no_warning_about_its_own_beginning(store):
+    assert store.call(0, lambda it: (it.replace(2), it.warnings)[-1]) == {}
+
+
 def test_clients_take_turns_whatever_their_wall_clocks(store):
     store.site.clients[1].process.time_ns = lambda: 1
     for _ in range(4):
