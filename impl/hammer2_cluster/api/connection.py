@@ -259,8 +259,9 @@ class Connection:
     @property
     def may_need_healing(self) -> bool:
         """Whether a node can fall behind and return while this connection can write. One node cannot (C08)."""
-        has_peers = self.has_other_clients or len(self.members().devices) > 1
-        return self.media.is_shared and not self.read_only and has_peers
+        found = [] if self.has_other_clients else self.members().found
+        is_alone = len(found) == 1 and found[0] is not None  # only its header tells that no image is missing
+        return self.media.is_shared and not self.read_only and not is_alone
 
     def confirmed_tid(self) -> int:
         """Return the highest tid that a medium has confirmed."""

@@ -111,11 +111,15 @@ class Healer:
                 gate.connection.remount(look.tids)
                 sharing.catch_up(rest=SLICE_SECONDS)
                 engine = gate.connection.engine
-                for n in sorted(nodes):
-                    if engine.is_in_sync(n):
-                        _LOG.info("node %d is in sync", n)
-                    else:
-                        _LOG.warning("node %d is not in sync: %s", n, engine.why(n))
+                causes = {n: "" if engine.is_in_sync(n) else engine.why(n) for n in sorted(nodes)}
+                sharing.leave()
+                sharing.await_queues(engine)
+                failed = {n: str(queue.problem) for n, queue in engine.queues.items() if queue.has_lost_writes}
+            for n, why in causes.items():
+                if why or n in failed:
+                    _LOG.warning("node %d is not in sync: %s", n, why or failed[n])
+                else:
+                    _LOG.info("node %d is in sync", n)
         finally:
             self._copies.postpone()
 

@@ -114,6 +114,8 @@ class Repair:
         connection.reset()
         self._sharing.catch_up(self._worked)
         engine = connection.engine
+        connection.settle()  # between two slices, other threads may have left writes in the queues
+        engine.failures.evict_failed_queues()
         if damaged is not None and {*self._in_sync()} > {damaged}:
             engine.failures.cannot_be_read(damaged, ROOT)
             engine.failures.disconnected(damaged, Cause.READ)

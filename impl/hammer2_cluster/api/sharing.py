@@ -107,7 +107,7 @@ class Sharing:
             try:
                 while not self._copy_slice(engine, worked):
                     self.leave()
-                    self._await_queues(engine)
+                    self.await_queues(engine)
                     host.current().sleep(rest)
                     self.enter()
                     if not connection.runs(engine):
@@ -117,7 +117,7 @@ class Sharing:
                 engine.waits_for_copies = False
         connection.engine.run(0, connection.engine.clients[0].session.leave_receipts, FAIL)
 
-    def _await_queues(self, engine: Engine[Inline]) -> None:
+    def await_queues(self, engine: Engine[Inline]) -> None:
         """Wait until the nodes have taken the last slice, or have failed."""
         written = [queue.call(bool) for queue in engine.queues.values() if not queue.problem]
         while written := [it for it in written if not it.done()]:

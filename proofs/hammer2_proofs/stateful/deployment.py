@@ -103,8 +103,7 @@ class Deployment:
         self.served: Final = [
             n for n in range(len(images)) if layout == "network" or (layout == "mixed" and n % 3 != 1)
         ]
-        self.gone: Final[set[int]] = set()
-        """Nodes whose machine is off, or whose disk is unplugged."""
+        self._gone: Final[set[int]] = set()
         self.old_nodes: Final[set[int]] = set()
         """Nodes that speak only protocol 1 from their next start."""
         self.ports: Final = {n: n for n in self.served}
@@ -141,6 +140,11 @@ class Deployment:
     def directory(self, client: int) -> Path:
         """Return a client's directory."""
         return self._root / f"client{client}"
+
+    @property
+    def gone(self) -> set[int]:
+        """The nodes whose machine is off, or whose disk is unplugged and has not been replaced."""
+        return {n for n in self._gone if n in self.served or not (self.directory(0) / f"{n}.img").exists()}
 
     def _path(self, n: int) -> Path:
         is_unplugged = n in self.gone and n not in self.served
@@ -201,8 +205,8 @@ class Deployment:
     def set_gone(self, n: int, is_gone: bool) -> None:
         """Switch a node's machine off or on, or move a local image away or back."""
         before = self._path(n)
-        (self.gone.add if is_gone else self.gone.discard)(n)
-        before.replace(self._path(n))
+        (self._gone.add if is_gone else self._gone.discard)(n)
+        before.replace(before.with_name(f"{n}.img{'.away' * (is_gone and n not in self.served)}"))
         if is_gone and n in self.served:
             self.stop_node(n, loses_power=True)
 

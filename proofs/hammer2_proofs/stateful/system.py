@@ -157,6 +157,7 @@ class System(Faults):
 
     def _resync_everything(self) -> list[NodeReport]:
         """Act as an operator: resync, replace a node that cannot be opened, and remove the files that are lost."""
+        newest = max(tid_of(self._disk(n)) for n in self._nodes)
         reports = self._repair(0, Cluster.resync, math.inf)
         for n in [n for n in self._worn if reports and not reports[n].in_step]:
             if n in self.site.served and not self.site.is_up(n):  # it refuses to serve its image
@@ -174,7 +175,7 @@ class System(Faults):
         self._call(0, look)
         self._observe(found[0], self._doomed)
         if lost := {(label, "" if label else name) for (label, name), data in found[0].files.items() if data is None}:
-            require(len({tid_of(self._disk(n)) for n in self._nodes}) == 1, "a lost file blocks the resync")
+            require(all(tid_of(self._disk(n)) >= newest for n in self._nodes), "a lost file blocks the resync")
             for label, name in sorted(lost):
                 self.change("delete_snapshot" if label else "remove", label or name)
             reports = self._repair(0, Cluster.resync, math.inf)
