@@ -25,7 +25,7 @@ class FrozenView:
     def __init__(self, device: Device) -> None:
         """Freeze a device, whose owner must call ``preserve`` before each write."""
         self._device: Final = device
-        self._kept: Final = tempfile.SpooledTemporaryFile(_MEMORY_BYTES)  # noqa: SIM115 - ``close`` closes it
+        self._kept: Final = tempfile.SpooledTemporaryFile(_MEMORY_BYTES)  # noqa: SIM115 - closed with the view
         self._places: Final[dict[int, int]] = {}
         """For each preserved range of MAX_BLOCK_BYTES: its place in the file."""
         self.lost = ""

@@ -15,7 +15,7 @@ from hammer2_cluster.replication.failures import Cause, overlap
 from hammer2_cluster.replication.resync import Progress, Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.store.volume_header import BadVolumeError
-from hammer2_spec.protocol.state import Phase, majority
+from hammer2_spec.protocol.state import Phase, majority, syncing
 
 ATTEMPTS: Final = 3
 """Failures in a row after which a worker retries only on new activity, or after a pause."""
@@ -119,6 +119,8 @@ class SynchronizationThread:
         if any(state.clients[c].phase is Phase.RECOVER for c in sessions_by_epoch(self._control)[:1]):
             return False  # the recovery would restamp it again, and may need its flush
         others = [n for n in range(len(state.nodes)) if n != self._target]
+        if any(syncing(state.nodes[n]) for n in others):
+            return False  # that pass may read from this node, and a remount would end it
         in_sync = [n for n in others if self._failures.is_mounted(n) and state.nodes[n].eligible]
         if setup.masters > 2:
             return sum(n < setup.masters for n in in_sync) >= majority(setup)
