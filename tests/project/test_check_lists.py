@@ -49,6 +49,7 @@ COMMANDS = {
     "recorded-votes": "hammer2-cluster check --records 166007 data/golden/check-public.jsonl.xz "
     "data/golden/collect-public.jsonl.xz",
     "check-proofs": "python -m hammer2_proofs.vote prove",
+    "c-example": "hammer2-cluster prove --source harnesses/example_cluster.c --decision check --semantics upstream",
     "collect-interleavings": "python -m hammer2_proofs.vote explore",
     "collect-random": "python -m hammer2_proofs.vote random",
     "recorded-calls": "hammer2-cluster check --records 90992 data/golden/resolve-public.jsonl.xz",

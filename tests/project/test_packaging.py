@@ -31,6 +31,7 @@ IMPORT_NAMES = {
     "z3-solver": "z3",
     "crosshair-tool": "crosshair",
     "backports-zstd": "backports",
+    "python-sat": "pysat",
     "pyzmq": "zmq",
 }
 DECLARED = {IMPORT_NAMES.get(it.name, it.name) for it in map(Requirement, PYPROJECT["project"]["dependencies"])}

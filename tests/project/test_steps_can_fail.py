@@ -43,10 +43,18 @@ def first_run(number: int) -> list[str]:
 DECISION = "impl/hammer2_cluster/decision/resolve.py", "nmasters >= nquorum", "nmasters > nquorum"
 CREATE = "impl/hammer2_cluster/operations/topology.py", "cluster.refs = 1", "cluster.refs = 2"
 CHECK, XOP = "impl/hammer2_cluster/decision/cluster_check.py", "impl/hammer2_cluster/decision/xop.py"
+C_EXAMPLE = "oracle/hammer2_oracle/harnesses/example_cluster.c"
 VOTE = ["-m", "hammer2_proofs.vote"]
 BUGS = {
     "recorded-votes": Bug(CHECK, "flags |= NOSOFT", "flags |= 0", program("check", "check.jsonl"), " diverged"),
     "check-proofs": Bug(CHECK, "return repairs.wait_for_pending or slot", "return slot", [*VOTE, "prove"], ": refuted"),
+    "c-example": Bug(
+        C_EXAMPLE,
+        "modify_tid < limit",
+        "modify_tid < (uint32_t)limit",
+        program("prove", "--source", C_EXAMPLE, "--decision", "check", "--semantics", "upstream", "--slots", "1"),
+        "refuted with 1 slot",
+    ),
     "collect-interleavings": Bug(
         XOP, "if gone and not flags", "if gone and flags", [*VOTE, "explore"], "Reproduce with"
     ),

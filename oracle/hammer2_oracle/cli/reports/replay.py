@@ -35,6 +35,9 @@ def run(place: Path, command: Sequence[str], timeout: float, as_json: bool) -> E
             if not (place.is_dir() and any(place.glob(f"*{ENDING}"))):
                 return ExitStatus.BAD_INPUT
         found = list(read(place))
+        for path, divergence in () if command else found:
+            if not divergence.implementation:
+                raise click.ClickException(f"{path} was found by prove; name the port to run with -- COMMAND")
         replayed = list(replay(iter(found), command, timeout))
     except Unreadable as unreadable:
         raise click.ClickException(str(unreadable)) from None

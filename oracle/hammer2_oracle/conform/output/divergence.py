@@ -43,7 +43,7 @@ class Kept(Message, tag_field="part", kw_only=True):
     ]
     more: Annotated[int, Meta(ge=0, description="the number of other failures in the same class")] = 0
     semantics: Annotated[str, Meta(description="the expected semantics, as for --semantics")]
-    implementation: Annotated[list[str], Meta(min_length=1, description="the command that starts it")]
+    implementation: Annotated[list[str], Meta(description="the command that starts it; empty: found by prove")]
     introduction: Annotated[Introduction, Meta(description="its handshake")]
     reproduce: Annotated[str, Meta(description="the command line that found it")]
 

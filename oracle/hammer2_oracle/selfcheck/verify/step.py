@@ -35,7 +35,7 @@ class Step(NamedTuple):
 
     name: str
     command: tuple[str, ...]
-    """Starts with ``python`` or ``hammer2-cluster``. Paths are relative to the checkout."""
+    """Starts with ``python`` or ``hammer2-cluster``. Paths are relative to the checkout, or to this package."""
     cpu_budget: int
     """Expected CPU seconds. Exceeding them is reported, but is not a failure."""
     kind: Kind = Kind.TESTED
@@ -79,7 +79,9 @@ class Step(NamedTuple):
         return " ".join(map(quoted, [python(), *self._arguments()]))
 
     def _arguments(self) -> list[str]:
-        return [from_here(str(paths.DATA.parent / it)) if it.startswith("data/") else it for it in self.command[1:]]
+        parents = {"data": paths.DATA.parent, "harnesses": Path(__file__).parents[2]}
+        found = ((it, parents.get(it.partition("/")[0]) if "/" in it else None) for it in self.command[1:])
+        return [from_here(str(parent / it)) if parent else it for it, parent in found]
 
 
 @dataclass(frozen=True)

@@ -10,6 +10,7 @@ from hammer2_oracle.selfcheck.verify.step import Kind, Step
 PYTEST: Final = ("python", "-m", "pytest", "-q")
 CHECK: Final = ("hammer2-cluster", "check", "--records")
 PROVE: Final = ("hammer2-cluster", "prove")
+UPSTREAM_CHECK: Final = ("--decision", "check", "--semantics", "upstream")
 LLVM: Final = ("llvmlite",)
 
 
@@ -25,6 +26,7 @@ RECORDED_VOTES: Final = ("data/golden/check-public.jsonl.xz", "data/golden/colle
 STEPS: tuple[Step, ...] = (
     Step("recorded-votes", (*CHECK, "166007", *RECORDED_VOTES), 10, Kind.RECORDED, "check and collect", quick=True),
     Step("check-proofs", _module("vote", "prove"), 70, Kind.PROVED, quick=True),
+    Step("c-example", (*PROVE, "--source", "harnesses/example_cluster.c", *UPSTREAM_CHECK), 25, Kind.PROVED),
     Step("collect-interleavings", _module("vote", "explore"), 40, Kind.EXPLORED),
     Step("collect-random", _module("vote", "random"), 10, quick=True),
     Step(
