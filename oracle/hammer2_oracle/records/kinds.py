@@ -73,9 +73,7 @@ KINDS: Final = {
     "check record": (frozenset("kmfqwsrceFXigD"), "hammer2_oracle.vote.kind:CHECK"),
     "collect record": (frozenset({"id", "k", "m", "t", "ev"}), "hammer2_oracle.vote.kind:COLLECT"),
     "sync record": (
-        frozenset(
-            {"id", "k", "m", "t", "ev", "own", "nodes", "turns", "refuse", "passes", "limit", "log", "end", "tree"}
-        ),
+        frozenset({"m", "t", "ev", "own", "nodes", "turns", "refuse", "passes", "limit", "log", "end", "tree"}),
         "hammer2_oracle.sync.kind",
     ),
     "receipt": (frozenset({"implementation", "manifest", "sha256", "executed"}), "hammer2_oracle.vectors.manifest"),
