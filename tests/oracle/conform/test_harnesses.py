@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import hammer2_cluster.decision.resolve
-from hammer2_oracle.cli.commands.harness import DIRECTORY, FILES
+from hammer2_oracle.cli.commands.harness import COMPANIONS, DIRECTORY, FILES
 from hammer2_oracle.conform.cluster.generation import smoke
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.output.report import Report
@@ -278,12 +278,15 @@ def test_choosing_the_last_of_equal_members_as_focus_is_detected(
 @pytest.mark.parametrize("language", FILES)
 def test_the_command_writes_the_file_that_is_tested(language: str, tmp_path: Path) -> None:
     output = subprocess.run([PROGRAM, "harness", language], capture_output=True, text=True, check=True, cwd=tmp_path)
-    assert output.stdout == f"wrote {FILES[language]}; its opening comment explains how to use it\n"
-    assert (tmp_path / FILES[language]).read_text() == (DIRECTORY / FILES[language]).read_text()
+    assert output.stdout.startswith(f"wrote {FILES[language]}; its opening comment explains how to use it\n")
+    for name in (FILES[language], *COMPANIONS.get(language, ())):
+        assert name in output.stdout
+        assert (tmp_path / name).read_text() == (DIRECTORY / name).read_text()
 
 
 def test_the_command_offers_every_harness_file() -> None:
-    assert {path.name for path in DIRECTORY.iterdir() if path.is_file()} == set(FILES.values())
+    offered = {*FILES.values(), *(name for names in COMPANIONS.values() for name in names)}
+    assert {path.name for path in DIRECTORY.iterdir() if path.is_file()} == offered
 
 
 def exchange(command: list[str], *messages: str) -> Iterator[dict[str, object]]:
