@@ -58,6 +58,14 @@ BUGS = {
     "collect-interleavings": Bug(
         XOP, "if gone and not flags", "if gone and flags", [*VOTE, "explore"], "Reproduce with"
     ),
+    "advice": Bug(
+        "spec/hammer2_spec/vote/advice.py",
+        '("clear_flags",),',
+        '("clear_flags", "wait_for_pending"),',
+        [*VOTE, "advice"],
+        "wait_for_pending breaks the_scan_terminates",
+    ),
+    "callers": Bug(XOP, "or repairs.report_conflict", "or True", [*VOTE, "callers"], "the callers reach other"),
     "collect-random": Bug(XOP, "chain.key < cursor:", "chain.key <= cursor:", [*VOTE, "random"], "Reproduce with"),
     "recorded-calls": Bug(*DECISION, program("check", "--records", "300", "resolve.jsonl"), " diverged"),
     "recorded-traces": Bug(*CREATE, program("check", "--records", "300", "traces.jsonl"), "refs"),
@@ -97,6 +105,13 @@ BUGS = {
             "m.WORLDS = {'two masters': m.WORLDS['two masters']}",
         ),
         "create on ",
+    ),
+    "original-advice": Bug(
+        "spec/hammer2_spec/decision/advice.py",
+        '("honest_access",),',
+        '("ranked_soft",),',
+        narrowed("hammer2_proofs.operations.advice", "m.GROUPS = ()", "m.RESOLVE_GROUPS = m.RESOLVE_GROUPS[:1]"),
+        "ranked_soft breaks ",
     ),
     "contracts": Bug(
         "impl/hammer2_cluster/operations/accessors.py",
@@ -167,6 +182,9 @@ BUGS = {
 SLOW_STEPS = (
     "check-proofs",
     "collect-interleavings",
+    "advice",
+    "callers",
+    "original-advice",
     "collect-random",
     "every-small-configuration",
     "proofs",
