@@ -56,6 +56,7 @@ regenerate: environment
 	$(PY) tools/store_findings.py
 	$(PY) tools/properties.py
 	$(PY) tools/findings.py
+	$(PY) tools/sync_findings.py
 	$(PY) tools/claims.py
 
 ## make docs             build the manual in build/site

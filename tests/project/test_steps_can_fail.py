@@ -45,6 +45,7 @@ CREATE = "impl/hammer2_cluster/operations/topology.py", "cluster.refs = 1", "clu
 CHECK, XOP = "impl/hammer2_cluster/decision/cluster_check.py", "impl/hammer2_cluster/decision/xop.py"
 C_EXAMPLE = "oracle/hammer2_oracle/harnesses/example_cluster.c"
 VOTE = ["-m", "hammer2_proofs.vote"]
+THREAD, SYNC = "impl/hammer2_cluster/decision/sync/thread.py", ["-m", "hammer2_proofs.sync"]
 BUGS = {
     "recorded-votes": Bug(CHECK, "flags |= NOSOFT", "flags |= 0", program("check", "check.jsonl"), " diverged"),
     "check-proofs": Bug(CHECK, "return repairs.wait_for_pending or slot", "return slot", [*VOTE, "prove"], ": refuted"),
@@ -67,6 +68,18 @@ BUGS = {
     ),
     "callers": Bug(XOP, "or repairs.report_conflict", "or True", [*VOTE, "callers"], "the callers reach other"),
     "collect-random": Bug(XOP, "chain.key < cursor:", "chain.key <= cursor:", [*VOTE, "random"], "Reproduce with"),
+    "recorded-syncs": Bug(
+        THREAD, "max(mine.snap, theirs.snap)", "theirs.snap", program("check", "sync.jsonl"), "tree at /"
+    ),
+    "sync-orders": Bug(THREAD, "mine.bytes = theirs.bytes", "pass", [*SYNC, "explore"], "is refuted with"),
+    "sync-advice": Bug(
+        "spec/hammer2_spec/sync/findings.py",
+        '    ("resize",),\n',
+        '    ("vote",),\n',
+        [*SYNC, "advice"],
+        "vote breaks ",
+    ),
+    "sync-random": Bug(THREAD, "mine.attr = theirs.attr", "pass", [*SYNC, "random"], "with the semantics"),
     "recorded-calls": Bug(*DECISION, program("check", "--records", "300", "resolve.jsonl"), " diverged"),
     "recorded-traces": Bug(*CREATE, program("check", "--records", "300", "traces.jsonl"), "refs"),
     "every-small-configuration": Bug(
@@ -186,6 +199,9 @@ SLOW_STEPS = (
     "callers",
     "original-advice",
     "collect-random",
+    "sync-orders",
+    "sync-advice",
+    "sync-random",
     "every-small-configuration",
     "proofs",
     "mutation",
@@ -203,7 +219,7 @@ def copy(tmp_path_factory: pytest.TempPathFactory) -> Path:
     made = tmp_path_factory.mktemp("copy")
     for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "tests"):
         shutil.copytree(ROOT / name, made / name, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("resolve", "traces", "check"):
+    for name in ("resolve", "traces", "check", "sync"):
         with lzma.open(ROOT / "data" / "golden" / f"{name}-public.jsonl.xz") as records:
             (made / f"{name}.jsonl").write_bytes(b"".join(islice(records, 0, 3000, 10)))
     return made

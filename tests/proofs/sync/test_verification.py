@@ -97,3 +97,12 @@ def test_the_pages_are_up_to_date():
     manual = (ROOT / "docs/reference/sync.md").read_text(encoding="utf-8")
     for masters, slaves, steps, faults, disturbances in BOUNDS:
         assert f"| {masters} | {slaves} | {len(steps)} | {faults} | {disturbances} |" in manual
+
+
+def test_the_page_of_current_findings_lists_them_in_order():
+    page = (ROOT / "docs/reference/current-findings.md").read_text(encoding="utf-8")
+    rows = [line for line in page.splitlines() if line.startswith("| [S")]
+    for row, (number, it) in zip(rows, FINDINGS.items(), strict=True):
+        assert row.startswith(f"| [{number}]")
+        assert f"| {it.title} |" in row
+        assert row.endswith(f"`{it.repair}`, step {sync.step_of(it)} |")

@@ -7,6 +7,7 @@ from hammer2_oracle.findings.catalogue import KINDS
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.vote.timeline import Timeline
 from hammer2_proofs.decision import stored_matrix
+from hammer2_spec.sync import findings as of_sync
 from hammer2_spec.vote.findings import property_table
 
 
@@ -40,6 +41,9 @@ def property_tables(run: Run) -> Iterator[tuple[str, list[PropertyRow]]]:
                 PropertyRow(it.name, it.upstream == verdict, True) for it in property_table() if it.repaired == verdict
             ]
             yield f"{title} (today)", rows
+    if run.passed("sync-orders"):
+        rows = [PropertyRow(it.name, it.upstream == "explored", True) for it in of_sync.property_table()]
+        yield "sync_slaves (today)", rows
     if run.passed("properties"):
         rows = [
             PropertyRow(it["property"], it["seed"]["standing"] == "holds", it["repaired"]["standing"] == "holds")

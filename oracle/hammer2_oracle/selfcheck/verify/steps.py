@@ -23,6 +23,7 @@ def _tool(name: str, *arguments: str) -> tuple[str, ...]:
 
 
 RECORDED_VOTES: Final = ("data/golden/check-public.jsonl.xz", "data/golden/collect-public.jsonl.xz")
+RECORDED_SYNCS: Final = "data/golden/sync-public.jsonl.xz"
 STEPS: tuple[Step, ...] = (
     Step("recorded-votes", (*CHECK, "166007", *RECORDED_VOTES), 10, Kind.RECORDED, "check and collect", quick=True),
     Step("check-proofs", _module("vote", "prove"), 70, Kind.PROVED, quick=True),
@@ -31,6 +32,10 @@ STEPS: tuple[Step, ...] = (
     Step("advice", _module("vote", "advice"), 15, Kind.EXPLORED, "the recommended repairs make nothing worse"),
     Step("callers", _module("vote", "callers"), 2, Kind.EXPLORED, "the findings that real callers reach"),
     Step("collect-random", _module("vote", "random"), 10, quick=True),
+    Step("recorded-syncs", (*CHECK, "6000", RECORDED_SYNCS), 15, Kind.RECORDED, "resynchronization", quick=True),
+    Step("sync-orders", _module("sync", "explore"), 60, Kind.EXPLORED),
+    Step("sync-advice", _module("sync", "advice"), 15, Kind.EXPLORED),
+    Step("sync-random", _module("sync", "random"), 15),
     Step(
         "recorded-calls",
         (*CHECK, "90992", "data/golden/resolve-public.jsonl.xz"),
@@ -89,6 +94,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step("vote-mutation", _module("vote", "mutate"), 600),
     Step("port-mutation", _tool("mutate_port"), 120),
     Step("original-advice-deep", _module("operations.advice", "--slots", "6"), 120, Kind.EXPLORED),
+    Step("sync-derivation", _module("sync", "advice", "--derive"), 300, Kind.EXPLORED),
     Step("operations-deep", _module("operations", "2", "1"), 300, Kind.EXPLORED),
     Step("protocol-findings", _module("protocol.ablations", "--again"), 400, Kind.DEFECTS, needs=LLVM),
     Step("needs", _tool("needs", "--check"), 300, Kind.DEFECTS, needs=LLVM),

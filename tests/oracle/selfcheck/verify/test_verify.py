@@ -411,7 +411,7 @@ def passing_run(text):
 
 def test_the_summary_of_a_passing_run_is_short():
     lines = [line for line, _ in summary.lines(passing_run("word " * 25))]
-    assert len(lines) <= 80
+    assert len(lines) <= 110
     assert " in 2 min 00 s " in lines[-1]
 
 
