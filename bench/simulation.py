@@ -44,7 +44,7 @@ def figures() -> Iterator[Figure]:
     """Run the same random programs on both, and then those that use the network."""
     local = _steps_per_second(ROOT, "drawn")
     yield Figure("the release's random programs", local, "steps/CPU-s")
-    yield Figure("random programs of all layouts", _steps_per_second(ROOT, "swarm"), "steps/CPU-s")
+    yield Figure("random programs of all layouts", _steps_per_second(ROOT, "mixed"), "steps/CPU-s")
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
         if unpack_release(directory, *PACKAGES):

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import click
 
 from hammer2_proofs.stateful.injected_bugs import BUGS, exposes, search, store, stored
-from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, exhaustive, swarm
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, exhaustive, mixed
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -54,7 +54,7 @@ def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False) -> N
     """Exit with status 1 if a program fails or a bug is missed."""
     short = [*exhaustive(depth)]
     try:
-        if not _all_pass([*short, RESYNC_WITHOUT_SPACE, *map(swarm, range(seed, seed + runs))]) or (
+        if not _all_pass([*short, RESYNC_WITHOUT_SPACE, *map(mixed, range(seed, seed + runs))]) or (
             bugs and not _finds_all_bugs(renews=write)
         ):
             sys.exit(ExitStatus.DIFFER)

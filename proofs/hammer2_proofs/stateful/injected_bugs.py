@@ -26,7 +26,7 @@ from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.replication.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store import flush, promises
 from hammer2_proofs.schedules.injected_bugs import edited
-from hammer2_proofs.stateful.programs import Program, drawn, swarm
+from hammer2_proofs.stateful.programs import Program, drawn, mixed
 from hammer2_proofs.stateful.system import System
 from hammer2_spec.protocol import reading, state
 
@@ -124,7 +124,7 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
 STORED: Final = Path(__file__).parent.parent / "results" / "injected_bugs.json"
 
 
-SEARCHED: Final = {"swarm": (swarm, range(400)), "drawn": (drawn, range(2000))}
+SEARCHED: Final = {"mixed": (mixed, range(400)), "drawn": (drawn, range(2000))}
 """The random programs that a search tries, in order. The first group takes under five CPU-minutes."""
 
 

@@ -69,6 +69,7 @@ RULES: Final[Rules] = LOCAL_RULES | {
 """The methods of ``System``, each with the values of its arguments."""
 _WORK: Final = ("change", "change", "start", "start", "burst", "read", "download")
 _UPKEEP: Final = ("replace", "replace", "resync", "fail", "cut_power", "status", "command")
+_DISK_FAULTS: Final = ("fail", "glitch", "slow_disk", "cut_power", "restart", "reopen", "pause", "rot")
 _NETWORK: Final = ("crash", "restart_nodes", "away", "link", "swap", "attach")
 
 Step = tuple[str, tuple[object, ...]]
@@ -169,3 +170,38 @@ def swarm(seed: int, length: int = 16) -> Program:
     steps += tuple((rule, tuple(map(chance.choice, RULES[rule]))) for rule in chance.choices(rules, k=length))
     steps = steps[: length // 2] if is_large else steps
     return Program((*chance.choice((*SHAPES, *SHAPES, (3, 0), (1, 0))), seed, layout, is_large), steps)
+
+
+def episodes(seed: int) -> Program:
+    """Return a random program in which each fault strikes between the work of two clients on one file.
+
+    Independent steps seldom meet on the same file and node, which most failures need.
+    """
+    chance = Random(seed)  # noqa: S311 - reproducible, not secret
+    layout = chance.choice(("network", "network", *LAYOUTS))
+    faults = (*_DISK_FAULTS, *_NETWORK * 2 * (layout == "network"), *["timeout"] * 4 * (layout != "network"))
+    steps: list[Step] = []
+    for _ in range(3):
+        one, other = chance.sample(range(2), 2)
+        focus: dict[Sequence[object], object] = {it: chance.choice(it) for it in (_NAMES, _NODES, _MOST_SIZES)}
+        for client, rules in (
+            (one, ("read", "read", "change", "download", "start")),
+            (other, ("change", "change", "start", "burst")),
+            (one, faults),
+            (one, ("read", "read", "change", "change", *_UPKEEP)),
+        ):
+            if (rule := chance.choice(rules)) == "timeout":
+                steps.append(("start", (one, "put", focus[_NAMES], max(_MOST_SIZES), 0, chance.choice((0.003, 0.05)))))
+            else:
+                given = focus | {_CLIENTS: client}
+                values = (
+                    given[it] if it in given and chance.random() < 0.8 else chance.choice(it) for it in RULES[rule]
+                )
+                steps.append((rule, tuple(values)))
+    is_large = layout != "network" and chance.random() < 0.4
+    return Program((*chance.choice(SHAPES), seed, layout, is_large), tuple(steps))
+
+
+def mixed(seed: int) -> Program:
+    """Return a program of ``swarm`` or of ``episodes``, in turn."""
+    return (swarm, episodes)[seed % 2](seed // 2)

@@ -14,7 +14,7 @@ import click
 
 import hammer2_cluster
 from hammer2_proofs.stateful import workload
-from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, swarm
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, mixed
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
@@ -56,7 +56,7 @@ def lines_run_by(work: Callable[[], object]) -> set[Line]:
 
 def _simulate(runs: int) -> None:
     with progress_display("programs", 1 + runs) as update:
-        for program in (RESYNC_WITHOUT_SPACE, *map(swarm, range(runs))):
+        for program in (RESYNC_WITHOUT_SPACE, *map(mixed, range(runs))):
             if (error := program.failure()) is not None:
                 raise click.ClickException(f"{error!r}\nReproduce with:\n{program}")
             update(1)
