@@ -142,7 +142,7 @@ decide_or_not(const struct conform_question *q, struct conform_answer *a)
 	if (++decided == 100 && strcmp(how, "silent") == 0)
 		sleep(60);
 	if (decided == 100 && strcmp(how, "slow") == 0) {
-		fflush(stdout);		/* the beginning of an answer */
+		fflush(conform_protocol);		/* the beginning of an answer */
 		sleep(60);
 	}
 	if (decided == 100 && strcmp(how, "crash") == 0)

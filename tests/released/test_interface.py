@@ -3,6 +3,8 @@
 import inspect
 import json
 import lzma
+import subprocess
+import sys
 from pathlib import Path
 from pkgutil import resolve_name
 
@@ -10,6 +12,7 @@ import click
 import pytest
 
 from hammer2_oracle.cli import main
+from tests.support.paths import ROOT
 
 
 @pytest.fixture(params=["07c0c7e", "cda4b16"])
@@ -39,7 +42,7 @@ def flags(command, path=""):
             yield from flags(command.get_command(context, name), f"{path} {name}")
 
 
-def test_released_names_accept_their_released_arguments(released):
+def broken_names(released):
     broken = []
     for name, parameters in released["names"].items():
         try:
@@ -50,7 +53,14 @@ def test_released_names_accept_their_released_arguments(released):
         # The signature of an enumeration is Python's own, and differs between its versions.
         if parameters is not None and not hasattr(found, "__members__") and not accepts(found, parameters):
             broken.append(f"{name}: parameters changed")
-    assert broken == []
+    return broken
+
+
+def test_released_names_accept_their_released_arguments(released):
+    """Use a subprocess, because one module loads CrossHair, which disables icontract."""
+    program = "import json, sys, tests.released.test_interface as it; print(it.broken_names(json.load(sys.stdin)))"
+    printed = subprocess.check_output([sys.executable, "-c", program], input=json.dumps(released), text=True, cwd=ROOT)
+    assert printed == "[]\n"
 
 
 @pytest.mark.parametrize(

@@ -139,9 +139,10 @@ class Cluster(Reader):
         progress: called with the length of each piece written.
         """
         check_name(key := encoded(name))
+        limit = self._limit(timeout)
         with measured(data, progress) as (size, pieces):
+            limit.poll()  # the source may have been slow
             put = Put(key, size, pieces, isinstance(data, bytes) and size <= GROUP_FILE_BYTES and progress is None)
-            limit = self._limit(timeout)
             with self._gate.line.turn(limit.seconds, put) as is_my_turn:
                 if is_my_turn:
                     with self._gate.busy(limit):

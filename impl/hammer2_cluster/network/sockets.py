@@ -167,7 +167,9 @@ def serve(
                 _authenticate(gate, keys)
             if monitor in ready:
                 monitor.recv_multipart()
-                log("refused a connection: the handshake failed, because of wrong keys or another protocol")
+                log(
+                    "refused a connection: the handshake failed, because the peer left, or has other keys or another protocol"
+                )
             if socket in ready:
                 peer, *frames = socket.recv_multipart()
                 is_one = len(frames) == 1

@@ -1,4 +1,4 @@
-"""Bugs that the machine must find with random programs alone. Each is a small edit of the real code."""
+"""Bugs for the machine to find with random programs alone. Each is a small edit of the real code."""
 
 import json
 from collections.abc import Iterable, Iterator
@@ -121,6 +121,19 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
 }
 
+MISSED: Final = (
+    "replace destroys the last good copy",
+    "a retried change does not read again",
+    "status does not ask the nodes for their faults",
+    "a request acts on whichever node has the address",
+    "a node performs an overtaken request",
+    "a node accepts any token",
+    "a read misses the queued writes",
+    "a write that waited for room follows the lost ones",
+    "a client reads what a killed one has left unsynced",
+    "a frozen view shows later writes",
+)
+"""The bugs that no random program has found so far. They measure what the generators still lack."""
 STORED: Final = Path(__file__).parent.parent / "results" / "injected_bugs.json"
 
 

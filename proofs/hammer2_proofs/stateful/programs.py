@@ -198,6 +198,8 @@ def episodes(seed: int) -> Program:
                     given[it] if it in given and chance.random() < 0.8 else chance.choice(it) for it in RULES[rule]
                 )
                 steps.append((rule, tuple(values)))
+        if seed % 3:  # a write or a repair would replace a stale view before any read shows it
+            steps.insert(-1, ("read", (one,)))
     is_large = layout != "network" and chance.random() < 0.4
     return Program((*chance.choice(SHAPES), seed, layout, is_large), tuple(steps))
 

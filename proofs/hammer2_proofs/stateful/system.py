@@ -133,7 +133,7 @@ class System(Faults):
         require(reports and all(it.in_step for it in reports), f"resync failed: {[it.why for it in reports]}")
         require(len({versions(self._disk(n)) for n in self._nodes}) == 1, "nodes in sync differ in their files")
         self._pass(0.1)
-        for client in range(self.site.client_count):
+        for client in range(1 if self.site.old_nodes else self.site.client_count):  # protocol 1 shares no faults
             require(self._is_well(status := self._status(client)), f"unhealthy after resync: {status}")
 
     @property

@@ -470,7 +470,7 @@ def test_code_visits_only_model_states_and_untaken_actions_are_listed() -> None:
 
 def test_state_outside_the_model_is_detected() -> None:
     found = search(TWO_CLIENTS)
-    state = next(iter(found.abstract))
+    state = min(found.abstract)  # no write has begun, so no node can hold one
     found.abstract.add(state._replace(known=1, nodes=(state.nodes[0]._replace(durable_content=3), *state.nodes[1:])))
     assert visited(found).outside == 1
 
