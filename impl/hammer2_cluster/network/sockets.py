@@ -167,9 +167,7 @@ def serve(
                 _authenticate(gate, keys)
             if monitor in ready:
                 monitor.recv_multipart()
-                log(
-                    "refused a connection: the handshake failed, because the peer left, or has other keys or another protocol"
-                )
+                log("refused a connection: the handshake failed; the peer left, or has other keys or protocols")
             if socket in ready:
                 peer, *frames = socket.recv_multipart()
                 is_one = len(frames) == 1
