@@ -164,6 +164,8 @@ class Process(Host):
 
     def write(self, file: int, data: memoryview, offset: int) -> int:
         """See ``Host``."""
+        if not self.is_dead:
+            os.pwrite(file, b"", offset)  # raises if the file is open for reading only
         self._drive(file).write(bytes(data), offset)
         return len(data)
 
