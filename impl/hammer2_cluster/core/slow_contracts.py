@@ -7,6 +7,7 @@ matching is done once here, and icontract runs only to report a violation.
 
 import functools
 import inspect
+import sys
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any, NoReturn, TypeVar, cast
@@ -63,6 +64,8 @@ def _slow(kind: Callable[..., Callable[[Any], Any]]) -> Callable[..., Callable[[
     def declare(*arguments: object, **options: object) -> Callable[[Function], Function]:
         if not icontract.SLOW:
             return lambda function: function
+        if "crosshair.core" in sys.modules:  # it switches icontract's checks off, to make them itself
+            return kind(*arguments, **options, enabled=True)
         return lambda function: _compiled(kind(*arguments, **options, enabled=True)(function))
 
     return declare

@@ -87,6 +87,8 @@ class Control:
             judged: check the protocol's invariants after every action.
             mutex: held during each action, if there are several threads.
         """
+        if min(masters, clients, writes, replacements) < 0:
+            raise ValueError("the numbers of masters, clients, writes and replacements cannot be negative")
         everybody = (1 << len(media_tids)) - 1
         self.setup: Final = Setup(
             masters=masters,

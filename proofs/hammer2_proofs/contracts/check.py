@@ -194,6 +194,8 @@ def examine(one: Target, seconds: float) -> Finding:
         for message in messages:
             if message.state == MessageType.PRE_UNSAT:  # CrossHair built no valid argument: that refutes nothing
                 return Finding(Verdict.NOT_CONFIRMED, f"{message.state.value}: {message.message}", longest)
+            if message.message.startswith("NotDeterministic"):  # as with a clock; it has found no counterexample
+                return Finding(Verdict.NOT_CONFIRMED, message.message, longest)
             if message.state == MessageType.CANNOT_CONFIRM:
                 worst = (
                     Verdict.OUT_OF_TIME if took >= seconds or worst is Verdict.OUT_OF_TIME else Verdict.NOT_CONFIRMED

@@ -151,7 +151,8 @@ class Operations(Run):
             require(self._present() >= self._majority, "a read succeeded without a majority of the masters")
             require(not seen.incomplete or self._may_be_unreadable(b""), "sound directories are called damaged")
             self._model.returned(read, partial(seen.matches, self._may_be_unreadable), seen)
-            if must_work and len(self._calls) == 1 and not self._may_be_unreadable(b""):
+            is_whole = not any(it.problem for it in connection._queues.values())  # noqa: SLF001 - an evicted node lends no block
+            if must_work and is_whole and len(self._calls) == 1 and not self._may_be_unreadable(b""):
                 self._check_damage_is_real(seen)
 
         self._call(client, perform, read)
