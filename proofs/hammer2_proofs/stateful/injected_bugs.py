@@ -118,6 +118,8 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
         (QueuedDevice, "write", "self._require_usable()  # a failure", "# a failure"),
     ),
     "a client reads what a killed one has left unsynced": ((directory, "_file", "at_once(file.sync())", "pass"),),
+    "a node answers before it has synced": ((ServedNode, "_perform", "await self._device.sync()", "pass"),),
+    "the healer leaves known damage": ((Healer, "_repair_damage", "elif self._repairs.is_due(", "elif False and ("),),
     "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
 }
 
