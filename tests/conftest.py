@@ -167,6 +167,11 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
+def pytest_runtest_teardown() -> None:
+    """Fail the first test that ran without contracts."""
+    assert "crosshair.core_and_libs" not in sys.modules, "CrossHair has disabled icontract: load it in a subprocess"
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Report an exception caused by Ctrl-C as an interrupt, not as a failure."""

@@ -1,6 +1,7 @@
 """The released path of `python -m hammer2_proofs.contracts.check`."""
 
-from hammer2_proofs.contracts.check import main
-
+# pytest imports this file as the parent of tests/proofs/contracts, and loading CrossHair disables icontract.
 if __name__ == "__main__":
+    from hammer2_proofs.contracts.check import main
+
     main()

@@ -64,7 +64,7 @@ def _slow(kind: Callable[..., Callable[[Any], Any]]) -> Callable[..., Callable[[
     def declare(*arguments: object, **options: object) -> Callable[[Function], Function]:
         if not icontract.SLOW:
             return lambda function: function
-        if "crosshair.core" in sys.modules:  # it switches icontract's checks off, to make them itself
+        if "crosshair.core_and_libs" in sys.modules:  # it switches icontract's checks off, to make them itself
             return kind(*arguments, **options, enabled=True)
         return lambda function: _compiled(kind(*arguments, **options, enabled=True)(function))
 
