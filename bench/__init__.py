@@ -3,12 +3,15 @@
 import os
 import resource
 import subprocess
+import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
+NOT_RUN: list[str] = []
+"""The comparisons that were left out. The last line of a run names them."""
 
 
 class Figure(NamedTuple):
@@ -26,6 +29,12 @@ class Figure(NamedTuple):
         return (self.at_most is None or self.value <= self.at_most) and (
             self.at_least is None or self.value >= self.at_least
         )
+
+
+def not_compared(peer: str, remedy: str) -> None:
+    """Record that a comparison could not run."""
+    NOT_RUN.append(peer)
+    print(f"not compared with {peer}: {remedy}", file=sys.stderr)
 
 
 class Cost(NamedTuple):

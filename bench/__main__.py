@@ -53,6 +53,7 @@ def said(error: subprocess.CalledProcessError) -> str:
 def measure(names: Sequence[str]) -> list[Figure]:
     """Return the figures of the named benchmarks."""
     figures: list[Figure] = []
+    bench.NOT_RUN.clear()
     for name in names:
         print(f"measuring {name} ...", file=sys.stderr, flush=True)
         figures += figures_of(name)
@@ -77,7 +78,8 @@ def main(names: Sequence[str], report: TextIO | None) -> None:
     if report:
         report.write(json.dumps([figure._asdict() | {"kept": figure.kept} for figure in figures], indent=2) + "\n")
     broken = [figure.name for figure in figures if not figure.kept]
-    print(f"bench: {len(figures)} figures, {len(broken)} beyond what is promised")
+    not_run = f"; not run: the comparisons with {', '.join(dict.fromkeys(bench.NOT_RUN))}" if bench.NOT_RUN else ""
+    print(f"bench: {len(figures)} figures, {len(broken)} beyond what is promised{not_run}")
     sys.exit(1 if broken else 0)
 
 

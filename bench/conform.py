@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from bench import ROOT, Figure
+from bench import ROOT, Figure, not_compared
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.case import OperationCase
 from hammer2_oracle.conform.operation.checker import judge_performance
@@ -128,7 +128,7 @@ def decisions() -> Iterator[Figure]:
     with tempfile.TemporaryDirectory() as directory:
         port = Path(directory) / "port"
         if subprocess.run(["sh", "-c", BUILD, str(port)], cwd=ROOT, check=False, capture_output=True).returncode:
-            print("bench: conform is not measured: it needs a C compiler and json-c", file=sys.stderr)
+            not_compared("the C example", "it needs a C compiler and json-c")
             return
         reports: list[Report] = []
         seconds = max(spent(lambda: reports.append(run_conformance([str(port)], PLAN))))  # both work at the same time

@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import ROOT, Figure
+from bench import ROOT, Figure, not_compared
 
 PEERS = ROOT / "bench" / "peers"
 STATES, TRANSITIONS = 6_449_116, 48_684_868
@@ -168,7 +168,7 @@ def installed(*programs: str) -> bool:
     """Return whether all programs are installed, and say how to get the missing ones."""
     missing = [program for program in programs if not shutil.which(program)]
     if missing:
-        print(f"not compared with {programs[0]}: apt-get install {' '.join(missing)}", file=sys.stderr)
+        not_compared(programs[0], f"apt-get install {' '.join(missing)}")
     return not missing
 
 
@@ -192,8 +192,8 @@ def beside_tlc(own: Run, directory: Path) -> Iterator[Figure]:
     """Compare speed with TLC, if $TLA2TOOLS is set."""
     jar = os.environ.get("TLA2TOOLS")
     if not jar:
-        print(f"not compared with TLC: {TLC_WANTED}", file=sys.stderr)
+        not_compared("TLC", TLC_WANTED)
     elif not shutil.which("java"):
-        print("not compared with TLC: apt-get install default-jre-headless", file=sys.stderr)
+        not_compared("TLC", "apt-get install default-jre-headless")
     else:
         yield Figure("explore beside TLC, rate", own.rate / tlc(directory, Path(jar)).rate, "times", at_least=30)

@@ -6,14 +6,13 @@ HAMMER2_HISTORIES names the directory with public.tar.xz.
 import json
 import os
 import re
-import sys
 import tarfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench import Figure
+from bench import Figure, not_compared
 from bench._process import usage_of
 from bench.command_line import COMMAND
 from hammer2_oracle.history import check_history
@@ -35,7 +34,7 @@ def figures() -> Iterator[Figure]:
             archive.extractall(directory, filter="data")
             yield from _public(Path(directory))
     else:
-        print("skipped the public histories: HAMMER2_HISTORIES is not set", file=sys.stderr)
+        not_compared("the public histories", "HAMMER2_HISTORIES is not set")
 
 
 def _formats() -> Iterator[Figure]:

@@ -21,7 +21,7 @@ from typing import NamedTuple, Protocol
 from unittest.mock import patch
 
 import hammer2_cluster
-from bench import Figure, cost_of
+from bench import Figure, cost_of, not_compared
 from bench._nodes import served
 from hammer2_cluster.device.file import FileDevice
 
@@ -190,7 +190,7 @@ def figures() -> Iterator[Figure]:
     with tempfile.TemporaryDirectory() as name:
         directory, theirs = Path(name), None
         if shutil.which("etcd") is None:
-            print("etcd is not installed, so there are no ratios", file=sys.stderr)
+            not_compared("etcd", "apt-get install etcd-server")
         else:
             with etcd(directory) as peer:
                 theirs = Speed.of(peer)

@@ -1,7 +1,7 @@
 """Break each claim about the front end, failures and resynchronization, and check that its test fails.
 
-The mutants are in data/claim_mutants.toml. The exit status is 1 if one survives, and 2 if one no longer applies or a
-test fails without any mutation.
+The mutants are in data/claim_mutants.toml. The exit status is 1 if one survives, 2 if one no longer applies or a
+test fails without any mutation, and 3 if one times out or crashes.
 """
 
 import sys
@@ -14,8 +14,9 @@ from typing import Final, NamedTuple
 import click
 
 from hammer2_proofs.mutation.mutants import Mutant
-from hammer2_proofs.mutation.score import MutantResult, measure
-from mutate_store import function_of, judge, unchanged
+from hammer2_proofs.mutation.score import measure
+from hammer2_proofs.support.status import ExitStatus
+from mutate_store import function_of, judge, problem_without_mutants, unchanged
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
 
@@ -60,17 +61,16 @@ def main(claims: Sequence[str], file: Path) -> None:
     if unknown := sorted({*claims} - tried):
         raise click.UsageError(f"no mutant takes {', '.join(unknown)} away")
     for module in sorted({it.module for it in chosen}):
-        if failing := judge(unchanged(module), sorted({it.test for it in chosen if it.module == module})):
-            raise click.UsageError(f"{failing} fails without any mutant: fix it first")
+        if problem := problem_without_mutants(module, sorted({it.test for it in chosen if it.module == module})):
+            raise click.UsageError(problem)
 
-    results = (
-        MutantResult.of(mutant, it.check * (judge(mutant, [it.test]) == it.check)) for it, mutant in chosen.items()
-    )
+    results = (judge(mutant, [it.test]) for it, mutant in chosen.items())
     score = measure(f"{len(tried)} claims", results, len(chosen))
     print(score.summary)
-    if survived := dict.fromkeys(it.claim for it, mutant in chosen.items() if mutant.description in score.survivors):
-        print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(survived)}")
-    sys.exit(score.status(len(chosen), 100))
+    unkilled = {*score.survivors, *score.inconclusive}
+    if again := dict.fromkeys(it.claim for it, mutant in chosen.items() if mutant.description in unkilled):
+        print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(again)}")
+    sys.exit(ExitStatus.UNDECIDED if score.inconclusive and not score.survivors else score.status(len(chosen), 100))
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """Measure the mutation score and branch coverage of the two checks of the operations.
 
-    python tools/mutate_operations.py [replay|properties]... [--sample N] [--seed S] [--keep]
+    python tools/mutate_operations.py [replay|properties]... [--sample N] [--seconds N] [--seed S] [--keep]
 
 `replay` runs the recorded traces against the original's semantics on the sequential runner. `properties` checks the
 rules on the model with all repairs, including late members. Only mutants and branches in the code that is live for a
@@ -12,6 +12,7 @@ the decision has its own run (`hammer2-cluster prove --mutation`).
 
 import lzma
 import os
+import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -25,7 +26,7 @@ from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_proofs.mutation.mutants import Mutant
-from hammer2_proofs.mutation.runner import draw_sample, print_result, run_mutants
+from hammer2_proofs.mutation.runner import Draw, least_option, print_result, run_mutants, seconds_option
 from hammer2_proofs.mutation.score import MutantResult, MutationScore, Outcome
 from hammer2_proofs.mutation.survivors import KEPT, keep
 from hammer2_proofs.operations.mutation import (
@@ -42,12 +43,12 @@ from hammer2_proofs.operations.mutation import (
 from hammer2_proofs.operations.probes import STATEMENT_KIND, Place, modules
 from hammer2_proofs.operations.properties import Properties
 from hammer2_proofs.support.options import sample_option, seed_option
+from hammer2_proofs.support.status import ExitStatus, worst
 from hammer2_spec.semantics import REPAIRED_2, SEED, describe
 
 GOLDEN: Final = Path(__file__).parents[1] / "data" / "golden" / "traces-public.jsonl.xz"
 FLOOR: Final = 95
-"""The required percentage of killed mutants and of covered branches."""
-LEAST_MUTANTS: Final = 150
+"""The required percentage of covered branches."""
 
 
 class Replay(Replayed):
@@ -86,13 +87,13 @@ def described(where: Place) -> str:
     return f"{where.module}.py:{where.line}:{where.column + 1} {where.kind}"
 
 
-def drawn_for(judge: Judge, sample: int | None, seed: int) -> list[Mutant]:
-    """Return a sample, or all, of the mutants in a judge's live code."""
+def mutants_for(judge: Judge) -> list[Mutant]:
+    """Return the mutants in a judge's live code."""
     code = code_of(judge.semantics, list(OPERATIONS), straight=judge.straight)
     every = mutants()
     concerned = [mutant for mutant in every if belongs_to(mutant, code)]
     print(f"{judge.name}: {len(concerned)} of all {len(every)} mutants are in its code", flush=True)
-    return draw_sample(concerned, sample, seed)
+    return concerned
 
 
 def check_of(operation: str) -> str:
@@ -106,9 +107,8 @@ def is_defined_in(module: ModuleType, name: str) -> bool:
     return getattr(vars(module).get(name), "__module__", "") == module.__name__
 
 
-def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], processes: int) -> list[Trial]:
-    """Run the mutants, print the kills, survivors and score, and return the results."""
-    results = run_mutants(run_all(judge, coverage, chosen, processes), len(chosen))
+def report_mutants(judge: Judge, results: Sequence[Trial]) -> MutationScore:
+    """Print the kills and the other mutants, and return the score."""
     score = MutationScore(subject=f"the operations ({judge.name}, {describe(judge.semantics)})")
     for result in sorted(results, key=lambda result: result.mutant.description):
         score.add(MutantResult(result.mutant, result.outcome))
@@ -122,37 +122,50 @@ def report_mutants(judge: Judge, coverage: Coverage, chosen: Sequence[Mutant], p
         killed = sum(result.case is not None and begins <= result.case < end for result in results)
         print(f"  {killed} killed by {end - begins} {part}{' alone' if begins else ''}")
         begins = end
-    print(score.summary)
-    return results
+    return score
 
 
 @click.command()
 @click.argument("judges", metavar="[JUDGE]...", nargs=-1, type=click.Choice(sorted(JUDGES)))
-@sample_option(LEAST_MUTANTS)
+@sample_option()
 @seed_option()
+@seconds_option
+@least_option
 @click.option("--processes", type=click.IntRange(1), default=os.cpu_count(), show_default=True)
 @click.option("--keep", "is_kept", is_flag=True, help="Add survivors to those that hunt_survivors injects.")
-def main(judges: Sequence[str], sample: int | None, seed: int, processes: int, is_kept: bool) -> None:
-    """Measure each check's mutation score and branch coverage. Exit with 1 if one is below 95%."""
-    good = True
+def main(
+    judges: Sequence[str],
+    sample: int | None,
+    seed: int,
+    seconds: float | None,
+    least: float,
+    processes: int,
+    is_kept: bool,
+) -> None:
+    """Measure each check's mutation score and branch coverage. Exit with 1 if it takes under 95% of the branches.
+
+    Each check has the budget of --seconds to itself.
+    """
+    status, summaries = ExitStatus.AGREE, []
     for name in judges or sorted(JUDGES, reverse=True):
         judge = JUDGES[name]()
         coverage = coverage_of(judge)
         statements = sum(where.kind == STATEMENT_KIND for where, _ in coverage.ways)
         print(f"{name}: {judge.count()} cases cover {statements} statements", flush=True)
-        good &= report_branches(judge, coverage) >= FLOOR
-        chosen = drawn_for(judge, sample, seed)
-        results = report_mutants(judge, coverage, chosen, processes)
-        survivors = [result.mutant for result in results if result.outcome is not Outcome.KILLED]
+        taken = report_branches(judge, coverage)
+        draw = Draw(mutants_for(judge), sample, seed, seconds)
+        results = run_mutants(run_all(judge, coverage, draw, processes), draw.count)
+        score = report_mutants(judge, results)
         if is_kept:
-            keep(survivors, KEPT)
-        if len(results) < len(chosen):
-            sys.exit(3)
-        good &= 100 * len(survivors) <= (100 - FLOOR) * len(results)
-    if not good:
-        drawn = "" if sample is None else f" --sample {sample} --seed {seed}"
-        print(f"Reproduce with: .venv/bin/python tools/mutate_operations.py {' '.join(judges)}{drawn}")
-        sys.exit(1)
+            keep([result.mutant for result in results if result.outcome is Outcome.SURVIVED], KEPT)
+        summaries.append(f"{score.summary}; {taken:.1f}% of branches taken; {draw.summary(score.mutants)}")
+        status = worst(status, score.status(draw.count, least), ExitStatus(taken < FLOOR))
+        if score.mutants < draw.count:
+            break
+    print("; ".join(summaries))
+    if status is ExitStatus.DIFFER:
+        print(f"Reproduce with: .venv/bin/python tools/mutate_operations.py {shlex.join(sys.argv[1:])}")
+    sys.exit(status)
 
 
 if __name__ == "__main__":

@@ -1,10 +1,11 @@
 """Measure the default cases of conform against mutants of the kernel-style example port.
 
-Each mutant is compiled and sent the same requests as the example, and is killed if a reply differs. The run fails if a
-mutant survives that is not listed as equivalent, or if a listed one no longer does.
+Each mutant is compiled and sent the same requests as the example, and is killed if a reply differs or the port crashes.
+The run fails if a mutant survives that is not listed as equivalent, or if a listed one no longer does.
 """
 
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -96,18 +97,20 @@ def compiled(text: str, output: Path) -> Path:
 
 
 def replies(objects: dict[str, Path], sent: bytes, scratch: Path) -> bytes | None:
-    """Link and run a port. None stands for a crash, or an endless loop, which two CPU-seconds end."""
+    """Link and run a port. Return None if it crashes. Raise TimeoutError after two CPU-seconds."""
     link = ["cc", "-o", str(scratch / "port"), *map(str, objects.values())]
     subprocess.run(link, check=True)
-    limited = ["sh", "-c", 'ulimit -c 0; ulimit -t 2; exec "$0"', str(scratch / "port")]
+    limited = ["sh", "-c", 'ulimit -c 0; ulimit -S -t 2; exec "$0"', str(scratch / "port")]
     finished = subprocess.run(limited, input=sent, capture_output=True, check=False)
+    if finished.returncode == -signal.SIGXCPU:
+        raise TimeoutError
     return None if finished.returncode else finished.stdout
 
 
 @click.command(help=__doc__)
 def main() -> None:
     """Print the survivors and the score."""
-    every, survivors = [*mutants()], []
+    every, survivors, timed_out = [*mutants()], [], 0
     with tempfile.TemporaryDirectory() as name, progress_display("mutants", len(every)) as update:
         scratch = Path(name)
         files = (*SOURCES, "example_main.c")
@@ -118,12 +121,19 @@ def main() -> None:
             raise click.ClickException("the example itself fails")
         for it in every:
             mutated = objects | {it.file: compiled(it.text, scratch / "mutant.o")}
-            if all(replies(mutated, sent[decision], scratch) == right[decision] for decision in SOURCES[it.file]):
-                survivors.append(it)
-                click.echo(f"{it}: {EQUIVALENT.get(str(it), 'SURVIVED')}")
+            try:
+                if all(replies(mutated, sent[decision], scratch) == right[decision] for decision in SOURCES[it.file]):
+                    survivors.append(it)
+                    click.echo(f"{it}: {EQUIVALENT.get(str(it), 'SURVIVED')}")
+            except TimeoutError:
+                timed_out += 1
+                click.echo(f"{it}: timed out")
             update(1)
     unexplained = {*map(str, survivors)} ^ EQUIVALENT.keys()
-    click.echo(f"{len(every) - len(survivors)} of {len(every)} mutants killed; unexplained: {sorted(unexplained)}")
+    click.echo(
+        f"{len(every) - len(survivors) - timed_out} of {len(every)} mutants of the C example killed, "
+        f"{len(survivors)} survive, {timed_out} timed out; unexplained: {', '.join(sorted(unexplained)) or 'none'}"
+    )
     sys.exit(bool(unexplained))
 
 

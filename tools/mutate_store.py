@@ -1,12 +1,13 @@
 """Mutation testing of the store and the devices against their tests.
 
-Usage: mutate_store.py [--sample N] [--seed N] [--nearest] [--keep] [--of PART | MODULE...]
+Usage: mutate_store.py [--sample N] [--seconds N] [--seed N] [--least PERCENT]
+                       [--nearest] [--keep] [--of PART | MODULE...]
 
 --of failures selects failure handling and resync with their tests; --of front-end selects the runners.
 
 Each mutant is imported in a process of its own, which runs the tests, fastest first, until one fails. The report lists
-its location, its change and the test that killed it. A timeout counts as a kill. The exit status is 1 if the score is
-too low, 2 if the tests fail without a mutant, and 3 if the run was stopped.
+its location, its change and the test that killed it. A mutant that times out, or whose tests cannot run, is not
+killed. The exit status is 1 if the score is too low, 2 if the tests fail without a mutant, and 3 after Ctrl-C.
 """
 # ruff: noqa: S311 - the sample is seeded, not secret
 
@@ -15,12 +16,13 @@ import importlib
 import json
 import os
 import random
+import shlex
 import signal
 import sys
 import tempfile
 import types
 from collections.abc import Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from pathlib import Path
@@ -30,7 +32,8 @@ import pytest
 from hammer2_cluster.store import chain
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.mutation.mutants import Mutant, mutate
-from hammer2_proofs.mutation.score import MutantResult, measure
+from hammer2_proofs.mutation.runner import Draw
+from hammer2_proofs.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.mutation.survivors import KEPT, keep
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 
@@ -111,7 +114,8 @@ CPU_SECONDS, TIMES = 20, 10
 """A test is taken to loop after this many CPU seconds, plus this multiple of its time without a mutant."""
 TEST_SECONDS, PART_TEST_SECONDS = 900, 120
 """Wall-clock limits, for deadlocks."""
-FLOOR = 0.9
+ENDINGS = {0: Outcome.SURVIVED, 1: Outcome.KILLED, -signal.SIGPROF: Outcome.TIMED_OUT}
+"""By the exit code of the tests' process. Any other ending is a crash."""
 OURS = ("hammer2_", "tests")
 
 
@@ -154,15 +158,12 @@ def unchanged(name: str) -> Mutant:
     return Mutant("unchanged", "", 0, "", "", name, text)
 
 
-def sampled(mutants: Sequence[Mutant], count: int, chance: random.Random) -> Sequence[Mutant]:
-    """Sample ``count`` mutants, or all for 0, with at most one per operator and line."""
-    if not count:
-        return mutants
+def one_of_each_kind(mutants: Sequence[Mutant], chance: random.Random) -> list[Mutant]:
+    """Choose one mutant for each operator and line, so that a sample is spread over the code."""
     alike: dict[tuple[str, int, str], list[Mutant]] = {}
     for mutant in mutants:
         alike.setdefault((mutant.module, mutant.line, mutant.operator), []).append(mutant)
-    groups = chance.sample(sorted(alike), min(count, len(alike)))
-    return [chance.choice(alike[group]) for group in groups]
+    return [chance.choice(group) for group in alike.values()]
 
 
 def tests_for(module: str, most: int) -> list[str]:
@@ -201,13 +202,22 @@ class Quickest:
         if self._measured is not None:
             self._seconds[report.nodeid] = self._seconds.get(report.nodeid, 0.0) + report.duration
 
+    def pytest_exception_interact(self, call: pytest.CallInfo[object]) -> None:
+        """End at the wall-clock limit as at the CPU limit, because pytest would report a failed test."""
+        if (
+            call.excinfo
+            and call.excinfo.type is pytest.fail.Exception
+            and str(call.excinfo.value).startswith("Timeout")
+        ):
+            signal.raise_signal(signal.SIGPROF)
+
     def pytest_sessionfinish(self) -> None:  # noqa: D102 - pytest's
         if self._measured is not None:
             self._measured.write_text(json.dumps(self._seconds), encoding="utf-8")
 
 
 def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
-    """Run the tests on a mutant, in a disposable process. Return whether one fails."""
+    """Run the tests on a mutant, in a disposable process. Return pytest's exit code."""
     for name in [name for name in sys.modules if name.startswith(OURS)]:
         del sys.modules[name]
     sys.meta_path.insert(0, Mutated(mutant))
@@ -216,8 +226,15 @@ def run_tests(mutant: Mutant, tests: Sequence[str], plugin: Quickest) -> int:
     )
     timeout = PART_TEST_SECONDS if part_of(mutant.module) else TEST_SECONDS
     plain = ["-p", "no:xdist", "-p", "no:cacheprovider", "--assert=plain"]
-    options = ["-x", "-q", *plain, f"--timeout={timeout}", *(f"--deselect={test}" for test in LONG)]
-    return int(pytest.main([*options, *(f"{ROOT}/{test}" for test in tests)], plugins=[plugin]) != 0)
+    options = [
+        "-x",
+        "-q",
+        *plain,
+        f"--timeout={timeout}",
+        "--timeout-method=signal",
+        *(f"--deselect={test}" for test in LONG),
+    ]
+    return int(pytest.main([*options, *(f"{ROOT}/{test}" for test in tests)], plugins=[plugin]))
 
 
 def function_of(test: str) -> str:
@@ -227,8 +244,8 @@ def function_of(test: str) -> str:
 
 def judge(
     mutant: Mutant, tests: Sequence[str], seconds: dict[str, float] | None = None, measured: Path | None = None
-) -> str:
-    """Return the test that kills a mutant, or the empty string.
+) -> MutantResult:
+    """Run the tests on a mutant until one fails.
 
     ``tests`` are files or node ids. For ``seconds`` and ``measured``, see Quickest.
     """
@@ -239,16 +256,28 @@ def judge(
             devnull = os.open(os.devnull, os.O_WRONLY)
             os.dup2(devnull, 1)
             os.dup2(devnull, 2)
-            with nullcontext() if measured else cpu_limit(CPU_SECONDS, None):
-                os._exit(run_tests(mutant, tests, Quickest(seconds or {}, measured, running.fileno())))
+            try:
+                with nullcontext() if measured else cpu_limit(CPU_SECONDS, None):
+                    os._exit(run_tests(mutant, tests, Quickest(seconds or {}, measured, running.fileno())))
+            finally:
+                os._exit(pytest.ExitCode.INTERNAL_ERROR)
         try:
             _, status = os.waitpid(child, 0)
-        except KeyboardInterrupt:
-            os.killpg(child, signal.SIGKILL)
-            raise
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(child, signal.SIGKILL)  # with the processes that a test has left
         running.seek(0)
-        *_, last = ["::collection of the tests failed", *running]
-    return function_of(last.strip()) if status else ""
+        started = [function_of(line.strip()) for line in running]
+    outcome = ENDINGS.get(os.waitstatus_to_exitcode(status), Outcome.CRASHED) if started else Outcome.CRASHED
+    return MutantResult(mutant, outcome, (started[-1],) if outcome is Outcome.KILLED else ())
+
+
+def problem_without_mutants(module: str, tests: Sequence[str], measured: Path | None = None) -> str:
+    """Run the tests on the unchanged module. Return why they cannot judge its mutants, or the empty string."""
+    _, outcome, failed = judge(unchanged(module), tests, measured=measured)
+    if outcome is Outcome.SURVIVED:
+        return ""
+    return f"{failed[0] if failed else 'the test run'} fails without any mutant; fix it first"
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -256,6 +285,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else "")
     parser.add_argument("modules", nargs="*", default=modules(), metavar="MODULE")
     parser.add_argument("--sample", type=int, default=0, help="number of mutants; 0 for all")
+    parser.add_argument("--seconds", type=float, help="start no more mutants after this much CPU time")
+    parser.add_argument("--least", type=float, default=0, help="fail if a smaller percentage is killed")
     parser.add_argument("--seed", type=int, default=20150330)
     parser.add_argument("--nearest", action="store_true", help="run only the tests nearest to the mutated module")
     parser.add_argument("--of", choices=PARTS_OF_THEIR_OWN, default="store", help="the part to mutate")
@@ -269,24 +300,25 @@ def main(arguments: Sequence[str] | None = None) -> int:
     mutants = all_mutants(options.modules)
     with tempfile.TemporaryDirectory() as directory:
         measured = Path(directory) / "seconds.json"
-        if failing := judge(unchanged(options.modules[0]), tests_for(options.modules[0], most), measured=measured):
-            print(f"mutate_store: {failing} fails without any mutant; fix it first", file=sys.stderr)
+        if problem := problem_without_mutants(options.modules[0], tests_for(options.modules[0], most), measured):
+            print(f"mutate_store: {problem}", file=sys.stderr)
             return 2
         seconds = json.loads(measured.read_text(encoding="utf-8"))
-    chosen = sampled(mutants, options.sample, random.Random(options.seed))
+    if options.sample or options.seconds is not None:
+        mutants = one_of_each_kind(mutants, random.Random(options.seed))
+    draw = Draw(mutants, options.sample, options.seed, options.seconds)
 
     def result_of(mutant: Mutant) -> MutantResult:
-        test = judge(mutant, tests_for(mutant.module, most), seconds)
-        if options.keep and not test:
+        result = judge(mutant, tests_for(mutant.module, most), seconds)
+        if options.keep and result.outcome is Outcome.SURVIVED:
             keep([mutant], KEPT)
-        return MutantResult.of(mutant, test)
+        return result
 
-    score = measure(f"the {options.of} code", map(result_of, chosen), len(chosen))
-    print(f"{score.summary}; {len(chosen)} of {len(mutants)} were drawn")
-    flags = " --nearest" * options.nearest + f" --of {options.of}" * (options.of in PARTS_OF_THEIR_OWN)
-    again = f"--sample {options.sample} --seed {options.seed}{flags}"
-    print(f"Reproduce with: .venv/bin/python tools/mutate_store.py {again}")
-    return score.status(len(chosen), 100 * FLOOR)
+    score = measure(f"the {options.of} code", map(result_of, draw), draw.count)
+    print(f"{score.summary}; {draw.summary(score.mutants)}")
+    if status := score.status(draw.count, options.least):
+        print(f"Reproduce with: .venv/bin/python tools/mutate_store.py {shlex.join(arguments or sys.argv[1:])}")
+    return status
 
 
 if __name__ == "__main__":

@@ -97,7 +97,11 @@ def main(some: tuple[str, ...], *, check: bool) -> None:
         elif found != stored.get(number):
             different.append(number)
     if check:
-        click.echo(f"needs: {len(wanted)} searched again; {', '.join(different) or 'none'} differ")
+        rows = protocol_report.by_number(protocol_findings.load())
+        copied = [it for it in wanted if it in rows and rows[it]["standing"] == protocol_findings.STUCK]
+        not_run = f"; not searched, but read from their stored counterexamples: {', '.join(copied)}" if copied else ""
+        searched = len(wanted) - len(copied)
+        click.echo(f"needs: {searched} searched again; {', '.join(different) or 'none'} differ{not_run}")
     sys.exit(bool(different))
 
 

@@ -1,9 +1,9 @@
 """Inject each mutant that survived the tests, one at a time, and search for it in the running code.
 
 `mutate_store.py --keep` adds survivors to data/survivors.json. The search explores small scenarios, then random walks,
-then runs of the state machine; an endless loop counts as found. An equivalent mutant has a reason in the file, which is
-an argument and not a proof. The exit status is 1 if a mutant is neither found nor explained, is found despite its
-reason, or no longer matches the source.
+then runs of the state machine. An equivalent mutant has a reason in the file, which is an argument and not a proof. The
+exit status is 1 if a mutant is neither found nor explained, is found despite its reason, or no longer matches the
+source. It is 3 if a search times out or crashes.
 """
 
 import importlib
@@ -20,17 +20,19 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_proofs.mutation.mutants import Mutant, load
-from hammer2_proofs.mutation.runner import exit_status, run_mutants
+from hammer2_proofs.mutation.runner import Draw, exit_status, run_mutants
+from hammer2_proofs.mutation.score import Outcome, outcome_of
 from hammer2_proofs.mutation.survivors import KEPT, Place, load_survivors, made_again
-from hammer2_proofs.operations.mutation import outermost
+from hammer2_proofs.operations.mutation import StoppedError, outermost
 from hammer2_proofs.operations.probes import replace
 from hammer2_proofs.schedules.scenarios import EVERY, SHORT, STANDARD
 from hammer2_proofs.schedules.search import search
 from hammer2_proofs.schedules.walks import drawn_for, walk
 from hammer2_proofs.stateful.machine import ClusterMachine
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
-from hammer2_proofs.support.isolation import in_subprocess
+from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.status import ExitStatus
 
 SCENARIOS: Final = (*STANDARD, *SHORT, EVERY["a-record-fails"])
 STEPS: Final = 60
@@ -39,6 +41,7 @@ MOST_SECONDS: Final = 3600
 """The limit of CPU time per mutant."""
 LOOP_SECONDS = 20.0
 """CPU time for one step of a schedule, or one run of the state machine, after which the code is taken to loop."""
+UNFINISHED: Final = {Outcome.TIMED_OUT: "timed out", Outcome.CRASHED: "crashed"}
 
 
 def still_going(*_: object) -> None:
@@ -56,6 +59,8 @@ class Hunt(NamedTuple):
     """Runs of all methods."""
     seconds: float
     """CPU time."""
+    unfinished: str = ""
+    """One of UNFINISHED, if the search did not end."""
 
 
 def hunt(mutant: Mutant, seconds: float, runs: int, first: int) -> Hunt:
@@ -65,17 +70,17 @@ def hunt(mutant: Mutant, seconds: float, runs: int, first: int) -> Hunt:
     """
     replace(importlib.import_module(mutant.module), vars(load(mutant)), outermost(mutant.function))
     began, schedules = time.process_time(), 0
-    by = what = ""
+    by = what = unfinished = ""
     try:
-        with cpu_limit(LOOP_SECONDS):
+        with cpu_limit(LOOP_SECONDS, StoppedError):
             for method, failure, count in attempts(seconds, runs, first):
                 schedules += count
                 if failure:
                     by, what = method, failure.splitlines()[0]
                     break
-    except TimeoutError as error:
-        by, what = "the beginning or end of a run", str(error)
-    return Hunt(by, what, schedules, round(time.process_time() - began, 1))
+    except StoppedError as error:
+        what, unfinished = str(error), UNFINISHED[Outcome.TIMED_OUT]
+    return Hunt(by, what, schedules, round(time.process_time() - began, 1), unfinished)
 
 
 def attempts(seconds: float, runs: int, first: int) -> Iterator[tuple[str, str, int]]:
@@ -127,24 +132,28 @@ def bad_day(runs: int, first: int) -> tuple[str, int]:
 @click.command(help=__doc__)
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--seconds", default=20.0, help="CPU time for each scenario, and for the walks.")
+@click.option("--total-seconds", "budget", type=float, help="Start no more mutants after this much CPU time.")
 @click.option("--runs", "--days", "runs", default=200, help="Runs of the state machine.")
 @seed_option(0, "first")
 @click.option("--file", type=click.Path(path_type=Path), default=KEPT, help="Where the survivors are.")
-def main(functions: Sequence[str], seconds: float, runs: int, first: int, file: Path) -> None:
+def main(functions: Sequence[str], seconds: float, budget: float | None, runs: int, first: int, file: Path) -> None:
     """Search for all survivors, or for those in the named functions."""
     survivors = {
         place: reason for place, reason in load_survivors(file).items() if not functions or place.function in functions
     }
     mutants, verdicts = made_again(survivors), Counter[str]()
 
-    def check(place: Place, reason: str) -> None:
-        found = Hunt("", "", 0, 0.0)
-        if place in mutants:
-            found = in_subprocess(partial(hunt, mutants[place], seconds, runs, first), MOST_SECONDS)
+    def check(place: Place) -> None:
+        found, reason = Hunt("", "", 0, 0.0), survivors[place]
+        try:
+            if place in mutants:
+                found = in_subprocess(partial(hunt, mutants[place], seconds, runs, first), MOST_SECONDS)
+        except Died as died:
+            found = Hunt("", str(died), 0, died.cpu_seconds, UNFINISHED[outcome_of(died, MOST_SECONDS)])
         verdict = verdict_on(found, reason) if place in mutants else "gone"
         verdicts[verdict] += 1
         spent = f"{found.schedules:6,} schedules {found.seconds:6.1f} CPU-s"
-        detail = f"by {found.by}: {found.what}" if found.by else reason
+        detail = f"by {found.by}: {found.what}" if found.by else found.what or reason
         print(
             f"{verdict:9} {spent}  {place.module} {place.function}: {detail}",
             *place.difference,
@@ -152,13 +161,17 @@ def main(functions: Sequence[str], seconds: float, runs: int, first: int, file: 
             flush=True,
         )
 
-    done = run_mutants(map(check, survivors, survivors.values()), len(survivors))
-    print(f"survivors: {len(survivors)}: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
-    sys.exit(exit_status(len(done), len(survivors), passed=verdicts.keys() <= {"found", "explained"}))
+    draw = Draw([*survivors], None, first, budget)
+    done = len(run_mutants(map(check, draw), draw.count))
+    print(f"survivors: {', '.join(f'{n} {word}' for word, n in verdicts.items())}; {draw.summary(done)}")
+    status = exit_status(done, draw.count, passed=verdicts.keys() <= {"found", "explained", *UNFINISHED.values()})
+    sys.exit(status or (ExitStatus.UNDECIDED if verdicts.keys() & UNFINISHED.values() else ExitStatus.AGREE))
 
 
 def verdict_on(found: Hunt, reason: str) -> str:
-    """Return "found", "explained", "open" (neither) or "refuted" (both)."""
+    """Return "found", "explained", "open" (neither), "refuted" (both), or why the search did not end."""
+    if found.unfinished:
+        return found.unfinished
     if found.by:
         return "refuted" if reason else "found"
     return "explained" if reason else "open"

@@ -75,6 +75,12 @@ def test_every_module_of_bench_has_figures() -> None:
         assert callable(importlib.import_module(f"bench.{name}").figures)
 
 
+def test_the_last_line_names_a_comparison_that_was_not_run(monkeypatch):
+    monkeypatch.delenv("TLA2TOOLS", raising=False)
+    monkeypatch.setattr("bench.__main__.figures_of", lambda _: list(exploration.beside_tlc(OWN, Path())))
+    assert run("exploration").stdout.splitlines()[-1].endswith("; not run: the comparisons with TLC")
+
+
 OWN = exploration.Run("", 3.0, 3.0, 100.0)
 
 

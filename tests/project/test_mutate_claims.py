@@ -31,7 +31,7 @@ def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
     [
         ({}, 0, "noticed by test_cached_data_is_delivered_without_reading"),
         ({"new": "    if len(ready):"}, 1, "survives: C71"),
-        ({"new": "    no Python"}, 1, "survives: C71"),
+        ({"new": "    no Python"}, 3, "crashed: C71"),
         ({"old": "what stood there once"}, 2, "0 times"),
     ],
 )

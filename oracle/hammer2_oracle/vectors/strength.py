@@ -18,7 +18,7 @@ from hammer2_spec.decision.configuration import Configuration, Verdict
 from hammer2_spec.semantics import Semantics
 
 CPU_SECONDS: Final = 2.0
-"""The time limit for one mutant. A mutant that exceeds it is inconclusive."""
+"""The time limit for one mutant. A mutant that exceeds it is not killed."""
 LOOKED_AT: Final = 10
 """The number of killing vectors for which the violated properties are determined."""
 
@@ -66,7 +66,7 @@ def _differing(
         try:
             got = Verdict(*decide(*configuration, semantics))
             same = (got.outcome.text, *got[1:]) == answer
-        except TimeLimitExceeded:
+        except (TimeLimitExceeded, MemoryError):
             raise
         except Exception:  # noqa: BLE001 - a mutant may raise anything
             yield configuration, right(*configuration, semantics), None
@@ -88,7 +88,9 @@ def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | N
         try:
             violated = check(mutant)
         except TimeLimitExceeded:
-            return MutantResult(mutant, Outcome.INCONCLUSIVE)
+            return MutantResult(mutant, Outcome.TIMED_OUT)
+        except (ChildProcessError, MemoryError):
+            return MutantResult(mutant, Outcome.CRASHED)
         return MutantResult(mutant, Outcome.SURVIVED if violated is None else Outcome.KILLED, (*(violated or ()),))
 
     if len(run_mutants(map(result_of, mutants), len(mutants), found.add)) < len(mutants):

@@ -83,8 +83,10 @@ def strength(
 
     def check(mutant: Mutant) -> list[str] | None:
         result = results[mutant]
-        if result.outcome is Outcome.INCONCLUSIVE:
+        if result.outcome is Outcome.TIMED_OUT:
             raise TimeLimitExceeded
+        if result.outcome is Outcome.CRASHED:
+            raise ChildProcessError
         if result.outcome is Outcome.SURVIVED:
             return None
         rule = None if result.case is None else broken(mutant, judge.traces[result.case], semantics)

@@ -18,7 +18,7 @@ from hammer2_spec.protocol.state import State
 from hammer2_spec.transition_system import stable_name
 
 CPU_SECONDS: Final = 10.0
-"""The time limit for one mutant. A mutant that exceeds it is inconclusive."""
+"""The time limit for one mutant. A mutant that exceeds it is not killed."""
 LOOKED_AT: Final = 3
 """The number of killing traces for which the violated invariants are determined."""
 
@@ -66,12 +66,12 @@ def strength(
     """Check the traces with each mutant. It is killed if it rejects a legal trace or accepts an illegal one."""
 
     def check(mutant: Mutant) -> set[str] | None:
+        mutated = _Mutated(mutant)
         try:
             with limited(CPU_SECONDS):
-                mutated = _Mutated(mutant)
                 wrong = mutated.judged_wrong(legal, illegal)
                 return {name for trace in wrong for name in mutated.broken(trace)} if wrong else None
-        except TimeLimitExceeded:
+        except (TimeLimitExceeded, MemoryError):
             raise
         except Exception:  # noqa: BLE001 - a mutant that raises is killed
             return set()

@@ -1,14 +1,15 @@
 """Mutation testing of the contracts that CrossHair confirms.
 
-A mutant is refuted, undecided, or still confirmed. Each runs in its own process with a CPU limit, so one that loops
-forever ends as undecided.
+A mutant is refuted (killed), still confirmed (it survives), or undecided. Each runs in a process with a CPU limit.
 
 Contracts are partial specifications, so many mutants satisfy them. But if a function has postconditions and none of its
-mutants is refuted, they are vacuous, and the exit status is 1.
+mutants is refuted, they are vacuous, and the exit status is 1. A function of which --seconds left mutants untried is
+not judged.
 """
 
 import ast
 import sys
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import cache
 from importlib import import_module
@@ -28,13 +29,15 @@ from hammer2_proofs.contracts.check import (
 )
 from hammer2_proofs.contracts.check import targets_in as targets_of
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.mutation.runner import draw_sample, exit_status, in_workers
-from hammer2_proofs.mutation.score import MutantResult, Outcome, measure
+from hammer2_proofs.mutation.runner import Draw, draw_sample, exit_status, in_workers, seconds_option
+from hammer2_proofs.mutation.score import MutantResult, Outcome, measure, outcome_of
 from hammer2_proofs.support.isolation import Died, in_subprocess
+from hammer2_proofs.support.options import seed_option
 
 SECONDS = EASY_SECONDS
 LIMIT_SECONDS = 60
 """The CPU limit for all contracts of one mutant. CrossHair stays below it unless the mutant loops."""
+UNREFUTED = {Verdict.CONFIRMED: Outcome.SURVIVED, Verdict.OUT_OF_TIME: Outcome.TIMED_OUT}
 
 
 def first_line_of_body(mutant: Mutant) -> int:
@@ -76,25 +79,34 @@ def within(seconds: int, work: Callable[[], Finding]) -> Finding:
 
 def _judge(job: tuple[str, Mutant]) -> MutantResult:
     name, mutant = job
-    verdict = within(LIMIT_SECONDS, lambda: judged(mutant)).verdict
-    check = name.removeprefix("operations.") if verdict is Verdict.REFUTED else ""
-    return MutantResult.of(mutant, check, Outcome.SURVIVED if verdict is Verdict.CONFIRMED else Outcome.INCONCLUSIVE)
+    found = within(LIMIT_SECONDS, lambda: judged(mutant))
+    if found.message in ("stopped", "died"):
+        return MutantResult(mutant, outcome_of(Died(found.message, found.seconds), LIMIT_SECONDS))
+    check = name.removeprefix("operations.") if found.verdict is Verdict.REFUTED else ""
+    return MutantResult.of(mutant, check, UNREFUTED.get(found.verdict, Outcome.UNDECIDED))
 
 
 @click.command()
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
-@click.option("--most", type=click.IntRange(1), help="So many of each function, drawn at random but always the same.")
-def main(functions: Sequence[str], most: int | None) -> None:
+@click.option("--most", type=click.IntRange(1), help="So many of each function, drawn by the seed.")
+@seconds_option
+@seed_option(0)
+def main(functions: Sequence[str], most: int | None, seconds: float | None, seed: int) -> None:
     """Mutate the named functions, or all confirmed ones, and list which mutants CrossHair refutes."""
     found = targets_of(PACKAGE)
     confirmed = [name for name, entry in read_list(LIST).items() if not entry.checked_by]
     mutants = [
-        (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, 0)
+        (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, seed)
     ]
-    score = measure("the functions with contracts", in_workers(_judge, mutants, None), len(mutants))
-    vacuous = {it for it, _ in mutants if found[it].ensures and not score.properties[it.removeprefix("operations.")]}
-    print(f"{score.summary}; contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}")
-    sys.exit(exit_status(score.mutants, len(mutants), passed=not vacuous))
+    draw = Draw(mutants, None, seed, seconds)
+    score = measure("the functions with contracts", in_workers(_judge, draw, None), draw.count)
+    untried = Counter(name for name, _ in mutants) - Counter(name for name, _ in draw.chosen[: score.mutants])
+    idle = {it for it, _ in mutants if found[it].ensures and not score.properties[it.removeprefix("operations.")]}
+    vacuous = idle - untried.keys()
+    not_judged = f", {len(idle - vacuous)} not judged" if idle - vacuous else ""
+    none = f"contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}{not_judged}"
+    print(f"{score.summary}; {none}; {draw.summary(score.mutants)}")
+    sys.exit(exit_status(score.mutants, draw.count, passed=not vacuous))
 
 
 if __name__ == "__main__":

@@ -1,15 +1,21 @@
-"""The mutation runner: sampling, worker processes, progress, Ctrl-C and the exit status.
+"""The mutation runner: sampling, the time budget, worker processes, progress, Ctrl-C and the exit status.
 
 Each kind of mutation testing supplies only its mutants and its kill criterion.
 """
 
 import gc
+import os
 import random
 import signal
 import sys
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from multiprocessing import get_context
-from typing import Any, TypeVar
+from multiprocessing.pool import AsyncResult
+from threading import Semaphore
+from typing import Any, Final, Generic, TypeVar
+
+import click
 
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -19,17 +25,72 @@ Result = TypeVar("Result")
 
 _worker_check: list[Callable[[Any], Any]] = []
 
+seconds_option: Final = click.option(
+    "--seconds",
+    type=click.FloatRange(0, min_open=True),
+    help="Start no more mutants after this much CPU time, not counting the start-up.",
+)
+least_option: Final = click.option(
+    "--least", type=click.FloatRange(0, 100), default=0, help="Fail if a smaller percentage is killed."
+)
+
 
 def draw_sample(items: Sequence[Item], count: int | None, seed: int) -> list[Item]:
     """Draw up to ``count`` items, or return all of them for None or 0."""
     return random.Random(seed).sample(items, min(count, len(items))) if count else list(items)  # noqa: S311 - not a secret
 
 
+def cpu_seconds() -> float:
+    """Return the CPU time of this process and of its finished descendants."""
+    return sum(os.times()[:4])
+
+
+class Draw(Generic[Item]):
+    """The mutants of one run: all or a sample. With a budget of CPU seconds, they come in a seeded order until it ends.
+
+    The budget starts with the first mutant. A mutant that has started is finished.
+    """
+
+    def __init__(self, items: Sequence[Item], sample: int | None, seed: int, seconds: float | None) -> None:
+        self.chosen = draw_sample(items, sample or (seconds is not None) * len(items), seed)
+        self._available, self._sample, self._seed, self._seconds = len(items), sample, seed, seconds
+        self.count = len(self.chosen)
+        """The number of mutants in a complete run. It falls when the budget ends."""
+
+    def __iter__(self) -> Iterator[Item]:
+        began = cpu_seconds()
+        for started, item in enumerate(self.chosen):
+            if started and self._seconds is not None and cpu_seconds() - began >= self._seconds:
+                self.count = started
+                return
+            yield item
+
+    def summary(self, done: int) -> str:
+        """Say how many of all mutants were tried."""
+        budget = "" if self._seconds is None else f"a budget of {self._seconds:g} CPU-seconds, "
+        drawn = f" ({budget}seed {self._seed})" if budget or self._sample else ""
+        return f"{done} of {self._available} tried{drawn}"
+
+
 def in_workers(check: Callable[[Item], Result], items: Iterable[Item], processes: int | None) -> Iterator[Result]:
-    """Yield the results in order. Each comes from a fresh fork, so a check cannot affect the next one."""
+    """Yield the results in order. Each comes from a fresh fork, so a check cannot affect the next one.
+
+    An item is taken only when a worker is free, so that a Draw can end the run.
+    """
     gc.freeze()  # a collection in a worker would copy every page
+    processes = processes or os.cpu_count() or 1
+    free, pending = Semaphore(processes - 1), deque[AsyncResult[Result]]()
+
+    def release(_: object) -> None:
+        free.release()
+
     with get_context("fork").Pool(processes, _start_worker, (check,), maxtasksperchild=1) as pool:
-        yield from pool.imap(_check, items)
+        for item in items:
+            pending.append(pool.apply_async(_check, (item,), callback=release, error_callback=release))
+            free.acquire()
+            while pending and pending[0].ready():
+                yield pending.popleft().get()
+        yield from (it.get() for it in pending)
 
 
 def _start_worker(check: Callable[[Any], Any]) -> None:

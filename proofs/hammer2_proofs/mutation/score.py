@@ -8,17 +8,26 @@ from typing import Any, NamedTuple
 
 from hammer2_proofs.mutation.mutants import Mutant
 from hammer2_proofs.mutation.runner import exit_status, print_result, run_mutants
+from hammer2_proofs.support.isolation import Died
 from hammer2_proofs.support.status import ExitStatus
 
 
 class Outcome(Enum):
-    """The classification of a mutant. The second name of a member is the released one."""
+    """The classification of a mutant. The further names of a member are released ones."""
 
     KILLED = "killed"
     SURVIVED = ALIVE = "survived"
-    INCONCLUSIVE = STOPPED = "stopped for its time"
-    """It ran out of time, or differs in a way that no check names."""
+    TIMED_OUT = INCONCLUSIVE = STOPPED = "stopped for its time"
+    CRASHED = "crashed"
+    """The process or the tool that ran it ended without a verdict. An exception that a check catches is a kill."""
+    UNDECIDED = "undecided"
+    """It may differ, but no check says what is wrong."""
     EQUIVALENT = "equivalent"
+
+
+def outcome_of(died: Died, limit: float) -> Outcome:
+    """Classify a mutant whose process ended without a result, under a limit of CPU seconds."""
+    return Outcome.TIMED_OUT if died.cpu_seconds >= 0.9 * limit else Outcome.CRASHED
 
 
 class MutantResult(NamedTuple):
@@ -43,15 +52,18 @@ class MutationScore:
     survivors: list[str] = field(default_factory=list)
     """Their descriptions."""
     inconclusive: list[str] = field(default_factory=list)
+    """The descriptions of those that timed out, crashed or are undecided."""
     properties: Counter[str] = field(default_factory=Counter)
     """The number of mutants that each check killed."""
     functions: Counter[str] = field(default_factory=Counter)
     """The number of killed mutants in each function."""
     subject: str = "the specification"
+    outcomes: Counter[Outcome] = field(default_factory=Counter)
 
     def add(self, result: MutantResult) -> None:
         """Count a mutant."""
         self.mutants += 1
+        self.outcomes[result.outcome] += 1
         if result.outcome is Outcome.KILLED:
             self.killed += 1
             self.functions[result.mutant.function] += 1
@@ -69,21 +81,25 @@ class MutationScore:
     @property
     def summary(self) -> str:
         """The one-line summary."""
-        survive = f"{len(self.survivors)} survive, {len(self.inconclusive)} inconclusive"
-        equivalent = self.mutants - self.killed - len(self.survivors) - len(self.inconclusive)
-        proved = f", {equivalent} proved equivalent" if equivalent else ""
-        return f"{self.killed} of {self.mutants} mutants of {self.subject} killed, {survive}{proved}"
+        count = self.outcomes
+        rare = {"undecided": count[Outcome.UNDECIDED], "proved equivalent": count[Outcome.EQUIVALENT]}
+        return (
+            f"{self.killed} of {self.mutants} mutants of {self.subject} killed, {len(self.survivors)} survive, "
+            f"{count[Outcome.TIMED_OUT]} timed out, {count[Outcome.CRASHED]} crashed"
+        ) + "".join(f", {number} {word}" for word, number in rare.items() if number)
 
     sentence = summary  # released name
 
-    def status(self, total: int, least: float) -> ExitStatus:
-        """Return the exit status of a run of ``total`` mutants, of which ``least`` percent must be killed."""
-        return exit_status(self.mutants, total, passed=100 * self.killed >= least * self.mutants)
+    def status(self, total: int, least: float = 0) -> ExitStatus:
+        """Return the exit status of a run of ``total`` mutants. It must kill some, and at least ``least`` percent."""
+        return exit_status(self.mutants, total, passed=self.killed > 0 and 100 * self.killed >= least * self.mutants)
 
     def as_json(self) -> dict[str, Any]:
         """Return the results as JSON."""
         counts = {name: dict(sorted(getattr(self, name).items())) for name in ("properties", "functions")}
-        return {name: getattr(self, name) for name in ("mutants", "killed", "survivors", "inconclusive")} | counts
+        unfinished = {it.name.lower(): self.outcomes[it] for it in (Outcome.TIMED_OUT, Outcome.CRASHED)}
+        totals = {name: getattr(self, name) for name in ("mutants", "killed", "survivors", "inconclusive")}
+        return totals | unfinished | counts
 
 
 def measure(subject: str, results: Iterable[MutantResult], total: int) -> MutationScore:
@@ -92,7 +108,7 @@ def measure(subject: str, results: Iterable[MutantResult], total: int) -> Mutati
 
     def report(result: MutantResult) -> None:
         score.add(result)
-        otherwise = "survives" if result.outcome is Outcome.SURVIVED else result.outcome.name.lower()
+        otherwise = "survives" if result.outcome is Outcome.SURVIVED else result.outcome.name.lower().replace("_", " ")
         print_result(", ".join(result.checks), result.mutant.description, otherwise)
 
     run_mutants(results, total, report)

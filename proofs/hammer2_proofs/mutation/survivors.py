@@ -79,6 +79,10 @@ def keep(mutants: Iterable[Mutant], file: Path) -> None:
 def made_again(places: Collection[Place]) -> Mapping[Place, Mutant]:
     """Recreate the mutants at these places, except those whose source has changed."""
     modules = [importlib.import_module(name) for name in sorted({place.module for place in places})]
-    functions = {place.function for place in places}
-    mutants = {place_of(it): it for module in modules for it in mutate(module).mutants if it.function in functions}
+
+    def possible(it: Mutant) -> bool:  # place_of is slow
+        afters = (place.after.splitlines() for place in places if place.function == it.function)
+        return any(all(line in it.text for line in after) for after in afters)
+
+    mutants = {place_of(it): it for module in modules for it in mutate(module).mutants if possible(it)}
     return {place: mutants[place] for place in places if place in mutants}

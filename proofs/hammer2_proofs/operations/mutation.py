@@ -32,9 +32,9 @@ from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_spec.semantics import Semantics
 
 MUTANT_SECONDS: Final = 60
-"""CPU time after which the remaining cases are skipped, and the mutant is reported as stopped."""
+"""CPU time after which the remaining cases are skipped, and the mutant has timed out."""
 CASE_SECONDS: Final = 5
-"""CPU time after which one case kills the mutant. Normal cases take milliseconds."""
+"""CPU time after which one case, and with it the mutant, has timed out. Normal cases take milliseconds."""
 MEMORY_BYTES: Final = 4 * 2**30
 
 
@@ -179,21 +179,25 @@ def run_mutant(judge: Judge, mutant: Mutant, cases: Sequence[int]) -> Trial:
             try:
                 with cpu_limit(CASE_SECONDS, StoppedError):
                     operation = judge.wrong_in(case)
-            except (Exception, StoppedError):  # noqa: BLE001 - a mutant may raise anything, or hang
+            except StoppedError:
+                return Trial(mutant, Outcome.TIMED_OUT, None, tried)
+            except MemoryError:
+                return Trial(mutant, Outcome.CRASHED, None, tried)
+            except Exception:  # noqa: BLE001 - a mutant may raise anything
                 operation = ""
             if operation is not None:
                 return Trial(mutant, Outcome.KILLED, case, tried, operation)
             if resource.getrusage(resource.RUSAGE_SELF).ru_utime - began > MUTANT_SECONDS:
-                return Trial(mutant, Outcome.INCONCLUSIVE, None, tried)
+                return Trial(mutant, Outcome.TIMED_OUT, None, tried)
         return Trial(mutant, Outcome.SURVIVED, None, len(cases))
 
     try:
         return in_subprocess(work)
     except Died:  # out of memory, or a crash
-        return Trial(mutant, Outcome.KILLED, None, 0)
+        return Trial(mutant, Outcome.CRASHED, None, 0)
 
 
 def run_all(judge: Judge, coverage: Coverage, chosen: Iterable[Mutant], processes: int) -> Iterator[Trial]:
     """Yield the result of each mutant, in order."""
     jobs = ((mutant, cases_for(mutant, coverage)) for mutant in chosen)
-    return in_workers(lambda job: run_mutant(judge, *job), list(jobs), processes)
+    return in_workers(lambda job: run_mutant(judge, *job), jobs, processes)

@@ -12,7 +12,7 @@ import ast
 import random
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
 from inspect import isfunction
@@ -30,7 +30,7 @@ from hammer2_proofs.explorer.progress import failures
 from hammer2_proofs.explorer.search import MEBIBYTE, Found, search
 from hammer2_proofs.mutation import score as scoring
 from hammer2_proofs.mutation.mutants import Mutant, mutate
-from hammer2_proofs.mutation.runner import draw_sample, exit_status, print_result, run_mutants
+from hammer2_proofs.mutation.runner import Draw, least_option, print_result, run_mutants, seconds_option
 from hammer2_proofs.mutation.score import MutationScore, Outcome
 from hammer2_proofs.protocol import equivalents
 from hammer2_proofs.protocol.equivalents import proved_equivalent
@@ -47,6 +47,8 @@ MODULES: Final = {"protocol": equivalents.MODULES, "tree": (tree,)}
 """The modules of the functions that each model's actions call."""
 BATCH: Final = 150
 """Mutants per set of kernels."""
+SECONDS_PER_MUTANT: Final = 2
+"""With --seconds, a batch has one mutant for each of these. The budget is checked only between batches."""
 MOST_STATES: Final = 3
 """A mutant's search stops at this multiple of the original's states."""
 NO_PART: Final = (
@@ -59,8 +61,6 @@ EQUIVALENT: Final = "equivalent"
 REFUSED: Final = "refused"
 SURVIVED: Final = "survived"
 SETTLED: Final = (*STRONG, EQUIVALENT, REFUSED)
-LEAST_PERCENT: Final = 65
-"""The least share of mutants that properties must kill."""
 
 Function = Callable[..., object]
 
@@ -248,10 +248,10 @@ def verdict_on(bounds: Bounds, kernels: Kernels, base: Found) -> str:
     return "" if same == (base.states, base.transitions, base.hash, base.actions) else "counts: they differ"
 
 
-def judge(fates: Sequence[Trial]) -> Iterator[Trial]:
+def judge(fates: Iterable[Trial], batch: int = BATCH) -> Iterator[Trial]:
     """Run mutants through the explorations in turn, and yield each once its verdict is final."""
     queue = iter(fates)
-    while part := list(islice(queue, BATCH)):
+    while part := list(islice(queue, batch)):
         alive = part
         for bounds in EXPLORATIONS:
             kernels, numbered = kernels_of(bounds.model, [fate for fate in alive if fate.function in bounds.used])
@@ -277,14 +277,14 @@ class Tally:
     verdicts: Counter[str] = field(default_factory=Counter)
     unnoticed: list[Trial] = field(default_factory=list)
     score: MutationScore = field(default_factory=lambda: MutationScore(subject="the protocol"))
-    """Of the mutants within the dialect. One that changes only a count or a range is inconclusive."""
+    """Of the mutants within the dialect. One that changes only a count or a range is undecided."""
 
     def add(self, fate: Trial) -> None:
         """Count a mutant."""
         kind = fate.verdict.partition(":")[0] or SURVIVED
         self.verdicts[kind] += 1
         if kind != REFUSED:
-            otherwise = {SURVIVED: Outcome.SURVIVED, EQUIVALENT: Outcome.EQUIVALENT}.get(kind, Outcome.INCONCLUSIVE)
+            otherwise = {SURVIVED: Outcome.SURVIVED, EQUIVALENT: Outcome.EQUIVALENT}.get(kind, Outcome.UNDECIDED)
             self.score.add(scoring.MutantResult.of(fate.mutant, fate.noticed_by, otherwise))
         if not fate.noticed_by:
             self.unnoticed.append(fate)
@@ -309,13 +309,15 @@ class Tally:
 @click.argument("models", metavar="[MODEL]...", type=click.Choice(sorted(MODULES)), nargs=-1)
 @sample_option()
 @seed_option(None)
-@click.option("--least", type=click.FloatRange(0, 100), default=LEAST_PERCENT, show_default=True, help="Percent.")
-def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: float) -> None:
+@seconds_option
+@least_option
+def main(models: tuple[str, ...], sample: int | None, seed: int | None, seconds: float | None, least: float) -> None:
     """Run the mutants. Exit with 1 if the score is too low, and with 3 if interrupted."""
     fates = everything(models)
     seed = random.SystemRandom().randrange(2**32) if seed is None else seed
-    chosen = draw_sample(fates, sample, seed)
-    print(f"{len(fates)} mutants, {len(chosen)} run, seed {seed}", flush=True)
+    draw = Draw(fates, sample, seed, seconds)
+    batch = BATCH if seconds is None else min(BATCH, 1 + int(seconds / SECONDS_PER_MUTANT))
+    print(f"{len(fates)} mutants, seed {seed}", flush=True)
     tally = Tally()
 
     def report(fate: Trial) -> None:
@@ -323,12 +325,13 @@ def main(models: tuple[str, ...], sample: int | None, seed: int | None, least: f
         if fate.noticed_by:
             print_result(fate.noticed_by, fate.mutant.description)
 
-    done = run_mutants(judge(chosen), len(chosen), report)
+    done = run_mutants(judge(draw, batch), draw.count, report)
     for fate in sorted(tally.unnoticed, key=lambda fate: fate.verdict):
         print(f"  {fate.verdict or SURVIVED} <- {fate.mutant.function}: {fate.mutant.description}")
     print(", ".join(f"{count} {name}" for name, count in tally.verdicts.most_common()))
-    print(f"{tally.score.summary}; {tally.percent:.0f}% killed by a property, {least:.0f}% wanted")
-    sys.exit(exit_status(len(done), len(chosen), passed=tally.percent >= least))
+    refused = tally.verdicts[REFUSED]
+    print(f"{tally.score.summary}; {refused} outside the dialect not run; {draw.summary(len(done))}")
+    sys.exit(tally.score.status(draw.count - refused, least))
 
 
 if __name__ == "__main__":

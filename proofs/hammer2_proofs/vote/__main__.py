@@ -7,6 +7,7 @@ from typing import Any, NoReturn
 
 import click
 
+from hammer2_proofs.mutation.runner import least_option, seconds_option
 from hammer2_proofs.support.options import sample_option, seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -153,12 +154,13 @@ def random_scans(examples: int, seed: int) -> None:
 @main.command
 @sample_option()
 @seed_option()
-@click.option("--least", type=click.IntRange(0, 100), default=90, show_default=True, help="Required score in percent.")
-def mutate(sample: int | None, seed: int, least: int) -> None:
+@seconds_option
+@least_option
+def mutate(sample: int | None, seed: int, seconds: float | None, least: float) -> None:
     """Measure how many mutants the properties and the cases of conform detect."""
     from hammer2_proofs.vote.mutation import run  # noqa: PLC0415 - slow to import
 
-    sys.exit(run(sample, seed, least))
+    sys.exit(run(sample, seed, least, seconds))
 
 
 if __name__ == "__main__":

@@ -5,8 +5,8 @@ from typing import Final
 
 from hammer2_cluster.decision import cluster_check, xop
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.mutation.runner import draw_sample
-from hammer2_proofs.mutation.score import MutantResult, measure
+from hammer2_proofs.mutation.runner import Draw
+from hammer2_proofs.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.status import ExitStatus
@@ -15,7 +15,8 @@ from hammer2_proofs.vote.evaluation import Answers, Case, answer, violated_by
 from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 COMPARISON: Final = "comparison"
-CRASH: Final = "a crash or timeout"
+RAISES: Final = "an exception"
+CPU_SECONDS: Final = 10
 PARTIAL: Final = (UPSTREAM, *(Repairs(**{name: True}) for name in Repairs._fields))
 
 
@@ -25,8 +26,8 @@ def _expected(decision: str, repairs: Repairs) -> list[tuple[Case, Answers]]:
     return [(case, answer(case, repairs)) for case in cases(decision, 2, count, DEFAULT_SEED)]
 
 
-def killer(mutant: Mutant) -> str:
-    """Name the property that a mutant violates, or another check that detects it. Return "" for a survivor."""
+def result_of(mutant: Mutant) -> MutantResult:
+    """Run a mutant, and name the property that it violates, or another check that detects it."""
     decision = "collect" if mutant.module == xop.__name__ else "check"
     module, expected = load(mutant), {it: _expected(decision, it) for it in (REPAIRED, *PARTIAL)}
 
@@ -35,22 +36,31 @@ def killer(mutant: Mutant) -> str:
 
     differs = False
     try:
-        with cpu_limit(10):
+        with cpu_limit(CPU_SECONDS):
             for case, right in expected[REPAIRED]:
                 if ask(REPAIRED, case) != right:
                     differs = True
                     if names := violated_by(case, partial(ask, REPAIRED)):
-                        return min(names)
+                        return MutantResult.of(mutant, min(names))
             differs = differs or any(ask(it, case) != right for it in PARTIAL for case, right in expected[it])
-            return COMPARISON if differs else ""
+            return MutantResult.of(mutant, COMPARISON * differs)
+    except TimeoutError:
+        return MutantResult(mutant, Outcome.TIMED_OUT)
+    except MemoryError:
+        return MutantResult(mutant, Outcome.CRASHED)
     except Exception:  # noqa: BLE001 - a mutant can raise anything
-        return CRASH
+        return MutantResult.of(mutant, COMPARISON if differs else RAISES)
 
 
-def run(sample: int | None, seed: int, least: int) -> ExitStatus:
+def killer(mutant: Mutant) -> str:
+    """Name the check that kills a mutant, if one does. Only released programs use this."""
+    return "".join(result_of(mutant).checks)
+
+
+def run(sample: int | None, seed: int, least: float, seconds: float | None = None) -> ExitStatus:
     """Test the mutants, and require that ``least`` percent are killed."""
-    mutants = draw_sample([*mutate(cluster_check).mutants, *mutate(xop).mutants], sample, seed)
-    score = measure("the vote", (MutantResult.of(it, killer(it)) for it in mutants), len(mutants))
-    by_property = score.killed - score.properties[COMPARISON] - score.properties[CRASH]
-    print(f"{score.summary}; {by_property} killed by a property (seed {seed})")
-    return score.status(len(mutants), least)
+    draw = Draw([*mutate(cluster_check).mutants, *mutate(xop).mutants], sample, seed, seconds)
+    score = measure("the vote", map(result_of, draw), draw.count)
+    by_property = score.killed - score.properties[COMPARISON] - score.properties[RAISES]
+    print(f"{score.summary}; {by_property} killed by a property; {draw.summary(score.mutants)}")
+    return score.status(draw.count, least)

@@ -78,7 +78,7 @@ def test_a_looping_mutant_is_inconclusive(monkeypatch: pytest.MonkeyPatch) -> No
     as_mutants(monkeypatch, TEXT + "\ndef resolve(*_):\n    while True:\n        pass\n")
     found = strength(VECTORS, REPAIRED)
     assert (found.killed, found.survivors, found.inconclusive) == (0, [], ["mutant 0"])
-    assert found.summary == "0 of 1 mutants of the specification killed, 0 survive, 1 inconclusive"
+    assert found.summary == "0 of 1 mutants of the specification killed, 0 survive, 1 timed out, 0 crashed"
 
 
 @pytest.mark.slow
@@ -96,8 +96,8 @@ def test_the_command_writes_the_score_beside_the_vectors(tmp_path: Path, monkeyp
         vectors, ["--out", str(tmp_path), "--mutation", "--itf", "--least", "1"], standalone_mode=False
     )
     assert result.return_value == Status.DIFFER  # no mutant of the decision is killed
-    assert "strength.json: decisions: 0 of 1 mutants of the specification killed, 1 survive" in result.stdout
-    assert "strength.json: protocol: 1 of 2 mutants" in result.stdout
+    assert "decisions: 0 of 1 mutants of the specification killed, 1 survive" in result.stdout.splitlines()[-1]
+    assert "protocol: 1 of 2 mutants" in result.stdout
     found = json.loads((tmp_path / "strength.json").read_text())
     assert found["decisions"]["survivors"] == ["mutant 0"]
     assert (found["operations"]["mutants"], found["protocol"]["survivors"]) == (0, ["as it is"])

@@ -11,6 +11,7 @@ import mutate_store
 from hammer2_cluster.replication import replacements
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.mutation.mutants import Mutant, mutate
+from hammer2_proofs.mutation.score import MutantResult
 from hammer2_proofs.mutation.survivors import keep, load_survivors, made_again, place_of
 from hammer2_proofs.schedules.scenarios import EVERY
 
@@ -57,10 +58,10 @@ def test_survivor_is_recognized_after_its_comments_change(tmp_path, monkeypatch)
 
 
 def test_survivors_are_stored_only_with_the_keep_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def judge(mutant: Mutant, *_: object, measured: Path | None = None) -> str:
+    def judge(mutant: Mutant, *_: object, measured: Path | None = None) -> MutantResult:
         if measured is not None:
             measured.write_text("{}")
-        return "" if mutant.name == "unchanged" or mutant.line % 2 else "a_test"
+        return MutantResult.of(mutant, "" if mutant.name == "unchanged" or mutant.line % 2 else "a_test")
 
     monkeypatch.setattr(mutate_store, "judge", judge)
     monkeypatch.setattr(mutate_store, "KEPT", tmp_path / "kept")
@@ -83,15 +84,11 @@ def test_survivor_is_killed_on_rerun_or_reported_gone_if_its_source_changed(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("function", "scenarios", "by"),
-    [
-        ("sessions.Session._commit", ["one-write"], "exploration of one-write"),
-        ("sessions.Session._commit", [], "days"),
-        ("life_cycle.copy", ["one-write"], "the beginning or end of a run"),
-    ],
+    ("function", "scenarios"),
+    [("sessions.Session._commit", ["one-write"]), ("sessions.Session._commit", []), ("life_cycle.copy", ["one-write"])],
 )
-def test_infinite_loop_is_detected(
-    function: str, scenarios: list[str], by: str, file: Path, monkeypatch: pytest.MonkeyPatch
+def test_infinite_loop_times_out(
+    function: str, scenarios: list[str], file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def loop_forever(*_: object) -> None:
         while True:
@@ -102,7 +99,7 @@ def test_infinite_loop_is_detected(
     monkeypatch.setattr(hunt_survivors, "bad_walk", lambda *_: ("", 0))
     monkeypatch.setattr(hunt_survivors, "LOOP_SECONDS", 2)
     status, output = hunted(file)
-    assert (status, f"by {by}: " in output, "a loop without an end" in output) == (0, True, True), output
+    assert (status, "survivors: 1 timed out" in output, "a loop without an end" in output) == (3, True, True), output
 
 
 def test_every_phase_of_the_hunt_reports_progress(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,8 +1,11 @@
 """Mutation testing of the operations: which code is live for each judge, and that mutants are killed."""
 
 import ast
+import itertools
 import lzma
+import os
 from functools import cache
+from types import SimpleNamespace
 
 import pytest
 
@@ -91,6 +94,20 @@ def test_mutant_is_killed_by_a_covering_case_and_the_original_is_intact() -> Non
     assert (result.outcome, result.operation) == (Outcome.KILLED, "ref")
     assert run_mutant(judge, wrong, []).outcome is Outcome.ALIVE
     assert all(judge.wrong_in(case) is None for case in cases)
+
+
+@pytest.mark.parametrize(
+    ("case", "outcome"),
+    [
+        (lambda _: all(True for _ in itertools.count()), Outcome.TIMED_OUT),
+        (lambda _: os._exit(1), Outcome.CRASHED),
+        (lambda _: 1 / 0, Outcome.KILLED),
+    ],
+)
+def test_only_a_failed_case_kills(case, outcome, monkeypatch):
+    monkeypatch.setattr("hammer2_proofs.operations.mutation.CASE_SECONDS", 0.1)
+    wrong = mutant("`cluster.refs += 1` became `cluster.refs -= 1`")
+    assert run_mutant(SimpleNamespace(wrong_in=case), wrong, [0]).outcome is outcome
 
 
 @pytest.mark.parametrize("misused", MISUSES, ids=lambda misused: str(misused.sentence))

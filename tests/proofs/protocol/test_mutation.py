@@ -129,7 +129,7 @@ def test_only_kills_by_a_property_raise_the_score(mutants: tuple[Mutant, ...]) -
     for verdict in ("invariant: x", "never: x", "counts: x", "", "equivalent: proved", "refused: x"):
         tally.add(result_with(mutants, verdict))
     assert (tally.noticed, tally.judged, tally.percent) == (2, 5, 40.0)
-    assert mutation.LEAST_PERCENT >= 65
+    assert tally.score.summary.endswith("1 survive, 0 timed out, 0 crashed, 1 undecided, 1 proved equivalent")
 
 
 @pytest.mark.parametrize(

@@ -99,21 +99,20 @@ def vectors(  # noqa: PLR0913 - one for each option
             click.echo(f"{out / part.name}: {len(part.lines):,} records, each to be {verdict}")
     text = manifest(made, semantics, seed, size)
     (out / FILE).write_bytes(text)
-    weak = False
     if itf:
         _write_itf(out / "itf", next(part.lines for part in made if part.kind == "protocol trace" and part.accept))
-    if measured:
-        from hammer2_oracle.vectors.strengths import strengths
-
-        found = strengths(made, semantics, every, os.cpu_count() or 1)
-        result = {name: it.as_json() for name, it in found.items()}
-        (out / "strength.json").write_text(json.dumps(result, indent=1) + "\n")
-        for name, it in found.items():
-            click.echo(f"{out / 'strength.json'}: {name}: {it.summary}", err=as_json)
-        weak = any(100 * it.killed < least * (it.mutants - len(it.inconclusive)) for it in found.values())
     click.echo(
         text.decode() if as_json else f"{out / FILE}: the files, their coverage and their hashes", nl=not as_json
     )
+    if not measured:
+        return ExitStatus.AGREE
+    from hammer2_oracle.vectors.strengths import strengths
+
+    found = strengths(made, semantics, every, os.cpu_count() or 1)
+    result = {name: it.as_json() for name, it in found.items()}
+    (out / "strength.json").write_text(json.dumps(result, indent=1) + "\n")
+    click.echo("; ".join(f"{name}: {it.summary}" for name, it in found.items()), err=as_json)
+    weak = any(100 * it.killed < least * (it.mutants - len(it.inconclusive)) for it in found.values())
     return ExitStatus.DIFFER if weak else ExitStatus.AGREE
 
 

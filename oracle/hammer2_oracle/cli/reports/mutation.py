@@ -97,7 +97,6 @@ def show(summary: Summary, screen: Screen) -> None:
     screen.line(f"{counts[ProofOutcome.EQUIVALENT]:5} proved equivalent: 0 to 8 slots, all semantics")
     screen.line(f"{mutation.same_code + mutation.same_text:5} mutations left the program unchanged and are not counted")
     screen.line(f"{sum(fate.cpu_seconds for fate in summary.fates):5.0f} CPU-seconds")
-    screen.line(summary.sentence, "bold")
     if len(summary.fates) < len(mutation.mutants):
         screen.line(f"stopped after {len(summary.fates)} of {len(mutation.mutants)} mutants", "bold red")
     elif not summary.complete:
@@ -106,6 +105,7 @@ def show(summary: Summary, screen: Screen) -> None:
         screen.line(f"expected the solver to refute at least {LEAST_ASKED} by itself", "bold red")
     for fate in summary.undecided:
         screen.line(f"undecided: {fate.mutant.name}: {fate.mutant.description}: {fate.obligation}", "bold red")
+    screen.line(summary.sentence, "bold")
     if not summary.passed:
         screen.line(f"Reproduce with: {pasted('prove', '--mutation')}")
 
