@@ -119,7 +119,7 @@ def tlc(directory: Path, jar: Path) -> Run:
 
 def ours(*options: str, expected: tuple[int, int] = (STATES, TRANSITIONS)) -> Run:
     """Run the explorer with its kernels already compiled."""
-    run([*EXPLORE, *options], ROOT)
+    subprocess.run([*EXPLORE, *options, "--depth", "20"], capture_output=True, check=False)  # compiles the kernels
     done = run([*EXPLORE, *options], ROOT)
     result = json.loads(done.output)
     demand("hammer2-cluster explore", (result["states"], result["transitions"]), expected)
@@ -156,12 +156,12 @@ def scaling(own: Run) -> Iterator[Figure]:
         demand("two workers", (second["states"], second["transitions"]), (states, first["transitions"]))
         name = f"explore {model}, {states:,} states"
         yield Figure(f"{name}: two workers beside one, wall time", one.seconds / two.seconds, "times", at_least=1.7)
-        with ThreadPoolExecutor(2) as pool:  # the most that this machine's second core adds, without any exchange
+        yield Figure(f"{name}: two workers beside one, CPU time", two.cpu_seconds / one.cpu_seconds, "times")
+        with ThreadPoolExecutor(2) as pool:  # the most that this machine's second core adds, with nothing shared
             pair = max(it.seconds for it in pool.map(run, [command] * 2, [ROOT] * 2))
         yield Figure(f"{name}: two independent searches beside one, throughput", 2 * one.seconds / pair, "times")
         yield Figure(f"{name}: CPU time per state beside 3,1,5", one.cpu_seconds / states * own.rate, "times")
         yield Figure(f"{name}: stored per state", second["stored_bytes"] / states, "bytes")
-        yield Figure(f"{name}: exchanged per state, two workers", second["exchanged_bytes"] / states, "bytes")
 
 
 def installed(*programs: str) -> bool:

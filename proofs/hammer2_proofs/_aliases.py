@@ -24,6 +24,7 @@ RENAMED = {
     "decision.naive": "spokesmen=deciding_masters champion=best_member",
     "decision.property_proofs": "Standing=PropertyStatus",
     "explorer.machine": "made=compile_object kept=cached_object place=cache_path",
+    "explorer.partition": "+explorer.pool",
     "explorer.trace": "TwinsDisagree=ReplayMismatch",
     "mutation.survivors": "kept=load_survivors",
     "operations.judge": "Nobody=NullObserver Heard=LoggingRunner",

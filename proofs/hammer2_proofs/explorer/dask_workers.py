@@ -5,7 +5,8 @@ from contextlib import suppress
 from typing import Any, Final
 
 from hammer2_proofs.explorer.generate import Kernels
-from hammer2_proofs.explorer.partition import Batch, Partition, Plan, Tally
+from hammer2_proofs.explorer.partition import Batch, Partition
+from hammer2_proofs.explorer.pool import Plan, Tally
 from hammer2_proofs.support.dask_cluster import DaskCluster, WorkerLost
 
 DELIVERY_SECONDS: Final = 300
@@ -28,7 +29,7 @@ class _Actor:
     async def receive(self, *batch: Any) -> None:  # noqa: ANN401 - the fields of a Batch
         """Queue a batch. A coroutine runs on the worker's event loop, so it does not wait for ``step``."""
         received = Batch(*batch)
-        # A network buffer may be unaligned, or shared with the sender's next round.
+        # A network buffer may be unaligned.
         self._partition.receive(received._replace(rows=received.rows.copy(), parents=received.parents.copy()))
 
     def row(self, index: int) -> tuple[tuple[int, ...], int]:

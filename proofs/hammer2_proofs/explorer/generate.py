@@ -34,6 +34,9 @@ LOG_ROWS = 35
 """For each successor, the action and its index in the fair domain."""
 MOST_STEP_INVARIANTS = LOG_ROWS - LOG_STEPS
 
+MOST_CLAIMS = 256
+"""Table entries that a thread claims before it publishes them."""
+
 ACT_PARAMETERS = "m: ints, s: values, w: values, rows: words, log: ints, symmetry: int, me: int"
 
 
@@ -145,57 +148,79 @@ def _difference(one: str, at: str, other: str, row: str, words: int) -> str:
 
 
 def table_text(words: int) -> str:
-    """Return the kernels of the hash table. An entry is a state's index + 1, with bits of its hash above that."""
-    return f'''def probe(table: links, mask: int, store: words, out: words, j: int, h: u64) -> int:
-    """Return the position of a state's entry, or of the empty entry where it belongs."""
+    """Return the kernels of the hash table, which any number of threads may run at once.
+
+    An entry is a state's index + 1, with bits of its hash above that. A thread first claims an empty entry, with an
+    index of all ones, then stores the state, and then publishes the index. It takes the indices for many claims at
+    once, so that the threads share few cache lines.
+    """
+    return f'''@shared
+def probe(table: links, mask: int, store: words, out: words, j: int, h: u64) -> (int, int):
+    """Return the position and index + 1 of a state's entry: 0 if it is empty, mask if it may be the state's claim."""
     tag = int(h >> 32) & ~mask
     at = int(h) & mask
-    while table[at] != 0:
-        old = (table[at] ^ tag) - 1
-        if old < mask and ({_difference("store", "old", "out", "j", words)}) == 0:
+    entry = acquire(table, at)
+    while entry != 0:
+        old = (entry ^ tag) - 1
+        if old < mask and (old == mask - 1 or ({_difference("store", "old", "out", "j", words)}) == 0):
             break
         at = (at + 1) & mask
-    return at
+        entry = acquire(table, at)
+    return at, entry & mask
 
 
+@shared
 @entry
-def insert(table: links, size: int, store: words, parents: links, known: int, out: words, hashes: words,
-           sources: links, many: int, total: words) -> int:
-    """Insert the new states, add them to the set's hash in total[0], and return the number of known states."""
+def insert(table: links, size: int, store: words, parents: links, known: ints, out: words, hashes: words,
+           sources: links, many: int, total: words):
+    """Insert the new states, count them in known[0], and add them to the set's hash in total[0]."""
     mask = size - 1
     added = u64(0)
     for j in range(many):
         hashes[j] = mix(out, j * {words})
-    for j in range(many):
-        if j + 48 < many:
-            prefetch(table, int(hashes[j + 48]) & mask)
-            ahead = (table[int(hashes[j + 16]) & mask] ^ int(hashes[j + 16] >> 32) & ~mask) - 1
-            prefetch(store, max(0, min(ahead, known)) * {words})
-        h = hashes[j]
-        at = probe(table, mask, store, out, j, h)
-        if table[at] == 0:
-            {_copy("store", "known", "out", "j", words)}
-            parents[known] = sources[j]
-            known += 1
-            table[at] = int(h >> 32) & ~mask | known
-            z = (h ^ {SEED}) * {FIRST}
-            added += z ^ (z >> 31)
-    total[0] += added
-    return known
+    j = 0
+    while j < many:
+        claims = 0
+        while j < many and claims < {MOST_CLAIMS}:
+            if j + 48 < many:
+                prefetch(table, int(hashes[j + 48]) & mask)
+                ahead = (acquire(table, int(hashes[j + 16]) & mask) ^ int(hashes[j + 16] >> 32) & ~mask) - 1
+                prefetch(store, ahead * int(u64(ahead) < u64(mask - 1)) * {words})
+            h = hashes[j]
+            at, index = probe(table, mask, store, out, j, h)
+            if index == mask:
+                break  # to publish before looking again, so that no two threads wait for each other
+            if index != 0:
+                j += 1
+            elif claim(table, at, int(h >> 32) | mask):
+                hashes[claims] = u64(at << 32 | j)  # the hashes up to j are no longer needed
+                claims += 1
+                j += 1
+                z = (h ^ {SEED}) * {FIRST}
+                added += z ^ (z >> 31)
+        if claims > 0:
+            index = fetch_add(known, 0, claims)
+            for k in range(claims):
+                at, row = int(hashes[k] >> 32), int(hashes[k] & {2**32 - 1})
+                {_copy("store", "index", "out", "row", words)}
+                parents[index] = sources[row]
+                index += 1
+                release(table, at, acquire(table, at) & ~mask | index)
+    fetch_add(total, 0, added)
 
 
+@shared
 @entry
-def refill(table: links, size: int, store: words, known: int):
-    """Fill an empty table with the states that are known."""
+def refill(table: links, size: int, store: words, first: int, last: int):
+    """Enter the known states first..last into a new table."""
     mask = size - 1
-    for j in range(known):
-        if j + 32 < known:
+    for j in range(first, last):
+        if j + 32 < last:
             prefetch(table, int(mix(store, (j + 32) * {words})) & mask)
         h = mix(store, j * {words})
         at = int(h) & mask
-        while table[at] != 0:
+        while not claim(table, at, int(h >> 32) & ~mask | j + 1):
             at = (at + 1) & mask
-        table[at] = int(h >> 32) & ~mask | j + 1
 
 
 @entry
@@ -411,9 +436,9 @@ def edges(m: ints, table: links, size: int, store: words, first: int, last: int,
             label = label_of[log[{LOG_ROWS} + 2 * j]]
             if label == -2:
                 continue
-            target = (table[probe(table, size - 1, store, rows, j, mix(rows, j * {words}))] & size - 1) - 1
-            if target >= 0:
-                targets[at] = target
+            _, target = probe(table, size - 1, store, rows, j, mix(rows, j * {words}))
+            if target > 0:
+                targets[at] = target - 1
                 if label >= 0:
                     labels[at] = label + log[{LOG_ROWS + 1} + 2 * j]
                 else:

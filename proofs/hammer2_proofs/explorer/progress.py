@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from hammer2_proofs.explorer.graph import LABELS, Graph
-from hammer2_proofs.explorer.partition import Notes
+from hammer2_proofs.explorer.pool import Notes, scratch
 from hammer2_proofs.explorer.report import steps_of, violation
 from hammer2_proofs.explorer.search import Found
 from hammer2_proofs.explorer.trace import Trace, follow, trace_to
@@ -56,10 +56,10 @@ def check(found: Found) -> list[Stuck]:
     Cycles are not checked under symmetry reduction, which hides the fairness of individual nodes.
 
     Raises:
-        ValueError: the search is incomplete, omitted successors or used several workers, or the model has no goal.
+        ValueError: the search is incomplete, omitted successors or ran on other machines, or the model has no goal.
     """
-    if not found.complete or found.workers != 1 or found.model.goal is None:
-        raise ValueError("progress needs a model with a goal, completely searched by one worker")
+    if not found.complete or not found.pools or found.model.goal is None:
+        raise ValueError("progress needs a model with a goal, completely searched on this machine")
     if found.outside:
         raise ValueError(f"progress needs all successors: {found.outside:,} are beyond the bounds")
     return [_followed(found, failure) for failure in failures(found)]
@@ -125,7 +125,7 @@ def edges(found: Found) -> tuple[Any, Any, Any, Any]:
     while done < found.states:
         done = found.machine.edges(
             found.setup, pool.table, len(pool.table), pool.store, done, found.states, found.symmetry,
-            pool.vector, pool.next, pool.rows, notes.log,
+            *scratch(found.layout, pool.instances), notes.log,
             starts, targets, labels, numbers, goals, len(targets),
         )  # fmt: skip
         if done < found.states:

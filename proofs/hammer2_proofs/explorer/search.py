@@ -1,7 +1,7 @@
-"""Breadth-first search, level by level, over states that are partitioned by hash among any number of workers.
+"""Breadth-first search, level by level, by threads that share the states or by machines that partition them.
 
 No worker starts a level before all have finished the previous one, so counts, depth and the length of a shortest
-counterexample do not depend on the number of workers.
+counterexample do not depend on the number of workers. Which of the shortest counterexamples is found does.
 """
 
 import time
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 import numpy as np
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_proofs.explorer import partition
+from hammer2_proofs.explorer import pool
 from hammer2_proofs.explorer.dialect.signatures import setup_vector
 from hammer2_proofs.explorer.generate import (
     LOG_CULPRIT,
@@ -21,7 +21,7 @@ from hammer2_proofs.explorer.generate import (
     Kernels,
 )
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
-from hammer2_proofs.explorer.partition import FULLEST, Notes, Numbers, Plan, Pool, Tally
+from hammer2_proofs.explorer.pool import FULLEST, Notes, Numbers, Plan, Pool, Tally
 from hammer2_proofs.explorer.workers import Threads, Workers
 from hammer2_spec.transition_system import Action, Model, stable_name
 
@@ -31,14 +31,14 @@ if TYPE_CHECKING:
 
 MEBIBYTE = 2**20
 BUFFER = 2**14
-"""Successors per round of a single worker. Several workers use larger rounds, because they wait for each other."""
+"""Successors per batch of a thread. Machines use larger batches, because they wait for each other after each."""
 FEW = 20_000
 """States that are explored with unoptimised code, which compiles faster."""
 WORD = 2**64
 INDEX_LIMIT = int(FULLEST * 2**32)
-"""States per worker: a table entry has 32 bits."""
+"""States per pool: a table entry has 32 bits."""
 MOST_WORKERS = 256
-"""More workers than this share that many partitions: a parent's owner is stored in one byte."""
+"""No more workers are used: a parent's owner is stored in one byte."""
 
 
 @dataclass(frozen=True)
@@ -117,7 +117,7 @@ class Found:
 
 
 def most_states(layout: Layout, workers: int, memory: int) -> int:
-    """Return how many states each worker may own within so many bytes, even if its table has just doubled."""
+    """Return how many states each of so many pools may hold, sharing the memory, even if its table has just doubled."""
     each = 8 * layout.words + 4 + (workers > 1) + 4 / (FULLEST / 2)
     return min(int(memory / each / workers), INDEX_LIMIT)
 
@@ -140,10 +140,11 @@ def search(  # noqa: PLR0913 - keyword options
     Args:
         model: the model, with its bounds.
         symmetry: whether to identify states that differ by a permutation of interchangeable nodes.
-        workers: the number of partitions, each with a thread.
-        memory: bytes for states, parents and hash table. When they run out, the search ends undecided.
+        workers: the number of threads, or of partitions with ``remote``.
+        memory: bytes for states, parents and hash table. When they run out, the search checks the rest of the level,
+            and ends undecided with the states up to that level.
         depth: the deepest level to expand; None for all.
-        progress: called about ten times a second.
+        progress: called several times a second.
         kernels: prebuilt kernels, for a mutant.
         keep_going: whether to continue beyond the depth of the first violation.
         few: the number of states after which optimised code is compiled.
@@ -160,15 +161,15 @@ def search(  # noqa: PLR0913 - keyword options
     kernels = kernels or Kernels(model)
     setup = np.array([*setup_vector(model.setup)[1], 0], dtype=np.int64)
     found = Found(model, kernels.layout, kernels, kernels.begin() if few else kernels.load(), workers, symmetry, setup)
-    most = most_states(kernels.layout, workers, memory)
-    batch = min(BUFFER * (64 if remote else 16 if workers > 1 else 1), most // 16)
+    most = most_states(kernels.layout, workers if remote else 1, memory)
+    batch = min(BUFFER * (64 if remote else 1), most // 16)
     plan = Plan(model, symmetry, workers, most, max(batch, kernels.instances), few)
     try:
         found.group = remote(plan) if remote else Threads(plan, kernels)
     except MemoryError:
         raise ValueError(f"{memory // MEBIBYTE} MiB cannot be allocated; give a smaller memory limit") from None
     if isinstance(found.group, Threads):
-        found.pools = [it.pool for it in found.group.partitions]
+        found.pools = [found.group.pool]
     run = _Run(found, progress)
     try:
         while found.frontier and not found.stopped:
@@ -201,12 +202,17 @@ class _Run:
 
     def level(self) -> None:
         """Expand one level."""
+        found = self.found
+        before = found.states, found.frontier, found.hash
         self._round(next_level=True)
-        while any(it.busy for it in self.tallies) and not self.found.stopped:
+        self._show()
+        while any(it.busy for it in self.tallies):
             self._round(next_level=False)
             self._show()
-        if self.found.frontier and not self.found.stopped:
-            self.found.depth += 1
+        if found.stopped:  # the stored part of the next level depends on the workers, and is unchecked
+            found.states, found.frontier, found.hash = before
+        elif found.frontier:
+            found.depth += 1
 
     def _round(self, *, next_level: bool) -> None:
         found = self.found
@@ -218,6 +224,7 @@ class _Run:
                 found.stopped = "out of memory"
         found.states = sum(it.known for it in self.tallies)
         found.frontier = sum(it.known - it.done for it in self.tallies)
+        found.hash = sum(it.hash for it in self.tallies) % WORD
         found.stored_bytes = sum(it.bytes for it in self.tallies)
 
     def _show(self) -> None:
@@ -267,7 +274,6 @@ def _conclude(found: Found, tallies: Sequence[Tally], began: float) -> None:
     found.seconds = time.perf_counter() - began
     found.exchanged_bytes = sum(it.exchanged for it in tallies)
     found.transitions = sum(int(note.counts.sum()) for note in notes)
-    found.hash = sum(it.hash for it in tallies) % WORD
     found.outside = sum(int(note.log[LOG_OUTSIDE]) for note in notes)
     for number, action in enumerate(model.actions):
         found.actions[action.name] = sum(int(note.counts[number]) for note in notes)
@@ -297,6 +303,6 @@ def _distance(found: Found, state: int) -> int:
 
 
 # Released names.
-FIRST_TABLE = partition.FIRST_TABLE
-Words: TypeAlias = partition.Words
-Values: TypeAlias = partition.Values
+FIRST_TABLE = pool.FIRST_TABLE
+Words: TypeAlias = pool.Words
+Values: TypeAlias = pool.Values

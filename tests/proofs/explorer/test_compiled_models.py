@@ -18,7 +18,7 @@ from hammer2_proofs.explorer import search as searching
 from hammer2_proofs.explorer.generate import FIRST, SECOND, SEED, Kernels, mix, pack_text
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.explorer.machine_code import emitting, expressions, language, statements
-from hammer2_proofs.explorer.partition import FIRST_TABLE
+from hammer2_proofs.explorer.pool import FIRST_TABLE
 from hammer2_proofs.explorer.reference import Reference
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search

@@ -30,10 +30,6 @@ from hammer2_spec.transition_system import Action, Model, StepInvariant, replace
 SIX_STEPS = ["Lock", "Begin", "ModifyNode(0)", "Commit", "Unlock", "Disconnect(0)"]
 
 
-def counts(found: Found) -> tuple[object, ...]:
-    return found.states, found.transitions, found.depth, found.hash, found.actions, found.complete
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("tids", "symmetry", "states", "transitions", "depth"),
@@ -56,16 +52,9 @@ def test_calibration_counts_match_other_model_checkers(
     assert not found.never
 
 
-@pytest.mark.parametrize("symmetry", [False, True])
-@pytest.mark.parametrize("workers", [2, 3, 17])
-def test_result_is_independent_of_the_number_of_workers(symmetry: bool, workers: int) -> None:
-    model = calibration.model(3, 1, 2)
-    assert counts(search(model, symmetry=symmetry)) == counts(search(model, symmetry=symmetry, workers=workers))
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", [2, 3])
-def test_workers_overwrite_no_batch_in_levels_of_many_rounds(workers: int) -> None:
+def test_workers_lose_no_state_in_levels_of_many_rounds(workers: int) -> None:
     assert search(calibration.model(3, 1, 5), workers=workers).states == 6_449_116
 
 

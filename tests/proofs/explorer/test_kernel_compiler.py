@@ -166,6 +166,20 @@ def test_code_outside_the_language_is_refused(body: str, why: str) -> None:
         compiler.compiled(text + f"def f(x: int, v: values) -> int:\n    {body}\n")
 
 
+def test_atomic_operations_return_the_old_value_and_claim_only_empty_elements() -> None:
+    text = """@shared
+@entry
+def f(v: links, w: words) -> int:
+    release(v, 0, int(fetch_add(w, 0, 5)))
+    return acquire(v, 3) + int(claim(v, 1, 8)) + 2 * int(claim(v, 2, 9))
+"""
+    v, w = np.array([0, 1, 0, 2**31], dtype=np.uint32), np.array([7], dtype=np.uint64)
+    assert Machine(text, keep=False).f(v, w) == 2**31 + 2
+    assert (v.tolist(), w.tolist()) == ([7, 1, 9, 2**31], [12])
+    with pytest.raises(NotCompiled, match="an atomic operation needs @shared"):
+        compiler.compiled(text.removeprefix("@shared\n"))
+
+
 def test_entry_point_with_a_bool_parameter_is_refused() -> None:
     with pytest.raises(NotCompiled, match="no bools"):
         compiler.compiled("@entry\ndef f(x: bool) -> int:\n    return 1\n")

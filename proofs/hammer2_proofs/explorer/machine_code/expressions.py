@@ -9,6 +9,7 @@ from hammer2_proofs.explorer.machine_code.language import ELEMENTS, MACHINE, NUM
 
 SIMPLE = {ast.Add: "add", ast.Sub: "sub", ast.Mult: "mul", ast.BitAnd: "and", ast.BitOr: "or", ast.BitXor: "xor"}
 ORDERS = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "lt", ast.LtE: "le", ast.Gt: "gt", ast.GtE: "ge"}
+ATOMIC_OPERANDS = {"acquire": 0, "release": 1, "fetch_add": 1, "claim": 1}
 
 
 class Expressions(Emitting):
@@ -158,10 +159,31 @@ class Expressions(Emitting):
                 place, _ = self._place(ast.Subscript(vector, index, ast.Load()))
                 self._emit(f"call void @llvm.prefetch.p0(ptr {place}, i32 0, i32 1, i32 1)")
                 return []
+            case ast.Call(ast.Name(id=name), [vector, index, *rest]) if ATOMIC_OPERANDS.get(name) == len(rest):
+                return self._atomic(name, ast.Subscript(vector, index, ast.Load()), rest)
             case ast.Call(func=ast.Name(id=name)) if name in self.signatures:
                 return self._called(node, name, self.signatures[name])
             case _:
                 raise self._refusal(node, "a call of nothing that came before")
+
+    def _atomic(self, name: str, target: ast.Subscript, operands: list[ast.expr]) -> list[Operand]:
+        """Compile an atomic operation on an element of a vector."""
+        place, kind = self._place(target)
+        if "shared" not in language.marks_of(self.node) or kind in SIGNED:
+            raise self._refusal(target, "an atomic operation needs @shared, and no values")
+        element, read = ELEMENTS[kind]
+        at = f"ptr {place}"
+        aligned = f"align {int(element[1:]) // 8}"
+        if name == "acquire":
+            return [self._widened(kind, self._new(f"load atomic {element}, {at} acquire, {aligned}"))]
+        value = f"{element} {self._narrowed(kind, self._as(self._value(operands[0]), read).text)}"
+        if name == "release":
+            self._emit(f"store atomic {value}, {at} release, {aligned}")
+            return []
+        if name == "fetch_add":
+            return [self._widened(kind, self._new(f"atomicrmw add {at}, {value} acq_rel"))]
+        pair = self._new(f"cmpxchg {at}, {element} 0, {value} acq_rel acquire")
+        return [Operand("bool", self._new(f"extractvalue {{{element}, i1}} {pair}, 1"))]
 
     def _moved(self, name: str, value: str, mask: int) -> str:
         """Compile gather or spread with a constant mask."""
@@ -233,8 +255,14 @@ class Expressions(Emitting):
 
     def _element(self, node: ast.Subscript) -> Operand:
         place, kind = self._place(node)
+        return self._widened(kind, self._new(f"load {ELEMENTS[kind][0]}, ptr {place}"))
+
+    def _narrowed(self, kind: str, value: str) -> str:
+        element = ELEMENTS[kind][0]
+        return value if element == "i64" else self._new(f"trunc i64 {value} to {element}")
+
+    def _widened(self, kind: str, value: str) -> Operand:
         element, read = ELEMENTS[kind]
-        value = self._new(f"load {element}, ptr {place}")
         if element != "i64":
             value = self._new(f"{'sext' if kind in SIGNED else 'zext'} {element} {value} to i64")
         return Operand(read, value)
@@ -248,6 +276,4 @@ class Expressions(Emitting):
         if kind in SIGNED and value.type != NUMBER:
             text = self._new(f"call i64 @llvm.smax.i64(i64 {text}, i64 {-(2**15)})")
             text = self._new(f"call i64 @llvm.smin.i64(i64 {text}, i64 {2**15 - 1})")
-        if element != "i64":
-            text = self._new(f"trunc i64 {text} to {element}")
-        self._emit(f"store {element} {text}, ptr {place}")
+        self._emit(f"store {element} {self._narrowed(kind, text)}, ptr {place}")

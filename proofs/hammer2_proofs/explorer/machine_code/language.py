@@ -12,6 +12,9 @@ gives 0 or -1. A store to ``values`` saturates, so that an overflow stays outsid
 - An argument ``v[start:]`` is a view, not a copy.
 - The vectors of one call must not overlap. Indices are not checked.
 - ``@entry`` marks a function that Python calls, and ``@apart`` one that is never inlined.
+- ``@shared`` marks a function whose vectors other threads write. It orders its accesses with the atomic operations
+  ``acquire(v, i)``, which loads, ``release(v, i, x)``, which stores, ``fetch_add(v, i, x)``, which returns the old
+  value, and ``claim(v, i, x)``, which stores x only over 0 and returns whether it did.
 """
 
 import ast

@@ -26,7 +26,7 @@ class Function(Expressions):
         for name, kind in self.signature.parameters:
             if kind in ELEMENTS:
                 self.vectors[name] = kind
-                parameters.append(f"ptr noalias nocapture %p.{name}")
+                parameters.append(f"ptr {'' if 'shared' in marks else 'noalias '}nocapture %p.{name}")
             else:
                 parameters.append(f"{MACHINE[kind]} %p.{name}")
                 self._store(name, Operand(kind, f"%p.{name}"))
