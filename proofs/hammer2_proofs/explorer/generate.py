@@ -219,7 +219,7 @@ def refill(table: links, size: int, store: words, first: int, last: int):
             prefetch(table, int(mix(store, (j + 32) * {words})) & mask)
         h = mix(store, j * {words})
         at = int(h) & mask
-        while not claim(table, at, int(h >> 32) & ~mask | j + 1):
+        while acquire(table, at) != 0 or not claim(table, at, int(h >> 32) & ~mask | j + 1):
             at = (at + 1) & mask
 
 

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 MEBIBYTE = 2**20
-BUFFER = 2**14
+BUFFER = 2**16
 """Successors per batch of a thread. Machines use larger batches, because they wait for each other after each."""
 FEW = 20_000
 """States that are explored with unoptimised code, which compiles faster."""
@@ -162,7 +162,7 @@ def search(  # noqa: PLR0913 - keyword options
     setup = np.array([*setup_vector(model.setup)[1], 0], dtype=np.int64)
     found = Found(model, kernels.layout, kernels, kernels.begin() if few else kernels.load(), workers, symmetry, setup)
     most = most_states(kernels.layout, workers if remote else 1, memory)
-    batch = min(BUFFER * (64 if remote else 1), most // 16)
+    batch = min(BUFFER * (16 if remote else 1), most // 16)
     plan = Plan(model, symmetry, workers, most, max(batch, kernels.instances), few)
     try:
         found.group = remote(plan) if remote else Threads(plan, kernels)

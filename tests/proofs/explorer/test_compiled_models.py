@@ -18,7 +18,6 @@ from hammer2_proofs.explorer import search as searching
 from hammer2_proofs.explorer.generate import FIRST, SECOND, SEED, Kernels, mix, pack_text
 from hammer2_proofs.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.explorer.machine_code import emitting, expressions, language, statements
-from hammer2_proofs.explorer.pool import FIRST_TABLE
 from hammer2_proofs.explorer.reference import Reference
 from hammer2_proofs.explorer.report import traces
 from hammer2_proofs.explorer.search import search
@@ -511,8 +510,8 @@ def state_of(word: int) -> Word:
 
 @pytest.mark.parametrize("h", [0x0123_4567_89AB_CDEF, 0xFEDC_BA98_7654_3210])
 def test_states_with_equal_tag_and_table_position_are_distinguished(h: int) -> None:
-    words = [word_of(h), word_of(h ^ FIRST_TABLE)]
-    assert [mix((word,)) for word in words] == [h, h ^ FIRST_TABLE]
+    words = [word_of(h), word_of(h ^ 2**31)]
+    assert [mix((word,)) for word in words] == [h, h ^ 2**31]
     first, second = map(state_of, words)
     model: Model[Target, Word] = Model(
         name="word",

@@ -157,7 +157,7 @@ class Expressions(Emitting):
                 return [Operand("u64", self._moved(name, self._as(self._value(inner), "u64").text, mask))]
             case ast.Call(func=ast.Name(id="prefetch"), args=[ast.Name() as vector, index]):
                 place, _ = self._place(ast.Subscript(vector, index, ast.Load()))
-                self._emit(f"call void @llvm.prefetch.p0(ptr {place}, i32 0, i32 1, i32 1)")
+                self._emit(f"call void @llvm.prefetch.p0(ptr {place}, i32 0, i32 3, i32 1)")
                 return []
             case ast.Call(ast.Name(id=name), [vector, index, *rest]) if ATOMIC_OPERANDS.get(name) == len(rest):
                 return self._atomic(name, ast.Subscript(vector, index, ast.Load()), rest)
