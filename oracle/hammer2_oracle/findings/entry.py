@@ -70,6 +70,10 @@ class Entry(ABC):
     def search(self) -> Again:
         """Find a counterexample afresh. Raise click.ClickException if there is none, or not the stored one."""
 
+    def searches(self) -> Iterator[Again]:
+        """Find a counterexample to each violated property, starting with that of ``search``."""
+        yield self.search()
+
     @abstractmethod
     def problems(self) -> Iterator[str]:
         """Rerun the counterexamples, and yield whatever contradicts the finding."""

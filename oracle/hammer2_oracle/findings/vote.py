@@ -1,6 +1,7 @@
 """The Q findings: defects in check and collect of current HAMMER2."""
 
 from collections.abc import Iterator
+from itertools import takewhile
 from typing import Any, Final
 
 import click
@@ -8,7 +9,7 @@ import click
 from hammer2_cluster.decision.registry import VOTES
 from hammer2_oracle.findings.advice import when_to_apply
 from hammer2_oracle.findings.entry import Again, Entry, Kind, Section
-from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.terminal.words import counted, listed
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain, statement
 from hammer2_oracle.vote.timeline import Timeline, timeline
 from hammer2_proofs.vote.evaluation import PROPERTIES, answer, decision_of, violated
@@ -83,24 +84,32 @@ class _InTheVote(Entry):
         }
 
     def search(self) -> Again:
+        return next(self.searches())
+
+    def searches(self) -> Iterator[Again]:
         """Search with all repairs but this one, so that no other defect can supply the counterexample."""
         from hammer2_proofs.smt.obligations import Status, discharge
         from hammer2_proofs.vote.obligations import SIZES, name_of, obligations
 
         without = REPAIRED._replace(**{self.repair: False})
         failing = [name for name, case in self.examples.items() if name in violated(case, without)]
+        left = [*failing]
         for name in (name for name in failing if name in PROPERTIES["check"]):
             for size in SIZES:
                 asked = obligations(without, name_of(name, size).__eq__)
                 if any(discharge(it).status is Status.REFUTED for it in asked):
-                    return Again(counted(size, "slot"), f"all calls with up to {counted(size, 'slot')}", name)
+                    left.remove(name)
+                    yield Again(counted(size, "slot"), f"all calls with up to {counted(size, 'slot')}", name)
+                    break
         states = 0
-        for bounds in BOUNDS:
+        for bounds in takewhile(lambda _: left, BOUNDS):
             found = explore(bounds, without)
             states += found.states
-            for name in (name for name in failing if name in found.counterexamples):
-                return Again(counted(len(found.counterexamples[name].events), "step"), f"{states:,} states", name)
-        raise click.ClickException(f"{self.repair} is not needed any more")
+            for name in [name for name in left if name in found.counterexamples]:
+                left.remove(name)
+                yield Again(counted(len(found.counterexamples[name].events), "step"), f"{states:,} states", name)
+        if left or not failing:
+            raise click.ClickException(f"{self.repair} is not needed any more" + f" for {listed(left)}" * bool(left))
 
     def problems(self) -> Iterator[str]:
         return (f"{name} holds" for name, case in self.examples.items() if name not in violated(case, UPSTREAM))

@@ -1,5 +1,6 @@
 """Format counts and untrusted text for messages."""
 
+from collections.abc import Sequence
 from typing import Final
 
 LONGEST: Final = 600
@@ -12,6 +13,11 @@ def counted(number: int, noun: str) -> str:
         return f"1 {noun}"
     plural = f"{noun[:-1]}ies" if noun.endswith("y") else f"{noun}s"
     return f"{number:,} {plural}"
+
+
+def listed(words: Sequence[str]) -> str:
+    """Join words as in a sentence: ``log, end and tree``."""
+    return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))
 
 
 def shortened(text: str) -> str:

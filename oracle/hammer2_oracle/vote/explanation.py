@@ -6,6 +6,7 @@ from typing import Any, Final
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decision.cluster_check import may_vote
 from hammer2_oracle.records.kinds import Difference
+from hammer2_oracle.vote import references
 from hammer2_oracle.vote.records import record_of
 from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, answer, assumed, decision_of, violated
 from hammer2_spec.decision.notation import format_focus, type_name
@@ -47,30 +48,37 @@ def _role(call: Call, slot: Slot, repairs: Repairs) -> str:
     return "is ignored: largest tid" if slot.chain.tid == TOP and not repairs.top_tid else "is ignored: error"
 
 
-def draw(case: Case, answers: Answers, repairs: Repairs) -> Iterator[str]:
-    """Draw the slots or events of a case with the given answers."""
+def draw(case: Case, answers: Answers | None, repairs: Repairs, *, numbered: bool = True) -> Iterator[str]:
+    """Draw the slots or events of a case, with the answers if there are any. Differences refer to the numbers."""
     quorum = "no PFS" if case.nmasters is None else f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
     if isinstance(case, Run):
         yield f"scan on {', '.join(map(type_name, case.types)) or 'no nodes'}; {quorum}"
-        yield from _draw_events(case, [it for it in answers if isinstance(it, Collected)])
+        for i, line in enumerate(_draw_events(case, [it for it in answers or () if isinstance(it, Collected)])):
+            yield f"event {i:<{len(str(len(case.events) - 1))}}  {line}" if numbered else line
         return
-    [result] = answers
     yield f"vote on {'the end of the scan' if case.end else f'key {case.key}'}; {quorum}"
     words = [format_slot(slot, case.key) for slot in case.slots]
-    for i, (slot, flags) in enumerate(zip(case.slots, result.slot_flags, strict=True)):
-        marks = ("INVALID" if flags & INVALID else "valid") + (" FEMOD" if flags & FEMOD else "")
-        yield f"slot {i}  {words[i]:{max(map(len, words))}}  {_role(case, slot, repairs)} -> {marks}"
-    yield (
-        f"returns {_code(result.code)}; focus {format_focus(result.focus)}, error {code_name(result.error)}, "
-        f"flags {result.flags:#x}"
-    )
+    for i, slot in enumerate(case.slots):
+        marks = "".join(f" -> {_marks(it.slot_flags[i])}" for it in answers or ())
+        yield f"slot {i}  {words[i]:{max(map(len, words))}}  {_role(case, slot, repairs)}{marks}"
+    for result in answers or ():
+        yield (
+            f"returns {_code(result.code)}; focus {format_focus(result.focus)}, error {code_name(result.error)}, "
+            f"flags {result.flags:#x}"
+        )
+
+
+def _marks(flags: int) -> str:
+    return ("INVALID" if flags & INVALID else "valid") + (" FEMOD" if flags & FEMOD else "")
 
 
 def _draw_events(run: Run, answers: list[Collected]) -> Iterator[str]:
     width = max((len(format_event(event)) for event in run.events), default=0)
     for event in run.events:
         chain = event.entry.chain
-        if event.kind == "collect":
+        if event.kind == "collect" and not answers:
+            text = "the caller collects"
+        elif event.kind == "collect":
             it = answers.pop(0)
             entry = f", key {it.key} from slot {it.focus}" if it.code == OK else ""
             text = f"-> {_code(it.code)}{entry}, cursor {'max' if it.cursor == TOP else it.cursor}"
@@ -83,7 +91,7 @@ def _draw_events(run: Run, answers: list[Collected]) -> Iterator[str]:
 
 def explain(case: Case, repairs: Repairs) -> Iterator[str]:
     """Draw the reference's answers, with each property that they violate and the findings that cause it."""
-    yield from draw(case, answer(case, repairs), repairs)
+    yield from draw(case, answer(case, repairs), repairs, numbered=False)
     if not assumed(case):
         yield "the properties do not apply: this input is outside the assumptions of the specification"
     as_upstream = violated(case, UPSTREAM)
@@ -98,7 +106,7 @@ def explain(case: Case, repairs: Repairs) -> Iterator[str]:
 
 def statement(case: Case, name: str) -> str:
     """Return a property in words."""
-    return PROPERTIES[decision_of(case)][name].__doc__ or name
+    return references.PROPERTIES.get(name) or PROPERTIES[decision_of(case)][name].__doc__ or name
 
 
 def drawn_findings() -> dict[str, tuple[str, list[str]]]:

@@ -6,11 +6,14 @@ from typing import Final
 import msgspec
 
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
-from hammer2_oracle.vote.explanation import command_line, differences, draw_differences
+from hammer2_oracle.vote.explanation import command_line, differences, draw, draw_differences
 from hammer2_oracle.vote.records import CheckRecord, CollectedRow, CollectRecord, DoneRow, EndRow, FeedRow, SlotRow
 from hammer2_proofs.vote.evaluation import answer
 from hammer2_spec.vote.notation import code_name
 from hammer2_spec.vote.repairs import UPSTREAM, Repairs
+
+CONTEXT: Final = 12
+"""The most events to show before a difference."""
 
 
 def judge(
@@ -25,6 +28,15 @@ def judge(
             found.append(Difference("code_name", name, record.r))
         if found:
             yield i, found
+
+
+def _drawn(record: CheckRecord | CollectRecord, found: Sequence[Difference]) -> list[str]:
+    """Write the differences, after the numbered events that lead to them."""
+    case, events = record.case(), []
+    if (step := found[0].step) is not None:
+        heading, *events = draw(case, record.answers(), UPSTREAM)
+        events = [heading, *events[: step + 1][-CONTEXT:]]
+    return [*events, *draw_differences(found), f"$ {command_line(case, UPSTREAM)}"]
 
 
 def _decoder(record: type, rows: str, row: object) -> Callable[[bytes], object]:
@@ -51,7 +63,7 @@ CHECK: Final = RecordKind(
     decode=_decoder(CheckRecord, "s", SlotRow),
     path_name=from_the_root,
     judge=judge,
-    draw=lambda record, found: [*draw_differences(found), f"$ {command_line(record.case(), UPSTREAM)}"],
+    draw=_drawn,
     identify=lambda record: None if record.id is msgspec.UNSET else str(record.id),
     decision="check",
 )

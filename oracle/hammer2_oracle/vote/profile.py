@@ -19,7 +19,7 @@ from hammer2_proofs.vote.evaluation import (
     violated,
     violated_by,
 )
-from hammer2_proofs.vote.patterns import fits_the_rings, patterns
+from hammer2_proofs.vote.patterns import fits_the_rings, late_failures, patterns, until_it_ends
 from hammer2_spec.vote.calls import Call, Entry, Run
 from hammer2_spec.vote.check import FLAG_PROPERTIES
 from hammer2_spec.vote.collect import in_one_batch
@@ -61,21 +61,37 @@ class Profile(NamedTuple):
                 yield case
 
     def properties(self, decision: str) -> list[str]:
-        """Name the properties that apply. One-node ports set no flags."""
+        """Name the properties of the answers that apply. One-node ports set no flags."""
         return [name for name, it in PROPERTIES[decision].items() if not (self.one_node and it in FLAG_PROPERTIES)]
 
     def judges(self, case: Case) -> bool:
-        """Test whether the properties apply to a case, and the port may be sent the reorderings that they need."""
-        return assumed(case) and all(map(self.admits, related(case)))
+        """Test whether a port may be sent a case, and the properties apply to it."""
+        return assumed(case) and self.admits(case)
+
+    def judged_cases(self, decision: str, slots: int, count: int, seed: int) -> Iterator[Case]:
+        """Yield the test cases for the properties."""
+        for case in filter(self.judges, self.cases(decision, slots, count, seed)):
+            yield until_it_ends(case) if isinstance(case, Run) and not self._can_reorder(case) else case
+        if decision == "collect" and count:
+            yield from filter(self.judges, late_failures())
+
+    def _can_reorder(self, case: Case) -> bool:
+        return isinstance(case, Call) or all(map(self.admits, related(case)))
+
+    def questions(self, case: Case) -> tuple[Case, ...]:
+        """List the cases that ``violated_by`` asks. A long scan would overflow a ring if it were reordered."""
+        return related(case) if self._can_reorder(case) else (case,)
 
     def violated_by(self, case: Case, ask: Callable[[Case], Answers]) -> set[str]:
         """Name the properties that a port violates, on the reading of the case that suits its answers best."""
 
         def on(reading: Case) -> set[str]:
             sent = dict(zip(related(reading), related(case), strict=True))
-            return violated_by(reading, lambda it: ask(sent[it])) & {*self.properties(decision_of(case))}
+            found = violated_by(reading, lambda it: ask(sent[it]), reorder=self._can_reorder(case))
+            return found & {*self.properties(decision_of(case))}
 
-        return min(map(on, self._readings(case)), key=len) if self.one_node else violated_by(case, ask)
+        counts = references.violations(case, ask(case)) if isinstance(case, Run) and assumed(case) else {}
+        return min(map(on, self._readings(case)), key=len) | counts.keys()
 
     def violated_upstream(self, case: Case) -> set[str]:
         """Name the properties that upstream violates on any reading of a case."""

@@ -1,12 +1,21 @@
 """Chain references: a chain that is fed holds one until collect moves past it. A port may report its counts."""
 
 from collections.abc import Iterator
+from typing import Final
 
 from hammer2_cluster.decision import xop
 from hammer2_oracle.records.kinds import Difference
 from hammer2_proofs.vote.evaluation import Answers
 from hammer2_spec.vote.calls import Collected, Run
+from hammer2_spec.vote.constants import EINPROGRESS, OK, TOP
 from hammer2_spec.vote.repairs import Repairs
+
+RELEASED, HELD = "passed_chains_are_released", "chains_in_use_are_held"
+PROPERTIES: Final = {
+    RELEASED: "The operation holds no reference on a chain that the scan has passed, and at most one on any other.",
+    HELD: "The operation holds a reference on the returned chain and on all later ones, and releases none twice.",
+}
+"""They depend only on the port's own answers, so they apply with any repairs."""
 
 
 class Counted(Collected):
@@ -25,6 +34,33 @@ def expected(run: Run, repairs: Repairs) -> Iterator[tuple[int, dict[int, int]]]
         if event.kind == "collect":
             released = [n - (slot.chain.key is not None) for n, slot in zip(state.taken, state.slots, strict=True)]
             yield step, {fed: int(index >= released[slot]) for fed, (slot, index) in places.items()}
+
+
+def violations(run: Run, got: Answers) -> dict[str, Difference]:
+    """Find the first count that violates each of PROPERTIES, up to the answer that stops the caller."""
+    found: dict[str, Difference] = {}
+    answers, fed, passed = iter(got), [], -1
+    for step, event in enumerate(run.events):
+        if event.kind == "feed" and event.entry.chain.key is not None:
+            fed.append((step, event.slot, event.entry.chain.key))
+        if event.kind != "collect":
+            continue
+        answer = next(answers)
+        if not isinstance(answer, Counted) or answer.code == EINPROGRESS:
+            continue
+        returned = answer.key if answer.code == OK else None
+        for (source, slot, key), count in zip(fed, answer.references, strict=True):
+            least = int(returned is not None and (key > returned or (key, slot) == (returned, answer.focus)))
+            most = int(key > passed if returned is None else key >= returned)
+            if not least <= count <= most:
+                name, wanted = (RELEASED, most) if count > most else (HELD, least)
+                found.setdefault(
+                    name, Difference("references", f"{wanted} on the chain of event {source}", count, step)
+                )
+        if returned is None:
+            break
+        passed = min(returned, TOP - 1)  # upstream's cursor cannot pass the largest key
+    return found
 
 
 def differences(run: Run, repairs: Repairs, got: Answers) -> list[Difference]:

@@ -48,8 +48,11 @@ def histories(run: Run, answers: Sequence[Collected]) -> Iterator[collect.Histor
         yield history
 
 
-def violated_by(case: Case, ask: Callable[[Case], Any]) -> set[str]:
-    """Name the properties that an implementation violates on a case. ``ask`` returns its answers."""
+def violated_by(case: Case, ask: Callable[[Case], Any], *, reorder: bool = True) -> set[str]:
+    """Name the properties that an implementation violates on a case. ``ask`` returns its answers.
+
+    Without ``reorder``, a run is not compared with its other order of arrival.
+    """
     if not assumed(case):
         return set()
     if isinstance(case, Call):
@@ -61,7 +64,7 @@ def violated_by(case: Case, ask: Callable[[Case], Any]) -> set[str]:
     steps = list(histories(case, ask(case)))
     found = {it.__name__ for it in collect.PROPERTIES if not all(map(it, steps))}
     batch = collect.in_one_batch(case)
-    if not collect.arrival_order_is_irrelevant(steps[-1], list(histories(batch, ask(batch)))[-1]):
+    if reorder and not collect.arrival_order_is_irrelevant(steps[-1], list(histories(batch, ask(batch)))[-1]):
         found.add(collect.arrival_order_is_irrelevant.__name__)
     return found
 

@@ -13,9 +13,9 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.advice import HARMED
 from hammer2_spec.vote.callers import BACKENDS
 from hammer2_spec.vote.calls import COLLECT, Call, Chain, Entry, Event, Run, Slot
-from hammer2_spec.vote.constants import ECHECK, EIO, ENOENT, MASTER, SLAVE, TOP
+from hammer2_spec.vote.constants import ECHECK, EINPROGRESS, EIO, ENOENT, MASTER, OK, SLAVE, TOP
 from hammer2_spec.vote.notation import COLLECTS, parse_call
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 RING: Final = 16
 """The size of DragonFly's queues. A feed into a full one sleeps, so no case of the cluster profile has one."""
@@ -107,6 +107,21 @@ def long_scan(random: Random, types: Sequence[int], burst: int, rate: float) -> 
         events += [COLLECT] * (len(keys) + 1)
     ends = (it for i in range(len(types)) for it in (Event("feed", i, Entry(error=ENOENT)), Event("done", i)))
     return Run(tuple(types), types.count(MASTER), (*events, *ends, COLLECT))
+
+
+def until_it_ends(run: Run) -> Run:
+    """Cut a run where a caller stops, with or without repairs. A port need not empty its rings after that."""
+    collects = [i for i, event in enumerate(run.events) if event.kind == "collect"]
+    answers = zip(collects, xop.play(run, UPSTREAM), xop.play(run, REPAIRED), strict=True)
+    last = next((i for i, *both in answers if any(it.code not in (OK, EINPROGRESS) for it in both)), len(run.events))
+    return run._replace(events=run.events[: last + 1])
+
+
+def late_failures() -> Iterator[Run]:
+    """Let one master fail late in a scan, which tests the ring of errors without an earlier failure."""
+    for size in (RING - 1, RING + RING // 2 + 1, 2 * RING + 1):
+        entries = [Entry(Chain(key, tid=2), EIO * (key == size)) for key in range(1, size + 1)]
+        yield Run((MASTER,), 1, tuple(event for it in entries for event in (Event("feed", 0, it), COLLECT)))
 
 
 def of_a_caller(random: Random) -> Run:

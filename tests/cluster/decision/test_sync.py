@@ -37,6 +37,32 @@ def test_an_impossible_case_is_refused(change):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("broken", "call"),
+    [
+        ("link", "insert(host, host.roots[1], Chain(3, 9, 0, 2, 1024), 2)"),
+        ("copy_contents", "insert(host, host.roots[1], Chain(3, 9, 0, 2, 1024, value=7), 2)"),
+        ("modify", "replace(host, host.roots[1], host.roots[0], 2)"),
+    ],
+)
+def test_the_contracts_of_insert_and_replace_detect_a_missing_step(broken, call):
+    program = f"""
+from hammer2_cluster.decision.sync import thread
+from hammer2_cluster.decision.sync.thread import Chain, Host, insert, replace
+from tests.cluster.decision.test_sync import GROWN, REPAIRED
+for _ in range(2):
+    host = Host(GROWN, REPAIRED)
+    {call}
+    print("holds")
+    thread.{broken} = lambda *_: 0
+"""
+    environment = os.environ | {"ICONTRACT_SLOW": "1"}
+    command = [sys.executable, "-c", program]
+    done = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert (done.stdout, "ViolationError" in done.stderr) == ("holds\n", True)
+
+
+@pytest.mark.slow
 def test_all_recordings_agree_and_meet_the_slow_contracts():
     command = [sys.executable, "-m", "hammer2_oracle", "check", "data/golden/sync-public.jsonl.xz"]
     environment = os.environ | {"ICONTRACT_SLOW": "1"}

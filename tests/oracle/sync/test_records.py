@@ -79,6 +79,12 @@ def test_an_edited_output_diverges(check, path, value, field, shown):
     assert shown in check([edited(path, value)])[1]
 
 
+def test_a_divergence_lists_its_fields_and_needs_no_semantics(check):
+    out = check([edited(["log"], []) | {"end": "hang", "tree": nested(0)}])[1]
+    assert out.splitlines()[0].endswith(": log, end and tree")
+    assert "--semantics" not in out
+
+
 def nested(depth):
     return [1, 2, 0, 1, 1024, 0, 0, 0, 0, [nested(depth - 1)] if depth else []]
 

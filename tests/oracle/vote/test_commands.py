@@ -49,6 +49,7 @@ def test_an_edit_of_any_output_diverges(name, key):
     result = run("check", "-", text=json.dumps(record))
     assert result.exit_code == 1
     assert "0 agreed, 1 diverged" in result.stdout
+    assert name == "check" or f"    event {len(record['ev']) - 1}  " in result.stdout
 
 
 @pytest.mark.parametrize(

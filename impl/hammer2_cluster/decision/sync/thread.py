@@ -31,6 +31,16 @@ class Handle:
     chains: list[Chain | None]
 
 
+def _place(chain: Chain) -> tuple[int, ...]:
+    return chain.type, chain.key, chain.keybits, chain.bytes
+
+
+def _is_copy(mine: Chain, theirs: Chain, tid: int) -> bool:
+    """Test the tid, the range and the main field of the contents. ``copy_contents`` states the other fields."""
+    field = {DATA: "value", DIRENT: "target"}.get(mine.type, "attr")
+    return (mine.tid, mine.keybits, getattr(mine, field)) == (tid, theirs.keybits, getattr(theirs, field))
+
+
 @slow_contracts.require(lambda parent, mine: mine in parent.children)
 @slow_contracts.ensure(lambda parent, mine, result: (mine in parent.children) == (result != OK))
 def destroy(host: Host, parent: Chain, mine: Chain) -> int:
@@ -42,6 +52,16 @@ def destroy(host: Host, parent: Chain, mine: Chain) -> int:
     return code
 
 
+@slow_contracts.snapshot(lambda parent: [*parent.children], name="children")
+@slow_contracts.ensure(
+    lambda parent, result, OLD: [it for it in parent.children if it is not result[1]] == OLD.children
+)
+@slow_contracts.ensure(lambda parent, result: result[0] != OK if result[1] is None else result[1] in parent.children)
+@slow_contracts.ensure(lambda theirs, result: result[1] is None or _place(result[1]) == _place(theirs))
+@slow_contracts.ensure(lambda theirs, tid, result: result[0] != OK or _is_copy(result[1], theirs, tid))
+@slow_contracts.ensure(
+    lambda host, result: not host.repairs.stamp_last or result[0] == OK or not (result[1] and result[1].tid)
+)
 def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Chain | None]:
     """Create a copy of a chain, without its children. Return the code and the new chain."""
     if not parent.can_have_children or any(it.key <= theirs.key < it.key + (1 << it.keybits) for it in parent.children):
@@ -59,6 +79,17 @@ def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Cha
     return code, mine
 
 
+@slow_contracts.snapshot(lambda mine: save(mine), name="tree")  # noqa: PLW0108 - icontract needs the argument's name
+@slow_contracts.ensure(lambda mine, result, OLD: result == OK or save(mine) == OLD.tree)
+@slow_contracts.ensure(lambda mine, OLD: (mine.type, mine.key) == (OLD.tree.type, OLD.tree.key))
+@slow_contracts.ensure(
+    lambda mine, theirs, tid, result, OLD: result != OK or _is_copy(mine, theirs, tid or OLD.tree.tid)
+)
+@slow_contracts.ensure(
+    lambda host, mine, theirs, result, OLD: (
+        mine.bytes == (theirs.bytes if result == OK and host.repairs.resize else OLD.tree.bytes)
+    )
+)
 def replace(host: Host, mine: Chain, theirs: Chain, tid: int) -> int:
     """Overwrite a chain with their contents."""
     code = mine.error or modify(host, mine, tid)

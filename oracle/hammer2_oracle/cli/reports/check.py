@@ -7,13 +7,13 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.core.program import quoted
-from hammer2_cluster.decision.registry import Decision, Vote
+from hammer2_cluster.core.program import pasted, quoted
+from hammer2_cluster.decision.registry import SEED_DECISION, Decision, Vote
 from hammer2_oracle.records.check import Repairs, Tally
 from hammer2_oracle.terminal.options import complain, reproduce, semantics_name
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.semantics import Semantics
+from hammer2_oracle.terminal.words import counted, listed
+from hammer2_spec.semantics import SEED, Semantics
 
 
 def report(
@@ -26,7 +26,7 @@ def report(
     as_json: bool,
 ) -> None:
     """Print the results on stdout, and the unreadable places on stderr."""
-    again = reproduce("check", decision, semantics, _arguments(files, records))
+    again = _command(tally, decision, semantics, _arguments(files, records))
     command = reproduction(tally, files, decision, semantics, again)
     if as_json:
         click.echo(json.dumps(summary(tally, decision, semantics, max_divergences) | {"reproduce": command}))
@@ -45,7 +45,7 @@ def show(tally: Tally, command: str | None, again: str) -> None:
     for row, differences in tally.divergences:
         name = row.kind.identify(row.record)
         where = f"{row.file}:{row.line}" + (f", {name}" if name else "")
-        screen.line(f"{where}: {' and '.join(difference.field for difference in differences)}", "bold")
+        screen.line(f"{where}: {listed([it.field for it in differences])}", "bold")
         for line in row.kind.draw(row.record, differences):
             screen.line(f"    {line}")
     if len(tally.divergences) < tally.diverged:
@@ -66,6 +66,18 @@ def show(tally: Tally, command: str | None, again: str) -> None:
         screen.line(f"Standard input cannot be replayed; save it with: ... | tee records.jsonl | {again}")
 
 
+def _command(tally: Tally, decision: Decision | Vote, semantics: Semantics | Repairs, arguments: Sequence[str]) -> str:
+    """Leave out the default semantics if no record is of the 2015 code, from which they have their name."""
+    if (
+        isinstance(semantics, Semantics)
+        and semantics == SEED
+        and tally.decisions
+        and SEED_DECISION not in tally.decisions
+    ):
+        return pasted("check", *arguments)
+    return reproduce("check", decision, semantics, arguments)
+
+
 def _arguments(files: Sequence[str], records: int | None) -> list[str]:
     options = [] if records is None else ["--records", str(records)]
     return [*options, *(["--"] if any(file.startswith("-") and file != "-" for file in files) else []), *files]
@@ -84,7 +96,7 @@ def reproduction(
     if not rows:
         return None
     line = quoted(rows[0].text.decode())
-    return f"printf '%s\\n' {line} | {reproduce('check', decision, semantics, ['-'])}"
+    return f"printf '%s\\n' {line} | {_command(tally, decision, semantics, ['-'])}"
 
 
 def summary(

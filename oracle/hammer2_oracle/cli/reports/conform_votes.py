@@ -67,6 +67,7 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         examination.stop()
     except (KeyboardInterrupt, GivenUp, ProtocolError) as error:
         reports[-1].stopped = str(error) or "interrupted"
+        reports[-1].misbehaved = isinstance(error, ProtocolError)
         status = ExitStatus.DIFFER if isinstance(error, ProtocolError) else ExitStatus.UNDECIDED
     status = worst(status, *map(vote_report.status_of, reports))
 
@@ -80,10 +81,8 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
 
 
 def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | None) -> None:
-    drawn = port.profile.cases(
-        report.decision, plan.slots, plan.examples * CASES_PER_EXAMPLE[report.decision], plan.seed
-    )
-    cases = list(drawn if allowed is None else filter(port.profile.judges, drawn))
+    draw = port.profile.cases if allowed is None else port.profile.judged_cases
+    cases = [*draw(report.decision, plan.slots, plan.examples * CASES_PER_EXAMPLE[report.decision], plan.seed)]
     try:
         with progress_display(report.decision, len(cases)) as update:
             if plan.infer:
@@ -95,8 +94,9 @@ def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | 
             else:
                 votes.judge_properties(port, cases, report, update, allowed)
     except NoAnswer as error:
-        report.stopped = f"no answer: {error}"
+        report.stopped = str(error)
         if not isinstance(error.reply, Skipped):
+            report.misbehaved = True
             died = isinstance(error.reply, ProtocolError) and error.reply.kind is ProtocolErrorKind.DIED
             case = port.smallest(error.case, port.crashes) if died else error.case
             report.counterexamples.append(port.unanswered(case, error))

@@ -79,9 +79,10 @@ def one(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
 def report(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
     """Repeat the search for a finding, and print the result."""
     entry, screen = entries(*kinds_of(decision))[number], Screen()
-    found = entry.search()
     if as_json:
-        return _print_json({"decision": entry.decision, "again": {"number": number, **found._asdict()}})
-    screen.line(f"{number} is reproduced: {found.size}, after searching {found.seen}", "bold")
-    screen.line(f"violated: {for_display(found.breaks)}")
+        first, *others = ({"number": number, **found._asdict()} for found in entry.searches())
+        return _print_json({"decision": entry.decision, "again": first} | ({"others": others} if others else {}))
+    for found in entry.searches():
+        screen.line(f"{number} is reproduced: {found.size}, after searching {found.seen}", "bold")
+        screen.line(f"violated: {for_display(found.breaks)}")
     return ExitStatus.AGREE

@@ -24,6 +24,7 @@ from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.records.framing import json_texts
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.vote import references
 from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply, answers_of
 from hammer2_proofs.vote.evaluation import PROPERTIES, Answers, Case, decision_of
 from hammer2_spec.semantics import Semantics, parse
@@ -122,7 +123,7 @@ class VoteDivergence(Kept, tag="vote", kw_only=True):
     def __post_init__(self) -> None:
         """Validate the semantics, the question and the property. Raise ValueError."""
         repairs.parse(self.semantics)
-        if self.violates not in (None, *PROPERTIES[decision_of(self.case())]):
+        if self.violates not in (None, *PROPERTIES[decision_of(self.case())], *references.PROPERTIES):
             raise ValueError("Expected the name of a property in `violates`")
 
     def case(self) -> Case:

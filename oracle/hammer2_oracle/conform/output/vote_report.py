@@ -23,6 +23,8 @@ from hammer2_oracle.conform.vote.checker import (
     VoteReport,
 )
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.vote import references
 from hammer2_oracle.vote.records import input_of, output_of
 from hammer2_spec.vote.findings import findings_of
 from hammer2_spec.vote.repairs import describe
@@ -71,7 +73,7 @@ def _row(report: VoteReport, name: str | None) -> Row:
 
 def status_of(report: VoteReport) -> ExitStatus:
     """Return the exit status for one function."""
-    if report.counterexamples or report.differed:
+    if report.counterexamples or report.differed or report.misbehaved:
         return ExitStatus.DIFFER
     return ExitStatus.UNDECIDED if report.stopped or not report.cases else ExitStatus.AGREE
 
@@ -106,16 +108,25 @@ def _lines(report: VoteReport) -> Iterator[str]:
         yield f"{report.decision} matches {semantics if report.matches else 'none of the known semantics'}"
     for name, verdict in report.properties.items():
         yield f"{name:33}{verdict}" + (f" ({' '.join(findings_of(name))})" if verdict == AS_UPSTREAM else "")
+    if report.decision == "collect" and report.properties and references.HELD not in report.properties:
+        yield "references are not checked: the port reports no counts"
+    drawn: dict[object, Counterexample] = {}
     for found in report.counterexamples:
         yield f"{report.decision} {found.title}"
-        yield from (f"    {line}" for line in found.lines)
-    if report.stopped:
-        yield f"stopped: {report.stopped}"
+        if (first := drawn.setdefault(found.case, found)) is not found:
+            yield f"    on the case that {first.title}"
+        yield from (f"    {line}" for line in found.lines if first is found or line not in first.lines)
     outcome = f", {report.differed:,} differ from {semantics}" if report.differed or not report.stopped else ""
     if report.properties:
         counts = [list(report.properties.values()).count(verdict) for verdict in VERDICTS]
         outcome = f"; {counts[0]} properties hold, {counts[1]} {AS_UPSTREAM}, {counts[2]} {ONLY_HERE}"
-    yield f"{report.decision}: {report.cases:,} cases{outcome}"
+    if report.misbehaved:
+        after = f" after {counted(report.cases, 'case')}" if report.cases else ""
+        yield f"{report.decision}: failed{after}{outcome}; the port {report.stopped}"
+    else:
+        yield f"{report.decision}: {report.cases:,} cases{outcome}" + f"; stopped: {report.stopped}" * bool(
+            report.stopped
+        )
 
 
 def as_json(examination: Examination, reports: Sequence[VoteReport], kept: Sequence[VoteDivergence]) -> dict[str, Any]:

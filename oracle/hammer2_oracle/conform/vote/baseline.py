@@ -8,9 +8,10 @@ import msgspec
 from hammer2_oracle.conform.vote.checker import HOLDS, VERDICTS
 from hammer2_oracle.records.reading import Lines, key_twice
 from hammer2_oracle.terminal.files import write_whole
+from hammer2_oracle.vote import references
 from hammer2_proofs.vote.evaluation import PROPERTIES
 
-NAMES = [name for properties in PROPERTIES.values() for name in properties]
+NAMES = [name for properties in (*PROPERTIES.values(), references.PROPERTIES) for name in properties]
 
 
 def read(path: Path) -> dict[str, str]:

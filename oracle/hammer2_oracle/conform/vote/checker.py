@@ -8,9 +8,10 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.port.examination import BATCH, Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
+from hammer2_oracle.vote import references
 from hammer2_oracle.vote.explanation import command_line, draw, draw_differences, statement
 from hammer2_oracle.vote.profile import Profile
-from hammer2_proofs.vote.evaluation import Answers, Case, assumed, related
+from hammer2_proofs.vote.evaluation import Answers, Case, assumed
 from hammer2_proofs.vote.shrinking import shrink
 from hammer2_spec.vote.calls import Run
 from hammer2_spec.vote.constants import HARD
@@ -31,7 +32,11 @@ class NoAnswer(Exception):
     """The port crashed, timed out, broke the protocol or declined a case."""
 
     def __init__(self, case: Case, reply: Skipped | Failed | ProtocolError) -> None:
-        super().__init__(str(reply) if isinstance(reply, ProtocolError) else reply.reason)
+        if not isinstance(reply, ProtocolError):
+            reason = f"{'declined a case' if isinstance(reply, Skipped) else 'reported an error'}: {reply.reason}"
+        else:
+            reason = f"crashed: {reply.detail}" if reply.kind is ProtocolErrorKind.DIED else str(reply)
+        super().__init__(reason)
         self.case, self.reply = case, reply
 
 
@@ -102,12 +107,15 @@ class Port:
         found = self.profile.differences(case, got)
         title = f"violates {name}" if name else f"differs in {', '.join(it.field for it in found)}"
         reason = [statement(case, name)] if name else draw_differences(found)
+        if isinstance(case, Run) and name in references.PROPERTIES:
+            reason = [*reason, *draw_differences([references.violations(case, got)[name]])]
         lines = [*draw(case, got, self.profile.repairs), *reason, f"$ {command_line(case, self.profile.repairs)}"]
         return Counterexample(case, title, lines, got, name, only_here)
 
     def unanswered(self, case: Case, error: NoAnswer) -> Counterexample:
         """Describe a case that got no answer."""
-        return Counterexample(case, f"no answer: {error}", [f"$ {command_line(case, self.profile.repairs)}"])
+        repairs = self.profile.repairs
+        return Counterexample(case, str(error), [*draw(case, None, repairs), f"$ {command_line(case, repairs)}"])
 
 
 @dataclass
@@ -125,12 +133,14 @@ class VoteReport:
     stopped: str = ""
     like_one_node: bool = False
     """The port failed, and behaves like a one-node port."""
+    misbehaved: bool = False
+    """The test stopped because the port crashed, hung or broke the protocol."""
 
 
 def _fetched(port: Port, cases: Sequence[Case], progress: Callable[[int], None], reorder: bool) -> Iterator[Case]:
     for start in range(0, len(cases), BATCH):
         batch = cases[start : start + BATCH]
-        port.fetch([other for case in batch for other in related(case)] if reorder else batch)
+        port.fetch([other for case in batch for other in port.profile.questions(case)] if reorder else batch)
         yield from batch
         progress(len(batch))
 
@@ -202,13 +212,15 @@ def judge_properties(
 ) -> None:
     """Give each property a verdict, and shrink a counterexample for each that is worse than allowed."""
     first: dict[tuple[str, str], Case] = {}
+    counted = False
     for case in _fetched(port, cases, progress, reorder=True):
         report.cases += 1
+        counted = counted or any(isinstance(it, references.Counted) for it in port.ask(case))
         if names := port.profile.violated_by(case, port.ask):
             upstream = port.profile.violated_upstream(case)
             for name in names:
                 first.setdefault((name, AS_UPSTREAM if name in upstream else ONLY_HERE), case)
-    for name in port.profile.properties(report.decision):
+    for name in (*port.profile.properties(report.decision), *(references.PROPERTIES if counted else ())):
         verdict = report.properties[name] = next((it for it in reversed(VERDICTS) if (name, it) in first), HOLDS)
         if VERDICTS.index(verdict) > VERDICTS.index(allowed.get(name, HOLDS)):
             fails = partial(port.fails, name=name, only_here=verdict == ONLY_HERE)

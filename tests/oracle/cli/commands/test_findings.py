@@ -79,6 +79,11 @@ def test_a_finding_of_the_vote_is_found_again(number: str) -> None:
     assert json.loads(printed(number, "--reproduce", "--json"))["again"]["breaks"] in vote.FINDINGS[number].examples
 
 
+def test_reproduce_shows_the_properties_of_both_check_and_collect() -> None:
+    lines = printed("Q01", "--reproduce").splitlines()
+    assert {it.removeprefix("violated: ") for it in lines[1::2]} == vote.FINDINGS["Q01"].examples.keys()
+
+
 def test_a_finding_of_the_vote_is_not_reproduced_by_another_defect(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(vote.FINDINGS, "Q09", vote.FINDINGS["Q09"]._replace(repair="top_tid"))
     monkeypatch.setattr(vote, "BOUNDS", vote.BOUNDS[:1])

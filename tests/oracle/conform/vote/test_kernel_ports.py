@@ -89,6 +89,43 @@ def test_a_bug_in_the_queues_is_found_and_shrunk(bug, kind, slots, feeds):
     assert run("replay", "divergences").exit_code == 1
 
 
+@pytest.mark.parametrize(
+    ("bug", "name"),
+    [
+        (("array[fifo->ri & HAMMER2_XOPFIFO_MASK]", "array[fifo->ri & 7]"), None),
+        (("errors[fifo->ri & HAMMER2_XOPFIFO_MASK]", "errors[fifo->ri % 17 & 15]"), None),
+        (("\tfifo->wi++;", "\tfifo->wi += fifo->wi < 16;"), None),
+        (LEAK, "passed_chains_are_released"),
+        ((DROP, f"{DROP[:-1]}, {DROP}"), "chains_in_use_are_held"),
+    ],
+)
+def test_the_properties_find_a_bug_in_the_queues(bug, name):
+    options = (*QUICK, "--decision", "collect")
+    build()
+    assert conform(*options, "--baseline", "known.json", "--update-baseline")["status"] == 0
+    build(bug)
+    report = conform(*options, *(["--baseline", "known.json"] if name else ["--properties-only"]))
+    assert report["status"] == run("replay", "divergences").exit_code == 1
+    assert name is None or [it["violates"] for it in report["divergences"]] == [name]
+
+
+def test_a_crash_is_drawn_and_the_summary_says_that_it_failed():
+    build((DROP, "__builtin_trap();"))
+    lines = run("conform", *QUICK, "--decision", "collect", "--", "./port").stdout.splitlines()
+    assert lines[1].startswith("collect crashed: killed by SIG")
+    assert lines[3].startswith("    event 0  0:1 ")
+    assert any(it.startswith("collect: failed; the port crashed: killed by SIG") for it in lines)
+
+
+def test_a_case_that_violates_several_properties_is_drawn_once():
+    build()
+    Path("known.json").write_text("{}")
+    text = run("conform", *QUICK, "--baseline", "known.json", "--", "./port").stdout
+    commands = [line for line in text.splitlines() if line.startswith("    $ ")]
+    assert len({*commands}) == len(commands) == text.count(" violates ") - 2 * text.count("on the case that")
+    assert "on the case that violates" in text
+
+
 def test_harmless_flags_hide_neither_a_wrong_code_nor_another_field():
     missing = "\tif (votes < quorum) {\n"
     own_code = (missing, f"{missing}\t\tif (pmp->pfs_nmasters > cluster->nchains)\n\t\t\treturn (0x80000);\n")
