@@ -4,6 +4,7 @@ The mutants are in data/claim_mutants.toml. The exit status is 1 if one survives
 test fails without any mutation, and 3 if one times out or crashes.
 """
 
+import signal
 import sys
 import tomllib
 from collections.abc import Sequence
@@ -74,4 +75,5 @@ def main(claims: Sequence[str], file: Path) -> None:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that judge ends the tests
     main()

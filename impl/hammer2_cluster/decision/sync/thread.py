@@ -52,6 +52,7 @@ def destroy(host: Host, parent: Chain, mine: Chain) -> int:
     return code
 
 
+@slow_contracts.require(lambda parent: all(it.keybits >= 0 for it in parent.children))
 @slow_contracts.snapshot(lambda parent: [*parent.children], name="children")
 @slow_contracts.ensure(
     lambda parent, result, OLD: [it for it in parent.children if it is not result[1]] == OLD.children
@@ -63,7 +64,7 @@ def destroy(host: Host, parent: Chain, mine: Chain) -> int:
     lambda host, result: not host.repairs.stamp_last or result[0] == OK or not (result[1] and result[1].tid)
 )
 def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Chain | None]:
-    """Create a copy of a chain, without its children. Return the code and the new chain."""
+    """Create a copy of a chain, without its children. Return the code and the new chain, or raise Halt."""
     if not parent.can_have_children or any(it.key <= theirs.key < it.key + (1 << it.keybits) for it in parent.children):
         raise Halt("panic")
     first_tid = 0 if host.repairs.stamp_last else tid
@@ -79,6 +80,7 @@ def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Cha
     return code, mine
 
 
+@slow_contracts.require(lambda host, mine, theirs: 0 <= host.case.own < len(host.roots) and mine is not theirs)
 @slow_contracts.snapshot(lambda mine: save(mine), name="tree")  # noqa: PLW0108 - icontract needs the argument's name
 @slow_contracts.ensure(lambda mine, result, OLD: result == OK or save(mine) == OLD.tree)
 @slow_contracts.ensure(lambda mine, OLD: (mine.type, mine.key) == (OLD.tree.type, OLD.tree.key))
@@ -91,7 +93,7 @@ def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Cha
     )
 )
 def replace(host: Host, mine: Chain, theirs: Chain, tid: int) -> int:
-    """Overwrite a chain with their contents."""
+    """Overwrite a chain with their contents. Return the code, or raise Halt."""
     code = mine.error or modify(host, mine, tid)
     if code != OK:
         return code

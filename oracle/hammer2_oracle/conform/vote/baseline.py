@@ -11,7 +11,7 @@ from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.vote import references
 from hammer2_proofs.vote.evaluation import PROPERTIES
 
-NAMES = [name for properties in (*PROPERTIES.values(), references.PROPERTIES) for name in properties]
+NAMES = [*PROPERTIES["check"], *PROPERTIES["collect"], *references.PROPERTIES]
 
 
 def read(path: Path) -> dict[str, str]:
