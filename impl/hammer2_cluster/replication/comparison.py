@@ -4,17 +4,17 @@ Copies of a PFS at one mirror_tid must have the same elements; only their block 
 are compared by their check codes, which fsck verifies.
 """
 
-from collections.abc import Iterable, Mapping
-from functools import partial
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property, partial
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
 from hammer2_cluster.device.device import Device, ReadError
-from hammer2_cluster.replication.tree_diff import Read, content_of, element_of, entries_below
+from hammer2_cluster.replication.tree_diff import content_of, element_of, entries_below
 from hammer2_cluster.store.block_table import BlockTable
 from hammer2_cluster.store.blockref import Entry
 from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.volume import Volume
+from hammer2_cluster.store.volume import Volume, entries_in
 from hammer2_cluster.store.volume_header import generations
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, SET_COUNT, BrefType
 
@@ -46,47 +46,99 @@ class Difference(NamedTuple):
     """The nodes with equal copies, or with none; the largest group first."""
 
 
-async def files_on(device: Device, confirmed_tid: int) -> dict[Copy, dict[int, File]]:
+class Files(Mapping[int, File]):
+    """The files below one block, by key. Snapshots that share a block share this object."""
+
+    def __init__(self, own: dict[int, File], parts: list["Files"]) -> None:
+        """Join a table's own files with those below its indirect blocks."""
+        self._own: Final = own
+        self._parts: Final = parts
+        self._sum: Final[int] = sum(int.from_bytes(it.digest) for it in own.values()) + sum(it._sum for it in parts)  # noqa: SLF001 - the same class
+
+    def is_like(self, other: object) -> bool:
+        """Return whether the digests have the same sum, which does not depend on the layout of the tables."""
+        return isinstance(other, Files) and self._sum == other._sum
+
+    @cached_property
+    def _all(self) -> dict[int, File]:
+        return self._own | {key: file for part in self._parts for key, file in part.items()}
+
+    def __getitem__(self, key: int) -> File:
+        return self._all[key]
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._all)
+
+    def __len__(self) -> int:
+        return len(self._all)
+
+
+class _Walk:
+    """Reads each block of a volume once, however many snapshots share it."""
+
+    def __init__(self, volume: Volume) -> None:
+        self.read: Final = partial(content_of, volume)
+        self._tables: Final[dict[Entry, Files]] = {}
+        self._files: Final[dict[Entry, File | None]] = {}
+
+    async def below(self, kind: int, content: bytes) -> Files:
+        """Return the readable files below a directory or an indirect block. Raises ReadError for a table."""
+        own, parts = {}, []
+        for entry in entries_in(kind, content):
+            if entry.type == BrefType.INDIRECT:
+                if entry not in self._tables:
+                    self._tables[entry] = await self.below(entry.type, await self.read(entry))
+                parts.append(self._tables[entry])
+            else:
+                if entry not in self._files:
+                    self._files[entry] = await self._file(entry)
+                if (file := self._files[entry]) is not None:
+                    own[entry.key] = file
+        return Files(own, parts)
+
+    async def _file(self, entry: Entry) -> File | None:
+        try:
+            content = await self.read(entry)
+            return File(InodeData.read(content).name, await self._digest(entry, content))
+        except ReadError:
+            return None
+
+    async def _digest(self, entry: Entry, content: bytes | None = None) -> bytes:
+        """Return the digest of an element and everything below it. Raises ReadError."""
+        told = blake2b(repr(element_of(entry)).encode(), digest_size=_DIGEST_BYTES)
+        if entry.type == BrefType.DATA:
+            told.update(repr((entry.methods, entry.check)).encode())
+            return told.digest()
+        content = content or await self.read(entry)
+        told.update(content if is_direct(content) else content[:TABLE_AT])
+        for below in await entries_below(self.read, entry.type, content):
+            told.update(await self._digest(below))
+        return told.digest()
+
+
+async def files_on(device: Device, confirmed_tid: int) -> dict[Copy, Mapping[int, File]]:
     """Return the readable files of every PFS on a node, by key. Raises BadVolumeError, ReadError.
 
     confirmed_tid: the highest tid that any node has confirmed.
     """
     volume = Volume(device, (await generations(device)).current(confirmed_tid))
-    read = partial(content_of, volume)
-    found: dict[Copy, dict[int, File]] = {}
+    walk = _Walk(volume)
+    found: dict[Copy, Mapping[int, File]] = {}
     for super_root in BlockTable(bytes(volume.header.sroot), 0, SET_COUNT):
-        for root in await entries_below(read, super_root.type, await read(super_root)):
-            if not root.key & DIRHASH_VISIBLE:  # a checkpoint
-                continue
-            content = await read(root)
-            inode = InodeData.read(bytearray(content))
-            files = found.setdefault(Copy(inode.name, inode.pfs_clid, root.mirror_tid), {})
-            for entry in await entries_below(read, root.type, content):
-                try:
-                    name = InodeData.read(bytearray(await read(entry))).name
-                    files[entry.key] = File(name, await _digest(read, entry))
-                except ReadError:
-                    pass
+        for root in await entries_below(walk.read, super_root.type, await walk.read(super_root)):
+            if root.key & DIRHASH_VISIBLE:  # not a checkpoint
+                inode = InodeData.read(content := await walk.read(root))
+                found[Copy(inode.name, inode.pfs_clid, root.mirror_tid)] = await walk.below(root.type, content)
     return found
-
-
-async def _digest(read: Read, entry: Entry) -> bytes:
-    """Return the digest of an element and everything below it. Raises ReadError."""
-    told = blake2b(repr(element_of(entry)).encode(), digest_size=_DIGEST_BYTES)
-    if entry.type == BrefType.DATA:
-        told.update(repr((entry.methods, entry.check)).encode())
-        return told.digest()
-    content = await read(entry)
-    told.update(content if is_direct(content) else content[:TABLE_AT])
-    for below in await entries_below(read, entry.type, content):
-        told.update(await _digest(read, below))
-    return told.digest()
 
 
 def differences(nodes: Mapping[int, Mapping[Copy, Mapping[int, File]]]) -> Iterable[Difference]:
     """Yield the files that differ between nodes at the same version, given each node's ``files_on``."""
     for of in sorted({of for copies in nodes.values() for of in copies}):
         having = {n: copies[of] for n, copies in nodes.items() if of in copies}
+        first = next(iter(having.values()))
+        if isinstance(first, Files) and all(map(first.is_like, having.values())):
+            continue
         for key in sorted({key for files in having.values() for key in files}):
             groups: dict[File | None, list[int]] = {}
             for n, files in having.items():

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from hammer2_cluster.device.device import Device
+from hammer2_cluster.device.faults import FaultyDevice
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.local import LABEL, Store
 from hammer2_cluster.replication.comparison import Difference, differences, files_on
@@ -92,3 +93,19 @@ def test_fsck_reports_which_synchronized_nodes_differ(tmp_path: Path) -> None:
     assert sorted(lines[3:]) == [
         f"'ROOT', tid {2**32 + 1}: {name} is not the same on nodes 0, 1; node 2" for name in ("'one'", "'other'")
     ]
+
+
+def test_blocks_that_snapshots_share_are_read_once() -> None:
+    device = FaultyDevice(memory(1)[0])
+    store = make([device])
+    filesystem = store.mount()
+    for n in range(40):
+        put(store, filesystem, b"%d" % n, b"x")
+    reads = []
+    for label in (b"first", b"second", b"third"):
+        store.run(filesystem.snapshot(label))
+        before = device.count.reads
+        copies = at_once(files_on(device, NOTHING_CONFIRMED))
+        reads.append(device.count.reads - before)
+    assert sorted(map(len, copies.values())) == [40, 41, 42, 43]
+    assert reads[2] - reads[0] <= 2 * 4, "a snapshot adds its root, its record and the tables above that"
