@@ -2,7 +2,8 @@
 
 They are on small, frequently called functions, and `make verify` has CrossHair confirm them for all arguments.
 icontract declares them, but its matching of arguments to conditions costs far more than such a function. So that
-matching is done once here, and icontract runs only to report a violation.
+matching is done once here, and icontract runs only to report a violation. The contracts of the operations, which are
+always on, use ``compiled`` for the same reason.
 """
 
 import functools
@@ -19,8 +20,7 @@ Function = TypeVar("Function", bound=Callable[..., Any])
 
 def _violated(contract: Any, values: dict[str, object]) -> NoReturn:  # noqa: ANN401 - icontract does not export its class
     """Let icontract evaluate a condition that has failed, and raise its error."""
-    names = [*inspect.signature(contract.condition).parameters]
-    arguments = {name: values[name] for name in names}
+    arguments = {name: values[name] for name in inspect.signature(contract.condition).parameters if name in values}
     raise icontract._checkers._create_violation_error(contract, arguments)  # noqa: SLF001 - it has no public form
 
 
@@ -29,13 +29,17 @@ def _compiled(decorated: Function) -> Function:
     function = inspect.unwrap(decorated)
     declared = cast("Any", icontract._checkers.find_checker(decorated))  # noqa: SLF001 - icontract documents it for tools
     signature = inspect.signature(function)
+    known = {*signature.parameters, "result", "OLD"}
     now = declared.__preconditions__, declared.__postconditions__
     scope: dict[str, object] = {"_function": function, "_violated": _violated, "_Old": SimpleNamespace}
     scope |= {"_checker": declared, "_now": now, "_then": ([[*group] for group in now[0]], [*now[1]])}
 
     def call(callee: Callable[..., object]) -> str:
         scope[name := f"_{len(scope)}"] = callee
-        return f"{name}({', '.join(f'{it}={it}' for it in inspect.signature(callee).parameters)})"
+        passed = [
+            it for it in inspect.signature(callee).parameters.values() if it.name in known or it.default is it.empty
+        ]
+        return f"{name}({', '.join(f'{it.name}={it.name}' for it in passed)})"
 
     def check(contract: Any) -> str:  # noqa: ANN401 - as above
         scope[name := f"_{len(scope)}"] = contract
@@ -60,13 +64,18 @@ def _compiled(decorated: Function) -> Function:
     return cast("Function", functools.update_wrapper(checked, declared))
 
 
+def compiled(decorator: Callable[[Any], Any]) -> Callable[[Function], Function]:
+    """Return a decorator that checks the same as one of icontract's, without its matching at each call."""
+    if "crosshair.core_and_libs" in sys.modules:  # it switches icontract's checks off, to make them itself
+        return decorator
+    return lambda function: _compiled(decorator(function))
+
+
 def _slow(kind: Callable[..., Callable[[Any], Any]]) -> Callable[..., Callable[[Function], Function]]:
     def declare(*arguments: object, **options: object) -> Callable[[Function], Function]:
         if not icontract.SLOW:
             return lambda function: function
-        if "crosshair.core_and_libs" in sys.modules:  # it switches icontract's checks off, to make them itself
-            return kind(*arguments, **options, enabled=True)
-        return lambda function: _compiled(kind(*arguments, **options, enabled=True)(function))
+        return compiled(kind(*arguments, **options, enabled=True))
 
     return declare
 

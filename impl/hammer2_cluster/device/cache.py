@@ -37,7 +37,7 @@ class BlockCache:
         if self.get(offset, len(block)) is not None:  # then no other block overlaps
             self._blocks[offset] = block
             return
-        for inside in range(offset, offset + len(block), MIN_BLOCK_BYTES):
+        for inside in self._blocks.keys() & range(offset, offset + len(block), MIN_BLOCK_BYTES):
             self._drop(inside)
         size = len(block)
         while (size := 2 * size) <= MAX_BLOCK_BYTES:  # a block is aligned to its size

@@ -167,19 +167,29 @@ async def remove_key(on: Runner, cparent: Cluster, key: int) -> None:
 
 
 async def create_inode(
-    on: Runner, cparent: Cluster, pmp: Pfs | None, key: int, inode: InodeData, flags: int = 0
+    on: Runner,
+    cparent: Cluster,
+    pmp: Pfs | None,
+    key: int,
+    inode: InodeData,
+    flags: int = 0,
+    embedded: bytes | None = None,
 ) -> Cluster:
-    """Create a locked inode at a free key of a directory."""
+    """Create a locked inode at a free key of a directory, with its embedded data if given."""
     await stand_at(on, cparent, key)
     error, cluster = await create(on, pmp, cparent, None, key, 0, BrefType.INODE, INODE_BYTES, flags)
     check(error, cparent)
-    await edit_inode(on, deref(cluster), inode)
+    await _store_inode(on, deref(cluster), inode, embedded)  # a new chain is writable
     return deref(cluster)
 
 
 async def edit_inode(on: Runner, cluster: Cluster, inode: InodeData, embedded: bytes | None = None) -> None:
     """Write an inode's fields, and its embedded data if given, on all members."""
     check(await modify(on, cluster, 0), cluster)
+    await _store_inode(on, cluster, inode, embedded)
+
+
+async def _store_inode(on: Runner, cluster: Cluster, inode: InodeData, embedded: bytes | None) -> None:
     data = deref(wdata(trusted(cluster)).data)
     inode.write(data)
     if embedded is not None:

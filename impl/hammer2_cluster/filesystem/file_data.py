@@ -1,10 +1,12 @@
 """File contents: embedded in the inode, or in blocks of 64 KiB, of which the last may be smaller."""
 
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Final
 
 from hammer2_cluster.core import slow_contracts
-from hammer2_cluster.core.objects import Cluster
+from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
 from hammer2_cluster.filesystem.directory import (
@@ -20,15 +22,18 @@ from hammer2_cluster.operations.accessors import need_resize
 from hammer2_cluster.operations.data import rdata, wdata
 from hammer2_cluster.operations.locking import unlock
 from hammer2_cluster.operations.lookups import lookup, lookup_done
+from hammer2_cluster.operations.membership import settle_write, writable, write_access
 from hammer2_cluster.operations.modifying import modify, modsync, resize
 from hammer2_cluster.operations.topology import create
 from hammer2_cluster.store.inode_data import TABLE_AT, InodeData, is_direct
 from hammer2_cluster.store.volume import Volume
-from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, BrefType, Lookup, OpFlag
+from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, BrefType, Lookup, OpFlag, Resolve
 
 BLOCK_RADIX: Final = 16
 BLOCK_BYTES: Final = 1 << BLOCK_RADIX
 MIN_BLOCK_RADIX: Final = 10
+RUN_BLOCKS: Final = 8
+"""The blocks of a new file that one step writes. The queue of a late node keeps them in memory."""
 RESERVE_FRACTION: Final = 32
 """One part in this many of a volume is reserved for deletions, which need space before they free any."""
 
@@ -47,10 +52,15 @@ def blocks_of(content: Iterable[bytes]) -> Iterable[bytes]:
     """Regroup pieces of any length into blocks of BLOCK_BYTES. The last one may be shorter."""
     waiting = bytearray()
     for piece in content:
-        waiting += piece
-        while len(waiting) >= BLOCK_BYTES:
-            yield bytes(waiting[:BLOCK_BYTES])
-            del waiting[:BLOCK_BYTES]
+        begun = -len(waiting) % BLOCK_BYTES  # the bytes that complete the waiting block
+        waiting += piece[:begun]
+        if len(waiting) == BLOCK_BYTES:
+            yield bytes(waiting)
+            waiting.clear()
+        while begun + BLOCK_BYTES <= len(piece):
+            yield bytes(piece[begun : begun + BLOCK_BYTES])
+            begun += BLOCK_BYTES
+        waiting += piece[begun:]
     if waiting:
         yield bytes(waiting)
 
@@ -110,12 +120,44 @@ async def fill(on: Runner, cluster: Cluster, inode: InodeData, content: Iterable
     if inode.op_flags & OpFlag.DIRECTDATA:
         await edit_inode(on, cluster, inode, b"".join(content))
         return
-    fparent = await lock_again(on, cluster, 0)
-    offset = 0
-    for block in blocks_of(content):
-        await _write_block(on, fparent, offset, 0, block, min(BLOCK_BYTES, inode.size - offset))
-        offset += len(block)
-    await lookup_done(on, fparent)
+    blocks, offset = iter(blocks_of(content)), 0
+    while run := tuple(islice(blocks, RUN_BLOCKS)):
+        await _append(on, cluster, offset, run)
+        offset += RUN_BLOCKS * BLOCK_BYTES
+
+
+async def _append(on: Runner, cluster: Cluster, offset: int, run: Sequence[bytes]) -> None:
+    """Add blocks behind a file's last one, in one step at each node. Nothing is read, so no vote is needed."""
+
+    async def at_node(i: int) -> bool:
+        return await _append_at(on.chains, deref(cluster.array[i].chain), offset, run)
+
+    await on.known(cluster)
+    failed: list[int] = []
+    granted, slots = write_access(cluster), writable(on, cluster)
+    async for i, is_done in on.ask(cluster, at_node, slots=slots, until=on.quorum_of(cluster, failed)):
+        if not is_done:
+            failed.append(i)
+    check(await settle_write(on, failed, granted, cluster), cluster)
+
+
+async def _append_at(chains: ChainLayer, inode: Chain, offset: int, run: Sequence[bytes]) -> bool:
+    """Create blocks below one node's locked inode, and return whether all were created."""
+    parent = ClusterItem(inode)
+    await chains.lock(inode, Resolve.ALWAYS)
+    try:
+        for n, block in enumerate(run):
+            key = offset + n * BLOCK_BYTES
+            await chains.lookup(parent, 0, key, key, Lookup.NODATA)  # moves the slot to the table for this key
+            item, size = ClusterItem(), 1 << radix_for(len(block))
+            if await chains.create(parent, item, inode.pmp, key, BLOCK_RADIX, BrefType.DATA, size, 0):
+                return False
+            chain = deref(item.chain)
+            deref(chain.data)[: len(block)] = block
+            chains.unlock(chain)
+    finally:
+        chains.unlock(deref(parent.chain))
+    return True
 
 
 async def overwrite(on: Runner, cluster: Cluster, offset: int, piece: bytes) -> None:

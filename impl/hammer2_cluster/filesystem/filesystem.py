@@ -202,11 +202,12 @@ class Filesystem:
         content: pieces of any length that add up to ``size`` bytes. It must be re-iterable if the write may be retried.
 
         Raises NoSpaceError before changing anything, FilesystemError or UnavailableError. An exception from
-        ``content``, or a ValueError for a wrong size, leaves a partial write that must not be flushed.
+        ``content``, or a ValueError for a wrong size, may leave a partial write that must not be flushed.
         """
         check_name(name)
         if size < 0:
             raise ValueError(f"a file has 0 bytes or more, not {size}")
+        embedded = b"".join(file_data.exactly(size, content)) if size <= EMBEDDED_BYTES else None
         cparent = await self._lock_root()
         try:
             await self._must_have_room(cparent, size)
@@ -218,11 +219,13 @@ class Filesystem:
                 check(await delete(self._on, cparent, cluster, 0), cluster)
                 await unlock(self._on, cluster)
                 cluster = None
+            is_complete = cluster is None and embedded is not None
             if cluster is None:
-                cluster = await create_inode(self._on, cparent, self.pmp, key, inode)
+                cluster = await create_inode(self._on, cparent, self.pmp, key, inode, embedded=embedded)
         finally:
             await lookup_done(self._on, cparent)
-        await file_data.fill(self._on, cluster, inode, content)
+        if not is_complete:
+            await file_data.fill(self._on, cluster, inode, content if embedded is None else [embedded])
         await unlock(self._on, cluster)
 
     async def write(self, name: bytes, offset: int, piece: bytes) -> None:

@@ -11,6 +11,7 @@ import icontract
 
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.runner import Runner
+from hammer2_cluster.core.slow_contracts import compiled
 from hammer2_spec.cluster_rules import ClusterView
 from hammer2_spec.semantics import SEED, is_repaired
 
@@ -22,6 +23,14 @@ def _description(rule: Callable[..., bool]) -> str:
     return " ".join((rule.__doc__ or rule.__name__).split())
 
 
+def _require(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
+    return compiled(icontract.require(condition, description=sentence, enabled=True))
+
+
+def _ensure(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
+    return compiled(icontract.ensure(condition, description=sentence, enabled=True))
+
+
 def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
     """Require that the argument ``cluster`` obeys these rules."""
 
@@ -31,7 +40,7 @@ def cluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
-            operation = icontract.require(holds, description=_description(rule), enabled=True)(operation)
+            operation = _require(holds, _description(rule))(operation)
         return operation
 
     return decorate
@@ -46,7 +55,7 @@ def ocluster_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, ocluster: Cluster | None, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or ocluster is None or rule(ocluster)
 
-            operation = icontract.require(holds, description=_description(rule), enabled=True)(operation)
+            operation = _require(holds, _description(rule))(operation)
         return operation
 
     return decorate
@@ -61,7 +70,7 @@ def cparent_must_be(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cparent: Cluster | None, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or cparent is None or rule(cparent)
 
-            operation = icontract.require(holds, description=_description(rule), enabled=True)(operation)
+            operation = _require(holds, _description(rule))(operation)
         return operation
 
     return decorate
@@ -76,7 +85,7 @@ def success_means(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, result: int, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or result != 0 or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
+            operation = _ensure(holds, _description(rule))(operation)
         return operation
 
     return decorate
@@ -91,7 +100,7 @@ def failure_means(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, result: int, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or result == 0 or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
+            operation = _ensure(holds, _description(rule))(operation)
         return operation
 
     return decorate
@@ -106,7 +115,7 @@ def a_chain_means(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, result: object, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or result is None or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
+            operation = _ensure(holds, _description(rule))(operation)
         return operation
 
     return decorate
@@ -121,7 +130,7 @@ def leaves_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
             def holds(on: Runner, cluster: Cluster | None, rule: Rule = rule) -> bool:
                 return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
+            operation = _ensure(holds, _description(rule))(operation)
         return operation
 
     return decorate
@@ -133,19 +142,17 @@ def returns_zero_without_repairs(operation: Operation) -> Operation:
     def holds(on: Runner, result: int) -> bool:
         return on.semantics != SEED or (result == 0 and type(result) is int)
 
-    return icontract.ensure(holds, description="returns 0 without repairs, as the original is void", enabled=True)(
-        operation
-    )
+    return _ensure(holds, "returns 0 without repairs, as the original is void")(operation)
 
 
 def always(condition: Callable[..., bool], sentence: str) -> Callable[[Operation], Operation]:
     """Ensure a condition under all semantics, including the original's."""
-    return icontract.ensure(condition, description=sentence, enabled=True)
+    return _ensure(condition, sentence)
 
 
 def before(name: str, value: Callable[..., Any]) -> Callable[[Operation], Operation]:
     """Capture a value on entry, for the conditions of ``always`` to read as ``OLD.name``."""
-    return icontract.snapshot(value, name=name, enabled=True)
+    return compiled(icontract.snapshot(value, name=name, enabled=True))
 
 
 def returns_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
@@ -158,7 +165,7 @@ def returns_a_cluster_that(*rules: Rule) -> Callable[[Operation], Operation]:
                 cluster = result[0] if isinstance(result, tuple) else result
                 return not is_repaired(on.semantics) or cluster is None or rule(cluster)
 
-            operation = icontract.ensure(holds, description=_description(rule), enabled=True)(operation)
+            operation = _ensure(holds, _description(rule))(operation)
         return operation
 
     return decorate

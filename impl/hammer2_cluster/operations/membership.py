@@ -137,7 +137,9 @@ def decide_anew(on: Runner, cluster: Cluster) -> None:
 
 def follow(on: Runner, cluster: Cluster, i: int | None) -> None:
     """Move the focus to member i if that is as good as the member that resolve chose."""
-    if not on.semantics.followed_focus or i not in believed(on, cluster):
+    if not on.semantics.followed_focus or i is None or cluster.array[i].chain is cluster.focus:
+        return
+    if i not in believed(on, cluster):
         return
     if type_of(cluster, i) == type_of(cluster, deref(cluster.slot_of(cluster.focus))):
         cluster.focus = cluster.array[i].chain

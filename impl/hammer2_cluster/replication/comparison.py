@@ -53,11 +53,8 @@ class Files(Mapping[int, File]):
         """Join a table's own files with those below its indirect blocks."""
         self._own: Final = own
         self._parts: Final = parts
-        self._sum: Final[int] = sum(int.from_bytes(it.digest) for it in own.values()) + sum(it._sum for it in parts)  # noqa: SLF001 - the same class
-
-    def is_like(self, other: object) -> bool:
-        """Return whether the digests have the same sum, which does not depend on the layout of the tables."""
-        return isinstance(other, Files) and self._sum == other._sum
+        self.total: Final[int] = sum(int.from_bytes(it.digest) for it in own.values()) + sum(it.total for it in parts)
+        """The sum of the digests, which does not depend on the layout of the tables."""
 
     @cached_property
     def _all(self) -> dict[int, File]:
@@ -136,8 +133,8 @@ def differences(nodes: Mapping[int, Mapping[Copy, Mapping[int, File]]]) -> Itera
     """Yield the files that differ between nodes at the same version, given each node's ``files_on``."""
     for of in sorted({of for copies in nodes.values() for of in copies}):
         having = {n: copies[of] for n, copies in nodes.items() if of in copies}
-        first = next(iter(having.values()))
-        if isinstance(first, Files) and all(map(first.is_like, having.values())):
+        totals = {files.total if isinstance(files, Files) else None for files in having.values()}
+        if len(totals) == 1 and None not in totals:
             continue
         for key in sorted({key for files in having.values() for key in files}):
             groups: dict[File | None, list[int]] = {}

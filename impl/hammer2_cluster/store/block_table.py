@@ -10,7 +10,8 @@ from itertools import takewhile
 from hammer2_cluster.store.blockref import KEY_AT, KEYBITS_AT, Entry, data_offs, last_key, pack, unpack, unpack_all
 from hammer2_spec.vocabulary import BLOCKREF_BYTES
 
-_KEY = struct.Struct("<Q")
+_RANGE = struct.Struct(f"<{KEYBITS_AT}xB{KEY_AT - KEYBITS_AT - 1}xQ")
+"""An entry's keybits and key."""
 
 
 class BlockTable:
@@ -53,9 +54,8 @@ class BlockTable:
         low, high = 0, len(self)
         while low < high:
             middle = (low + high) // 2
-            at = self._at(middle)
-            begin = _KEY.unpack_from(self._data, at + KEY_AT)[0]
-            if last_key(begin, self._data[at + KEYBITS_AT]) < key:
+            keybits, begin = _RANGE.unpack_from(self._data, self._start + middle * BLOCKREF_BYTES)
+            if begin + (1 << keybits) <= key:
                 low = middle + 1
             else:
                 high = middle
@@ -86,10 +86,11 @@ class BlockTable:
 
     def update(self, entry: Entry) -> bool:
         """Replace the entry that covers exactly the same keys, and return whether there is one."""
-        index = self.find(entry.key)
-        if index is None or self[index].keybits != entry.keybits:
+        index = self.first_from(entry.key)
+        at = self._at(index)
+        if index == len(self) or _RANGE.unpack_from(self._data, at) != (entry.keybits, entry.key):
             return False
-        self._writable()[self._at(index) : self._at(index + 1)] = pack(entry)
+        self._writable()[at : at + BLOCKREF_BYTES] = pack(entry)
         return True
 
     def remove(self, index: int) -> Entry:

@@ -34,6 +34,11 @@ class Children:
         """Return a new list of the children in key order."""
         return [self._by_key[key] for key in self._keys]
 
+    def unmapped(self) -> int:
+        """Count the children that have no entry in the table yet."""
+        mapped = ChainFlag.BMAPPED
+        return sum([not child.flags & mapped for child in self._by_key.values()])
+
     def get(self, key: int) -> "StoredChain | None":
         """Return the child that starts at exactly this key."""
         return self._by_key.get(key)
@@ -64,6 +69,8 @@ class Children:
 class StoredChain(Chain):
     """A chain of a volume."""
 
+    if TYPE_CHECKING:
+        parent: "StoredChain | None" = None
     volume: "Volume" = field(kw_only=True, repr=False)
     check: bytes = NO_CHECK
     """The block's check code, from its parent's table."""

@@ -13,7 +13,7 @@ from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.check_codes import check_code
 from hammer2_cluster.store.deletion import delete, destroy
 from hammer2_cluster.store.modification import clear, modify
-from hammer2_cluster.store.volume import Volume, parent_of, table_of
+from hammer2_cluster.store.volume import Volume, table_of
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, OFF_MASK, SET_COUNT, BrefType, ChainFlag, Delete, Error, Resolve
 
@@ -65,7 +65,7 @@ async def _flush_one(chain: StoredChain, tid: int) -> None:
             return
         if chain.flags & ChainFlag.MODIFIED:
             await _write(chain, tid)
-        if chain.flags & ChainFlag.UPDATE and parent_of(chain) is not None:
+        if chain.flags & ChainFlag.UPDATE and chain.parent is not None:
             await _update_parent(chain, tid)
         if not _to_flush(chain):
             chain.flags &= ~ChainFlag.ONFLUSH
@@ -111,7 +111,7 @@ async def _write(chain: StoredChain, tid: int) -> None:
         if content is None:
             raise ReadError(f"{chain.name} is modified and has no content")
         chain.check = check_code(chain.bref.methods, content)
-        await volume.device.write(chain.entry().offset, content)
+        await volume.device.write(chain.bref.data_off & OFF_MASK, content)
         for data_off in table_of(chain.bref.type, content).references():
             volume.freemap.hold(data_off)
     volume.holding.add(chain.bref.data_off)
@@ -125,12 +125,12 @@ async def _write(chain: StoredChain, tid: int) -> None:
 async def _lock_parent(chain: StoredChain) -> StoredChain | None:
     """Lock a chain's parent in lock order: unlock the chain, lock both, and retry if it has moved."""
     volume = chain.volume
-    while (parent := parent_of(chain)) is not None:
+    while (parent := chain.parent) is not None:
         volume.ref(parent)
         volume.unlock(chain)
         await volume.lock(parent, Resolve.ALWAYS | Resolve.NOREF)
         await volume.lock(chain, Resolve.NEVER)
-        if parent_of(chain) is parent:
+        if chain.parent is parent:
             return parent
         volume.unlock(parent)
     return None
@@ -163,7 +163,7 @@ async def _update_parent(chain: StoredChain, tid: int) -> None:
 
 async def restamp(root: StoredChain, tid: int) -> None:
     """Give the flushed version of a PFS a new tid, and leave its changes in memory. The caller locks its parent."""
-    parent = deref(parent_of(root))
+    parent = deref(root.parent)
     await modify(parent)
     if not parent.error:
         table = parent.table()
@@ -262,7 +262,7 @@ async def _count(volume: Volume, before: list[Entry]) -> None:
         dead.append(entry)
     while dead:
         table = await _table_below(volume, dead.pop())
-        dead.extend(table[i] for i, data_off in enumerate(table.references()) if freemap.release(data_off))
+        dead += [table[i] for i, data_off in enumerate(table.references()) if freemap.release(data_off)]
     volume.tables.clear()
     volume.holding.clear()
     volume.dying.clear()

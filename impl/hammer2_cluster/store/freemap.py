@@ -151,23 +151,23 @@ class Freemap:
         return self.counts[data_off // UNIT_BYTES]
 
     def _set(self, data_off: int, count: int) -> None:
-        if data_off & OFF_MASK_RADIX == _RADIX_OF_UNIT:  # an inode: every flush counts all those of a directory block
-            self.counts[data_off // UNIT_BYTES] = count
+        first, units = data_off // UNIT_BYTES, 1 << (data_off & OFF_MASK_RADIX) - _RADIX_OF_UNIT
+        if units == 1:  # an inode: every flush counts all those of a directory block
+            self.counts[first] = count
         else:
-            units = units_of(data_off)
-            self.counts[units] = bytes((count,)) * (units.stop - units.start)
+            self.counts[first : first + units] = count.to_bytes() * units
         self._touched.add(data_off // ZONE_BYTES)
 
     def hold(self, data_off: int) -> None:
         """Add a reference to an extent. Raises FullError at MOST_REFERENCES, which limits the number of snapshots."""
-        count = self.count(data_off)
+        count = self.counts[data_off // UNIT_BYTES]
         if count >= MOST_REFERENCES:
             raise FullError(f"block {offset_of(data_off):#x} has {count} references, the most there can be")
         self._set(data_off, count + 1)
 
     def release(self, data_off: int) -> bool:
         """Remove a reference. Return True if it was the last: the extent is then free after the next commit."""
-        count = self.count(data_off)
+        count = self.counts[data_off // UNIT_BYTES]
         if not 0 < count <= MOST_REFERENCES:
             raise ValueError(f"block {offset_of(data_off):#x} has {count} references, one cannot be released")
         self._set(data_off, count - 1)

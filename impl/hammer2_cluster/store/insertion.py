@@ -136,7 +136,7 @@ async def _new_chain(volume: Volume, bref: Blockref, size: int, pmp: Pfs | None)
     )
     chain.data = bytearray(size)
     volume.ref(chain)
-    await chain.lock.acquire(volume.waiting, False, f"the lock of {chain.name}")
+    chain.lock.try_acquire(volume.waiting, False)  # no other client knows the chain yet
     chain.locks += 1
     set_modified(chain)
     set_update(chain)
@@ -156,7 +156,7 @@ async def create(
         return Error.IO, child
     new = Range(bref.key, bref.keybits)
     try:
-        while len(live_ranges(stored(item))) >= _capacity(stored(item)):
+        while len(stored(item).table()) + stored(item).children.unmapped() >= _capacity(stored(item)):
             await insert_indirect(item, new)
         parent = stored(item)
         volume.must_have_room((size if child is None else 0) + volume.cost_of_path(parent))

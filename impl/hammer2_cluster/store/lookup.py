@@ -5,7 +5,6 @@ from hammer2_cluster.core.outcomes import KernelPanic
 from hammer2_cluster.store.blockref import last_key
 from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.inode_data import is_direct
-from hammer2_cluster.store.volume import parent_of
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, Resolve
 
 
@@ -40,7 +39,7 @@ async def _climb(item: ClusterItem, how: int) -> None:
     """Move the slot, and its lock, from an indirect block to its parent."""
     chain = stored(item)
     volume = chain.volume
-    while (above := parent_of(chain)) is not None:
+    while (above := chain.parent) is not None:
         volume.ref(above)
         volume.unlock(chain)
         await volume.lock(above, how | Resolve.NOREF)
@@ -52,7 +51,7 @@ async def _climb(item: ClusterItem, how: int) -> None:
 
 def _is_live(chain: StoredChain) -> bool:
     """Return whether a chain is still attached. It may have been deleted while its lock was awaited."""
-    return parent_of(chain) is not None or chain.bref.type in (BrefType.VOLUME, BrefType.INODE)
+    return chain.parent is not None or chain.bref.type in (BrefType.VOLUME, BrefType.INODE)
 
 
 async def _descend(item: ClusterItem, child: StoredChain, how: int) -> None:

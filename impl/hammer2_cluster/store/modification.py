@@ -2,7 +2,6 @@
 
 from hammer2_cluster.device.device import DeviceError, ReadError
 from hammer2_cluster.store.chain import StoredChain
-from hammer2_cluster.store.volume import parent_of
 from hammer2_spec.vocabulary import OFF_MASK, BrefType, ChainFlag, Error, Modify
 
 
@@ -11,7 +10,7 @@ def setflush(chain: StoredChain | None) -> None:
     while chain is not None:
         chain.volume.promise(chain)
         chain.flags |= ChainFlag.ONFLUSH
-        chain = parent_of(chain)
+        chain = chain.parent
 
 
 def set_modified(chain: StoredChain) -> None:
@@ -48,7 +47,7 @@ async def modify(chain: StoredChain, flags: int = 0, nradix: int | None = None) 
     size = chain.bytes if nradix is None else 1 << nradix
     set_modified(chain)
     set_update(chain)
-    setflush(parent_of(chain))
+    setflush(chain.parent)
     try:
         await _bring_content(chain, overwritten=bool(flags & Modify.OPTDATA) and chain.bref.type == BrefType.DATA)
         if chain.bref.type != BrefType.VOLUME and (not was_modified or size != chain.bytes):

@@ -144,7 +144,7 @@ class Volume:
 
     def take_out(self, chain: StoredChain) -> None:
         """Unlink a chain from its parent, and free the parent if it is now unused."""
-        parent = parent_of(chain)
+        parent = chain.parent
         if parent is not None:
             parent.children.remove(chain)
             chain.parent = None
@@ -160,7 +160,8 @@ class Volume:
         if chain.refs <= 0:
             raise RuntimeError(f"{chain.name} has no reference to drop")
         chain.refs -= 1
-        self._free_if_unused(chain)
+        if not chain.refs:
+            self._free_if_unused(chain)
 
     def _free_if_unused(self, chain: StoredChain) -> None:
         """Free a chain that has no references and no children, and then its parent if that is unused too."""
@@ -204,6 +205,7 @@ class Volume:
         if chain.locks == 0 and chain is not self.vchain:
             if chain.flags & ChainFlag.MODIFIED and chain.data is not None and not chain.written:
                 chain.buffer = chain.data
+                chain.flags &= ~ChainFlag.INITIAL  # its creator may have filled it
                 if chain.bref.type == BrefType.DATA:
                     self.buffered[chain.id] = chain
             chain.data = None
@@ -293,7 +295,7 @@ class Volume:
         while chain is not None:
             if not chain.promised and not chain.flags & ChainFlag.MODIFIED:
                 cost += chain.bytes
-            chain = parent_of(chain)
+            chain = chain.parent
         return cost
 
     def abandon(self, chain: StoredChain) -> None:
@@ -310,9 +312,7 @@ class Volume:
 
 def parent_of(chain: StoredChain) -> StoredChain | None:
     """Return a chain's parent."""
-    parent = chain.parent
-    assert parent is None or isinstance(parent, StoredChain)  # noqa: S101 - for the type checker
-    return parent
+    return chain.parent
 
 
 def table_of(kind: int, content: bytes | bytearray) -> BlockTable:

@@ -72,7 +72,7 @@ class Journal:
         if before is not SPOILED:
             # The key of a PFS root differs between nodes.
             key = None if chain.bref.flags & BrefFlag.PFSROOT else chain.bref.key
-            entry = (what.__name__, chain.bref.type, key, chain.bref.keybits, chain.bytes)
+            entry = (what.__name__, int(chain.bref.type), key, chain.bref.keybits, chain.bytes)
             self._digests[n] = blake2b(before + repr(entry).encode(), digest_size=16).digest()
 
     async def create(
