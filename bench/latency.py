@@ -1,4 +1,7 @@
-"""Latency and throughput of a store beside a three-member etcd, with small values and durable writes on both sides."""
+"""Latency and throughput of a store beside a three-member etcd, with small values and durable writes on both sides.
+
+Also a large put beside plain files, and a resync with and without snapshots.
+"""
 
 import json
 import os
@@ -29,6 +32,8 @@ VALUE = b"x" * 100
 OPERATIONS = 300
 CLIENTS = 8
 FILES = 10_000
+LARGE_BYTES = 64 << 20
+SNAPSHOTS = 40
 
 
 class Peer(Protocol):
@@ -89,11 +94,11 @@ def etcd(directory: Path) -> Iterator[Etcd]:
         yield client
 
 
-def _milliseconds(operation: Callable[[str], object]) -> list[float]:
+def _milliseconds(operation: Callable[[str], object], prefix: str = "file", names: int = 100) -> list[float]:
     times = []
     for n in range(OPERATIONS):
         started = time.perf_counter()
-        operation(f"file{n % 100}")
+        operation(f"{prefix}{n % names}")
         times.append(1000 * (time.perf_counter() - started))
     return times
 
@@ -107,6 +112,7 @@ class Speed(NamedTuple):
 
     put: float
     get: float
+    create: float
     rate: float
 
     @classmethod
@@ -117,15 +123,19 @@ class Speed(NamedTuple):
         started = time.perf_counter()
         with ThreadPoolExecutor(CLIENTS) as pool:
             [*pool.map(lambda n: peer.put(f"file{n % 100}", VALUE), range(4 * OPERATIONS))]
-        return cls(put, get, 4 * OPERATIONS / (time.perf_counter() - started))
+        rate = 4 * OPERATIONS / (time.perf_counter() - started)
+        create = statistics.median(_milliseconds(lambda name: peer.put(name, VALUE), "new", OPERATIONS))
+        return cls(put, get, create, rate)
 
 
 def _beside(kind: str, ours: Speed, theirs: Speed | None) -> Iterator[Figure]:
     yield Figure(f"{kind}: put, median", ours.put, "ms")
+    yield Figure(f"{kind}: put of a new name, median", ours.create, "ms")
     yield Figure(f"{kind}: get, median", ours.get, "ms")
     yield Figure(f"{kind}: {CLIENTS} clients", ours.rate, "puts/s")
     if theirs is not None:
         yield Figure(f"{kind}: put, of etcd's", ours.put / theirs.put, "x", at_most=5)
+        yield Figure(f"{kind}: put of a new name, of etcd's", ours.create / theirs.create, "x", at_most=5)
         yield Figure(f"{kind}: get, of etcd's", ours.get / theirs.get, "x", at_most=2)
         yield Figure(f"{kind}: {CLIENTS} clients, of etcd's", ours.rate / theirs.rate, "x", at_least=1 / 8)
 
@@ -185,6 +195,60 @@ def _listing(directory: Path) -> Figure:
     return Figure(f"store ls of {FILES:,} files", cost.cpu_seconds, "CPU-s", at_most=2.6)
 
 
+def _plain_copies(directory: Path, data: bytes) -> float:
+    started = time.perf_counter()
+    for n in range(3):
+        with (directory / f"{n}.plain").open("wb") as file:
+            file.write(data)
+            file.flush()
+            os.fsync(file.fileno())
+    return time.perf_counter() - started
+
+
+def _large_put(directory: Path, data: bytes) -> float:
+    """Return the seconds until all three nodes have the file, which ``close`` waits for."""
+    with hammer2_cluster.create(directory, size=2 * len(data)) as cluster:
+        cluster.put("first", b"")  # opens the session
+        started = time.perf_counter()
+        cluster.put("large", data)
+    seconds = time.perf_counter() - started
+    if not hammer2_cluster.status(directory).healthy:
+        raise AssertionError(f"the large put left a node behind: {cluster.warnings}")
+    return seconds
+
+
+def _large(directory: Path) -> Iterator[Figure]:
+    data, runs = os.urandom(LARGE_BYTES), []
+    for _ in range(5):
+        with tempfile.TemporaryDirectory(dir=directory) as name:
+            runs.append((_plain_copies(Path(name), data), _large_put(Path(name) / "store", data)))
+    what = f"local: put of {LARGE_BYTES >> 20} MiB"
+    yield Figure(f"{what}, median", statistics.median(ours for _, ours in runs), "s")
+    ratio = statistics.median(ours / plain for plain, ours in runs)
+    yield Figure(f"{what}, of three plain synced copies", ratio, "x", at_most=2.5)
+
+
+def _resync(directory: Path) -> Iterator[Figure]:
+    """A resync verifies every block, so each snapshot still adds its own root and record."""
+
+    def cpu_seconds() -> float:
+        started = time.process_time()
+        if any(it.copied or not it.in_step for it in cluster.resync()):
+            raise AssertionError("the nodes were not in sync")
+        return time.process_time() - started
+
+    with hammer2_cluster.create(directory) as cluster, ThreadPoolExecutor(32) as pool:
+        [*pool.map(lambda n: cluster.put(f"file{n}", 30 * VALUE), range(1000))]
+        cluster.resync()
+        without = min(cpu_seconds() for _ in range(3))
+        for n in range(SNAPSHOTS):
+            cluster.snapshot(f"{n}")
+        cluster.resync()
+        ratio = min(cpu_seconds() for _ in range(3)) / without
+    yield Figure("local: resync of 1,000 files with nothing to copy", without, "CPU-s")
+    yield Figure(f"local: the same with {SNAPSHOTS} unchanged snapshots, of that", ratio, "x", at_most=1.25)
+
+
 def figures() -> Iterator[Figure]:
     """Measure etcd if it is installed, then local nodes and node processes on the same disk."""
     with tempfile.TemporaryDirectory() as name:
@@ -197,4 +261,6 @@ def figures() -> Iterator[Figure]:
             yield from _beside("etcd", theirs, None)
         yield from _local(directory / "local", theirs)
         yield from _network(directory / "network", theirs)
+        yield from _large(directory)
+        yield from _resync(directory / "resync")
         yield _listing(directory / "listing")
