@@ -24,6 +24,7 @@ from hammer2_cluster.api.pacing import (
 )
 from hammer2_cluster.api.reader import Name, Reader, encoded
 from hammer2_cluster.api.repair import NodeReport, Repair
+from hammer2_cluster.api.timed_device import check_timeout
 from hammer2_cluster.core import host
 from hammer2_cluster.filesystem.directory import check_name
 from hammer2_cluster.filesystem.file_data import BLOCK_BYTES, must_fit
@@ -35,12 +36,6 @@ from hammer2_spec.protocol.state import majority
 SMALL_FILE_BYTES: Final = 1 << 17
 """A file up to this size is read in one turn. A larger one is read from frozen views."""
 Progress = Callable[[list[NodeReport]], None]
-
-
-def check_timeout(seconds: float | None) -> None:
-    """Raise ValueError unless this is a timeout."""
-    if seconds is not None and not seconds >= 0:
-        raise ValueError(f"a timeout is a number of seconds from 0 up, or None, not {seconds}")
 
 
 class Cluster(Reader):
@@ -91,7 +86,7 @@ class Cluster(Reader):
     def _limit(self, timeout: float | None) -> Limit:
         check_timeout(timeout)
         self._gate.require_own()
-        return Limit.of(next(it for it in (timeout, self._timeout, math.inf) if it is not None))
+        return Limit.of(float(next(it for it in (timeout, self._timeout, math.inf) if it is not None)))
 
     @contextmanager
     def _view(self, timeout: float | None) -> Iterator[View]:

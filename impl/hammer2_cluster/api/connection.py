@@ -28,7 +28,7 @@ from hammer2_cluster.store.members import Members, members_of
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_spec.protocol.reading import quorum_answers
-from hammer2_spec.protocol.state import majority
+from hammer2_spec.protocol.state import Setup, State, majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 
 Change = Callable[[Filesystem], Awaitable[None]]
@@ -45,6 +45,21 @@ def peek(device: Device, confirmed_tid: int, node: int = 0) -> Volume:
         raise BadVolumeError("there is no super-root")
     volume.is_settled = not found.doubt
     return volume
+
+
+def _agreed_tid(setup: Setup, state: State) -> int | None:
+    """Return the control state's number for the version that a quorum holds, if any."""
+    return next((node.durable_tid for n, node in enumerate(state.nodes) if quorum_answers(setup, state, n)), None)
+
+
+def _has_failed_to_write(volume: Volume) -> bool:
+    return isinstance(volume.failed, WriteError) and volume.is_settled
+
+
+def _disk_errors(volumes: dict[int, Volume]) -> dict[int, str]:
+    """Return the errors of the devices that have refused a write."""
+    failed = {n: it for n, it in volumes.items() if _has_failed_to_write(it)}
+    return {n: str(it.failed) for n, it in failed.items() if not (isinstance(it.failed, DisabledError) or it.refused)}
 
 
 class Connection:
@@ -73,6 +88,8 @@ class Connection:
         self._probes: Final[dict[int, Future[object]]] = {}
         self._holders: list[int] = []
         """The nodes that had the version of the operation's last view."""
+        self._write_errors: dict[int, str] = {}
+        """The last write error of each node that has not been written since. It outlives the engine that met it."""
         self._noted: object = None
         """The last notes of this engine, which need not be stored again."""
         self._writes_through = self._needs_all = False
@@ -105,6 +122,7 @@ class Connection:
 
     def remount(self, nodes: Iterable[int] | None = None) -> None:
         """For a repair: mount anew, and try these nodes again if they have failed; by default all."""
+        self._write_errors.clear()
         wanted = {*(range(len(self._opened.devices) if self._opened else 0) if nodes is None else nodes)}
         missing = {n for n, it in enumerate(self._opened.devices if self._opened else ()) if it is None}
         if self._opened is None or wanted & missing or self._has_moved() or self.media.has_replaced_device():
@@ -316,7 +334,7 @@ class Connection:
         """Return the last committed version. Raises UnavailableError."""
         self._with_quorum(self._await_quorum)
         setup, (state, _, tids) = self.engine.control.setup, self.engine.control.now
-        tid = next(tids[node.durable_tid] for n, node in enumerate(state.nodes) if quorum_answers(setup, state, n))
+        tid = tids[deref(_agreed_tid(setup, state))]
         self._holders = [n for n, node in enumerate(state.nodes) if node.connected and tids[node.durable_tid] == tid]
         return View(self.volumes(tid), tid, self.poll)
 
@@ -335,6 +353,7 @@ class Connection:
             if type(error) is not UnavailableError or self._engine is None:
                 raise
             # No session can open, so an unacknowledged version on a minority cannot win: a majority decides.
+            self._write_errors |= _disk_errors(self._reached(self._engine))
             self.reset()
             self.engine.failures.evidence = self.engine.failures.evidence._replace(newest=0)
             self.engine.read(0, nothing, self.patience)
@@ -379,11 +398,12 @@ class Connection:
             raise KeyboardInterrupt(outcome) from None
 
     def _left_out(self) -> dict[int, str]:
-        """Return the nodes that are absent or have failed, and the masters that lag, with the reason."""
+        """Return the nodes that are absent or have failed, and the masters at another version, with the reason."""
         if (engine := self._engine) is None:
             return {}
         state, _, tids = engine.control.now
-        newest = max(node.durable_tid for node in state.nodes)
+        if (current := _agreed_tid(engine.control.setup, state)) is None:
+            current = max(node.durable_tid for node in state.nodes)
         reasons = {}
         for n, (node, volume) in enumerate(zip(state.nodes, engine.chains.volumes, strict=True)):
             if volume is None or engine.trouble[n]:
@@ -392,32 +412,35 @@ class Connection:
                 reasons[n] = str(problem)
             elif volume.failed and (volume.is_settled or not node.connected):
                 reasons[n] = about(volume.name, volume.refused or volume.unreadable or volume.failed)
-            elif n < engine.control.setup.masters and node.durable_tid != newest:
-                reasons[n] = f"at tid {tids[node.durable_tid]}, not {tids[newest]}"
+            elif n < engine.control.setup.masters and node.durable_tid != current:
+                why = ": no majority has its version" if node.durable_tid > current else ""
+                reasons[n] = f"at tid {tids[node.durable_tid]}, not {tids[current]}{why}"
         return reasons
 
     def _causes(self) -> str:
         return "; ".join(f"node {n}: {why}" for n, why in self._left_out().items())
 
+    def _reached(self, engine: Engine[Inline]) -> dict[int, Volume]:
+        """Return the volumes whose errors are those of their disks, not of a connection."""
+        engine.failures.evict_failed_queues()
+        cut_off = {n for n, it in self._queues.items() if isinstance(it.problem, DisconnectedError | BusyError)}
+        return {n: it for n, it in enumerate(engine.chains.volumes) if it is not None and n not in cut_off}
+
     def take_notes(self) -> None:
         """Update the warnings, and note failures for ``status``."""
         if (engine := self._engine) is None:
             return
-        engine.failures.evict_failed_queues()
-        cut_off = {n for n, it in self._queues.items() if isinstance(it.problem, DisconnectedError | BusyError)}
-        volumes = {n: it for n, it in enumerate(engine.chains.volumes) if it is not None and n not in cut_off}
+        volumes = self._reached(engine)
         unreadable = {n: it.unreadable for n, it in volumes.items() if it.unreadable}
-        failed = {n: str(it.failed) for n, it in volumes.items() if isinstance(it.failed, WriteError) and it.is_settled}
+        refusing = _disk_errors(volumes)
+        written = [n for n, it in enumerate(engine.control.state.nodes) if it.eligible]
+        self._write_errors = {n: why for n, why in self._write_errors.items() if n not in written} | refusing
         self.warnings.clear()
+        self.warnings.update({n: f"was not written: {why}" for n, why in self._write_errors.items()})
         self.warnings.update({n: f"had read errors: {why}" for n, why in unreadable.items()})
         for n, why in self._left_out().items():
-            self.warnings[n] = f"{'was not written' if n in failed else 'takes no part'}: {why}"
-        refusing = {
-            n: why
-            for n, why in failed.items()
-            if not (isinstance(volumes[n].failed, DisabledError) or volumes[n].refused)
-        }
-        written = [n for n, it in enumerate(engine.control.state.nodes) if it.eligible]
+            has_failed = n in volumes and _has_failed_to_write(volumes[n])
+            self.warnings[n] = f"{'was not written' if has_failed else 'takes no part'}: {why}"
         if (noted := (unreadable, refusing, written)) != self._noted:
             self._noted = noted
             self.media.note(notes.UNREADABLE, unreadable)

@@ -12,10 +12,10 @@ from hammer2_cluster.api import notes
 from hammer2_cluster.api.addresses import NODE_FILE, remote_node, settings_of
 from hammer2_cluster.api.errors import StoreError
 from hammer2_cluster.api.media import Media, Opened
-from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, TimedDevice, Timeouts
+from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, TimedDevice, Timeouts, is_seconds
 from hammer2_cluster.core import host
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.device.device import BusyError, Device, DeviceError, WriteError
+from hammer2_cluster.device.device import BusyError, Device, DeviceError, DisconnectedError, WriteError
 from hammer2_cluster.device.file import FileDevice, sync_directory
 from hammer2_cluster.device.queued import SLICE_SECONDS, QueuedDevice
 from hammer2_cluster.filesystem.directory import FilesystemError
@@ -202,6 +202,14 @@ def in_words(error: Exception) -> str:
     return f"the original would crash here: {error}" if isinstance(error, Fatal) else str(error)
 
 
+def _limit(seconds: float | None, default: float) -> float:
+    if seconds is not None and not (is_seconds(seconds) and 0 < seconds <= MAX_TIMEOUT_SECONDS):
+        raise ValueError(
+            f"a node's timeout is a number above 0 and at most {MAX_TIMEOUT_SECONDS} seconds, not {seconds!r:.40}"
+        )
+    return default if seconds is None else float(seconds)
+
+
 class Directory(Media):
     """The images and node addresses in a directory."""
 
@@ -218,12 +226,7 @@ class Directory(Media):
         """Use the store at a path. Unless ``must_write``, read-only images take part. Raises ValueError."""
         self._path: Final = path
         self._must_write: Final = must_write
-        self.timeouts = Timeouts(
-            ANSWER_SECONDS if answer_timeout is None else answer_timeout,
-            SYNC_SECONDS if sync_timeout is None else sync_timeout,
-        )
-        if not all(0 < it <= MAX_TIMEOUT_SECONDS for it in self.timeouts):
-            raise ValueError(f"a node's timeout is above 0 and at most {MAX_TIMEOUT_SECONDS} seconds")
+        self.timeouts = Timeouts(_limit(answer_timeout, ANSWER_SECONDS), _limit(sync_timeout, SYNC_SECONDS))
         self._devices: list[Device | None] = []
         self._queues: dict[int, QueuedDevice] = {}
         self._reported: dict[int, tuple[str, str]] = {}
@@ -272,14 +275,16 @@ class Directory(Media):
 
     def _at_remote(self, node: int, request: Callable[[RemoteNode], None]) -> None:
         queue = self._queues.get(node)
-        if queue is None or not isinstance(queue.below, RemoteNode) or queue.problem is not None:
-            why = f" ({queue.problem})" if queue is not None and queue.problem else ""
-            raise DeviceError(
-                f"node {node} is unreachable{why}; start it, or detach it to replace it with a local image"
-            )
+        problem = queue.problem if queue else None
+        is_away = isinstance(problem, DisconnectedError | BusyError)
+        otherwise = "or detach it to replace it with a local image"
+        if queue is None or not isinstance(queue.below, RemoteNode) or is_away:
+            raise DeviceError(f"node {node} is unreachable{f' ({problem})' if problem else ''}; start it, {otherwise}")
         answer = queue.call(partial(request, queue.below))
         while not answer.done():
             host.current().wait([answer], SLICE_SECONDS)
+        if problem and answer.exception():
+            raise DeviceError(f"node {node} cannot switch its image ({problem}); restart it, {otherwise}")
         answer.result()
 
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:

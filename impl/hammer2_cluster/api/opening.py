@@ -7,7 +7,7 @@ from os import PathLike
 from pathlib import Path
 
 from hammer2_cluster.api import addresses
-from hammer2_cluster.api.cluster import Cluster, check_timeout
+from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory, initialize
 from hammer2_cluster.api.gate import Gate, Limit
@@ -15,6 +15,7 @@ from hammer2_cluster.api.healing import Healer
 from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
 from hammer2_cluster.api.media import Devices, Media
 from hammer2_cluster.api.reader import Rescue
+from hammer2_cluster.api.timed_device import check_timeout
 from hammer2_cluster.device.device import check_size
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.local import Store

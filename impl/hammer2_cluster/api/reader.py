@@ -10,6 +10,7 @@ from typing import IO, Final, Self
 from hammer2_cluster.api.addresses import NODE_FILE, remote_node
 from hammer2_cluster.api.connection import peek
 from hammer2_cluster.api.errors import DamagedError, StoreError
+from hammer2_cluster.api.timed_device import check_timeout
 from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.filesystem.view import Listing, View
@@ -118,7 +119,8 @@ class Rescue(Reader):
             raise StoreError(f"{image}: {error}") from None
         self.tid: Final = self._version.tid
 
-    def _view(self, timeout: float | None) -> AbstractContextManager[View]:  # noqa: ARG002 - it waits for no other node
+    def _view(self, timeout: float | None) -> AbstractContextManager[View]:
+        check_timeout(timeout)  # and no more: it waits for no other node
         return nullcontext(self._version)
 
     def close(self) -> None:

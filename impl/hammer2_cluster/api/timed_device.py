@@ -1,9 +1,11 @@
 """Turn a device that hangs into one that fails. A system call cannot be interrupted, so it runs in a thread."""
 
 import math
+import sys
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from numbers import Real
 from queue import Empty, SimpleQueue
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -30,6 +32,17 @@ class Timeouts(NamedTuple):
 
     answer: float
     sync: float
+
+
+def is_seconds(value: object) -> bool:
+    """Return whether a caller's value is a length of time: a real number from 0 up, which may be infinite."""
+    return isinstance(value, Real) and not value < 0 and (value <= sys.float_info.max or value == math.inf)
+
+
+def check_timeout(seconds: object) -> None:
+    """Raise ValueError unless this is a timeout."""
+    if seconds is not None and not is_seconds(seconds):
+        raise ValueError(f"a timeout is a number of seconds from 0 up, or None, not {seconds!r:.40}")
 
 
 @contextmanager

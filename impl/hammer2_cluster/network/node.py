@@ -4,6 +4,7 @@ A client locks a majority of the nodes for each operation. ``hammer2_spec.lockin
 """
 
 import logging
+import os
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, assert_never
@@ -166,7 +167,7 @@ class ServedNode:
             case m.Commit():
                 self._commit(question)
             case m.Replace():
-                self._replace(self._image(question.token), question.size)
+                self._replace(self._to_replace(question.token, request.version), question.size)
             case m.Retire():
                 retire_image(self._image(question.token).path)
             case m.Note():
@@ -282,6 +283,13 @@ class ServedNode:
         if not isinstance(self._device, FileDevice):
             raise _Refused("invalid", "the node has no image file")
         return self._device
+
+    def _to_replace(self, token: bytes, version: int) -> FileDevice:
+        """Return the image. A deleted one needs no lock: the node grants none then, and has nothing to lose."""
+        if version > m.VERSION and isinstance(self._device, FileDevice) and not os.path.lexists(self._device.path):
+            self._release()
+            return self._device
+        return self._image(token)
 
     def _replace(self, old: FileDevice, size: int) -> None:
         swap_image(old.path, self.number, size, self._header)

@@ -237,8 +237,8 @@ class RemoteNode:
             self._renew()
 
     def replace(self, size: int) -> None:
-        """Let the node switch to an empty image. Raises DeviceError."""
-        self._use(m.Replace(self._held(), size), m.State)
+        """Let the node switch to an empty image. One whose image was deleted needs no lock. Raises DeviceError."""
+        self._use(m.Replace(self._token, size), m.State)
 
     def retire(self) -> None:
         """Let the node delete its replaced image. Raises DeviceError."""

@@ -3,10 +3,14 @@
 import errno
 import fcntl
 import io
+import math
 import os
 import threading
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from decimal import Decimal
+from functools import partial
 
 import pytest
 
@@ -16,6 +20,7 @@ from hammer2_cluster.api.media import Devices
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.file import sync_file
 from tests.support.sim_kit import devices_with
+from tests.support.waiting import wait_until
 
 SIZE = 1 << 20
 
@@ -102,6 +107,55 @@ def test_a_hung_disk_is_a_timeout_and_the_cluster_stays_usable(tmp_path, monkeyp
         released.set()
         cluster.put("next", b"x")
         assert cluster.names() == ["next"]
+
+
+@pytest.mark.parametrize("reopens", [False, True])
+def test_a_read_beside_two_full_disks_warns_of_their_errors_and_of_the_node_that_is_ahead(
+    tmp_path, monkeypatch, reopens
+):
+    write = os.pwrite
+
+    def full_but_for_node_2(file, *arguments):
+        if not os.path.samestat(os.fstat(file), (tmp_path / "2.img").stat()):
+            raise OSError(errno.ENOSPC, "the disk is full")
+        return write(file, *arguments)
+
+    h2.create(tmp_path, size=SIZE).close()
+    with ExitStack() as stack:
+        cluster = stack.enter_context(h2.open(tmp_path, auto_resync=False))
+        cluster.put("a", b"old")
+        wait_until(lambda: cluster.status().healthy)
+        monkeypatch.setattr(os, "pwrite", full_but_for_node_2)
+        with pytest.raises(h2.UnknownOutcomeError):
+            cluster.put("a", b"new")
+        wait_until(lambda: len({node.tid for node in cluster.status().nodes}) == 2)
+        if reopens:
+            cluster.close()
+            cluster = stack.enter_context(h2.open(tmp_path, auto_resync=False))
+        for _ in range(2):
+            assert cluster.get("a") == b"old"
+            assert [cluster.warnings[n].endswith("the disk is full") for n in range(2)] == [True, True]
+            assert cluster.warnings[2].endswith("no majority has its version")
+        monkeypatch.undo()
+        cluster.resync()
+        assert cluster.get("a") in (b"old", b"new")
+        assert not cluster.warnings
+
+
+@pytest.mark.parametrize("bad", ["1", b"1", [1], -1, math.nan, 1j, Decimal(1), 10**400], ids=lambda it: f"{it!r:.12}")
+def test_a_bad_timeout_gets_one_error_everywhere(tmp_path, bad):
+    with h2.create(tmp_path, size=SIZE) as cluster:
+        calls = [cluster.names, cluster.snapshots, cluster.resync, partial(cluster.replace, 0)]
+        calls += [partial(it, "a") for it in (cluster.get, cluster.size, cluster.remove, cluster.snapshot)]
+        calls += [partial(cluster.put, "a", b""), h2.create, partial(h2.open, tmp_path)]
+        for call in calls:
+            with pytest.raises(ValueError, match=r"^a timeout is a number of seconds"):
+                call(timeout=bad)
+    for name in ("answer_timeout", "sync_timeout"):
+        with pytest.raises(ValueError, match=r"^a node's timeout is a number above 0"):
+            h2.open(tmp_path, **{name: bad})
+    with h2.rescue(tmp_path / "0.img") as image, pytest.raises(ValueError, match=r"^a timeout is"):
+        image.names(timeout=bad)
 
 
 def test_an_error_says_whether_the_change_may_take_effect():

@@ -2,7 +2,7 @@
 
 import io
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from random import Random
 
 import pytest
@@ -12,7 +12,7 @@ from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.network.turns import Turns
 from hammer2_oracle.history import History, check_history
-from tests.support.network_kit import Network
+from tests.support.network_kit import Network, serving
 from tests.support.sim_kit import devices_with
 from tests.support.waiting import wait_until
 
@@ -65,6 +65,33 @@ def test_a_paused_client_is_fenced():
 def test_promises_fence_a_paused_client_without_tokens(monkeypatch):
     monkeypatch.setattr(ServedNode, "_require_lock", lambda *_: None)
     assert outcome_of_a_paused_writer()[1][1] == b"acknowledged"
+
+
+@pytest.fixture
+def served_store(tmp_path):
+    h2.create(tmp_path, size=1 << 20).close()
+    with ExitStack() as stack:
+        for n in range(3):
+            h2.attach(tmp_path, n, stack.enter_context(serving(tmp_path / f"{n}.img")))
+        with h2.open(tmp_path, auto_resync=False) as cluster:
+            cluster.put("a", b"kept")
+            cluster.resync()
+            yield cluster
+
+
+def test_replace_gives_a_running_node_an_image_for_its_deleted_one(served_store, tmp_path):
+    (tmp_path / "2.img").unlink()
+    assert [it.in_step for it in served_store.replace(2)] == [True] * 3
+    with h2.rescue(tmp_path / "2.node") as node:
+        assert (node.get("a"), (tmp_path / "2.img").exists()) == (b"kept", True)
+
+
+def test_replace_spares_a_file_that_has_taken_the_place_of_a_served_image(served_store, tmp_path):
+    (tmp_path / "other").write_bytes(b"other")
+    (tmp_path / "other").replace(tmp_path / "2.img")
+    with pytest.raises(h2.StoreError, match=r"^node 2 cannot switch its image .*deleted or replaced.*; restart it"):
+        served_store.replace(2)
+    assert (tmp_path / "2.img").read_bytes() == b"other"
 
 
 def test_nodes_lost_during_a_read_are_no_damage():
