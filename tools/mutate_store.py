@@ -112,8 +112,8 @@ LONG = ("tests/cluster/test_service.py::test_stress_run_ends_with_equal_nodes_an
 """Prefixes of the tests that are too long to run for each mutant."""
 CPU_SECONDS, TIMES = 20, 10
 """A test is taken to loop after this many CPU seconds, plus this multiple of its time without a mutant."""
-TEST_SECONDS, PART_TEST_SECONDS = 900, 120
-"""Wall-clock limits, for deadlocks."""
+TEST_SECONDS, PART_TEST_SECONDS = 900, 180
+"""Wall-clock limits, for deadlocks. They exceed the deadline after which a waiting test fails by itself."""
 ENDINGS = {0: Outcome.SURVIVED, 1: Outcome.KILLED, -signal.SIGPROF: Outcome.TIMED_OUT}
 """By the exit code of the tests' process. Any other ending is a crash."""
 OURS = ("hammer2_", "tests")

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, Final, TypeAlias, TypeVar
 
 import click
@@ -145,6 +146,12 @@ def timeout_option(function: F) -> F:
         metavar="SECONDS",
         help="Time to wait for each reply.",
     )(function)
+
+
+def save_option(default: str, text: str) -> Callable[[F], F]:
+    """Add ``--save``."""
+    kind = click.Path(path_type=Path, file_okay=False)
+    return click.option("--save", "directory", type=kind, default=default, show_default=True, metavar="DIR", help=text)
 
 
 def json_option(function: F) -> F:

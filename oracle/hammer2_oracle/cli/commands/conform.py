@@ -16,6 +16,7 @@ from hammer2_oracle.terminal.options import (
     given_options,
     json_option,
     reject_options,
+    save_option,
     timeout_option,
 )
 from hammer2_oracle.terminal.status import ExitStatus
@@ -84,15 +85,7 @@ def _reject_options_with_vectors() -> None:
     show_default=True,
     help="With --vectors: the receipt to write.",
 )
-@click.option(
-    "--save",
-    "directory",
-    type=click.Path(path_type=Path, file_okay=False),
-    default=DIRECTORY,
-    show_default=True,
-    metavar="DIR",
-    help="Save failing cases here, for replay.",
-)
+@save_option(DIRECTORY, "Save failing cases here, for replay.")
 @click.option("--junit", type=FILE, metavar="FILE", help="Also write JUnit XML.")
 @click.option("--html", type=FILE, metavar="FILE", help="Also write an HTML page that draws each failure.")
 @click.option("--decision", type=click.Choice(list(KNOWN)), help="The function to test.  [default: those it offers]")

@@ -15,6 +15,7 @@ from hammer2_oracle.terminal.options import (
     json_option,
     profile_option,
     reject_options,
+    save_option,
     semantics_option,
 )
 from hammer2_oracle.terminal.status import ExitStatus
@@ -60,15 +61,7 @@ SOURCE_OPTIONS: Final = ("headers", "defines", "function", "slots", "properties_
 )
 @click.option("--properties-only", is_flag=True, help="With --source: prove each property, not equality.")
 @profile_option
-@click.option(
-    "--save",
-    "directory",
-    type=click.Path(path_type=Path, file_okay=False),
-    default=DIRECTORY,
-    show_default=True,
-    metavar="DIR",
-    help="With --source: save counterexamples here, for replay.",
-)
+@save_option(DIRECTORY, "With --source: save counterexamples here, for replay.")
 @semantics_option(default="repaired")
 @decision_option
 @json_option
