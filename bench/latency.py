@@ -239,12 +239,12 @@ def _resync(directory: Path) -> Iterator[Figure]:
 
     with hammer2_cluster.create(directory) as cluster, ThreadPoolExecutor(32) as pool:
         [*pool.map(lambda n: cluster.put(f"file{n}", 30 * VALUE), range(1000))]
-        cluster.resync()
-        without = min(cpu_seconds() for _ in range(3))
+        cluster.resync()  # a node may have been evicted for a moment
+        without = cpu_seconds()
         for n in range(SNAPSHOTS):
             cluster.snapshot(f"{n}")
         cluster.resync()
-        ratio = min(cpu_seconds() for _ in range(3)) / without
+        ratio = cpu_seconds() / without
     yield Figure("local: resync of 1,000 files with nothing to copy", without, "CPU-s")
     yield Figure(f"local: the same with {SNAPSHOTS} unchanged snapshots, of that", ratio, "x", at_most=1.25)
 
