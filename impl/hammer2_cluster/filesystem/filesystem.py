@@ -1,4 +1,4 @@
-"""A minimal filesystem on 1 to 8 nodes, built only from cluster operations, like hammer2_vnops and hammer2_inode.
+"""A minimal filesystem on 1 to 8 nodes, built on the cluster operations, like hammer2_vnops and hammer2_inode.
 
 It has one directory, files of any size, names of any bytes, and snapshots. Every method is a coroutine for any runner.
 Failure detection and recovery belong to ``replication``: a node that is out of sync at mount time is simply excluded.

@@ -1,5 +1,6 @@
 """The rules that a node enforces, whatever its clients send."""
 
+from contextlib import closing
 from itertools import count
 
 import msgspec
@@ -7,8 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import hammer2_cluster as h2
 from hammer2_cluster.device.crash import JournalingDevice, Sync, Write
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.network import messages as m
 from hammer2_cluster.network import views
 from hammer2_cluster.network.node import ServedNode
@@ -177,3 +180,15 @@ def test_a_header_is_synced_before_the_next_client_can_read_it(bench):
     bench.now += m.LEASE_SECONDS + 1
     assert bench.ask(m.Lock(2), b"b").token
     assert [*map(type, bench.device.journal)] == [Sync, Write, Sync]
+
+
+@pytest.mark.parametrize(("version", "is_deleted"), [(1, False), (1, True), (2, False), (2, True)])
+def test_only_a_deleted_image_is_replaced_without_the_lock_and_not_in_version_1(tmp_path, version, is_deleted):
+    h2.create(tmp_path, size=1 << 20).close()
+    device = FileDevice(tmp_path / "0.img")
+    request = m.Request(version, 1, b"a", at_once(generations(device)).newest.clid, m.Replace(b"", 1 << 20))
+    with closing(ServedNode(device)) as node:
+        if is_deleted:
+            device.path.unlink()
+        answer = msgspec.msgpack.decode(node.handle(m.encode(request)), type=m.Reply).answer
+    assert isinstance(answer, m.State) == (version == 2 and is_deleted)
