@@ -12,10 +12,12 @@ from hammer2_cluster.api.errors import DamagedError
 from hammer2_cluster.api.media import Devices
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.filesystem.file_data import room_on
 from hammer2_cluster.filesystem.replicas import UNNAMED, identity
 from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.local import Store
 from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED, BadVolumeError
 from hammer2_proofs.stateful.drives import SIZE
 from hammer2_proofs.stateful.model import Contents
@@ -122,6 +124,13 @@ def versions(disk: Device) -> frozenset[tuple[int, int]]:
     view = _view(disk)
     files = at_once(view.replicas.children(view.live)).found
     return frozenset((key, copies[0].mirror_tid) for key, copies in files.items())
+
+
+def is_full(disk: Device) -> bool:
+    """Return whether a disk has no room for another file."""
+    with suppress(BadVolumeError):
+        return room_on(at_once(open_volume(disk, must_settle=False))) < 0
+    return False
 
 
 def tid_of(disk: Device) -> int:

@@ -3,6 +3,7 @@
 import math
 from contextlib import closing, suppress
 from functools import partial
+from itertools import count
 from typing import Final
 
 from hammer2_cluster.api.cluster import Cluster
@@ -68,6 +69,14 @@ class Faults(Operations):
             else:
                 drive.sync_seconds = seconds
 
+    def squeeze(self, node: int) -> None:
+        """Leave room for a single write in the open clients' queues for a node, as if it lagged far behind."""
+        if self._disturb():
+            for connection, _ in filter(None, (it.opened for it in self.site.clients.values())):
+                if queue := connection._queues.get(node % len(self._nodes)):  # noqa: SLF001 - the API has no such limit
+                    self._squeezed.setdefault(queue, queue.limit)
+                    queue.limit = UNIT_BYTES
+
     def cut_power(self, after: int, kills: bool = False) -> None:
         """Cut all power after so many more writes and syncs. With ``kills``, a client that writes only dies."""
         if not self._is_restored:
@@ -120,6 +129,17 @@ class Faults(Operations):
         if processes and self._disturb():
             processes[which % len(processes)].pause(seconds)
 
+    def stall(self, client: int, after: int, seconds: float) -> None:
+        """Pause a client once it has sent so many more requests, which is in the middle of an operation."""
+        process, sent = self.site.clients[client % self.site.client_count].process, count()
+
+        def on_send(sender: object) -> None:
+            if sender is process and next(sent) == after:
+                process.pause(seconds)
+
+        if self.site.served and self._disturb():
+            self.site.network.on_send = on_send
+
     def skew(self, which: int, rate: float) -> None:
         """Let the clock of a process run at another rate. The wall clocks disagree anyway."""
         processes = [*self.site.nodes.values(), *(it.process for it in self.site.clients.values())]
@@ -137,6 +157,11 @@ class Faults(Operations):
                 route = self.site.network.routes[client % self.site.client_count, n]
                 route.drops_requests, route.drops_replies = how == "requests", how == "replies"
                 route.fault_rate, route.bytes_per_second = 0.1 * (how == "lossy"), 1e5 if how == "slow" else math.inf
+
+    def echo(self, client: int) -> None:
+        """Deliver each of a client's requests once more, behind later ones. That excuses no refusal."""
+        for n in self.site.served:
+            self.site.network.routes[client % self.site.client_count, n].echoes = True
 
     def swap(self, one: int, other: int) -> None:
         """Restart two served nodes at each other's addresses."""
@@ -216,6 +241,10 @@ class Faults(Operations):
         site = self.site
         site.drives.fuse = None
         site.network.routes.clear()
+        site.network.on_send = lambda _: None
+        while self._squeezed:
+            queue, limit = self._squeezed.popitem()
+            queue.limit = limit
         for drive in site.drives.all():
             self._has_had_read_faults |= any(it.kind in (Kind.READ_ERROR, Kind.CORRUPTION) for it in drive.faults)
             drive.faults.clear()

@@ -123,23 +123,12 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
 }
 
-MISSED: Final = (
-    "replace destroys the last good copy",
-    "a retried change does not read again",
-    "status does not ask the nodes for their faults",
-    "a request acts on whichever node has the address",
-    "a node performs an overtaken request",
-    "a node accepts any token",
-    "a read misses the queued writes",
-    "a write that waited for room follows the lost ones",
-    "a client reads what a killed one has left unsynced",
-    "a frozen view shows later writes",
-)
-"""The bugs that no random program has found so far. They measure what the generators still lack."""
+MISSED: Final[tuple[str, ...]] = ()
+"""The bugs that no random program has found so far. A new bug stays here until the generators find it."""
 STORED: Final = Path(__file__).parent.parent / "results" / "injected_bugs.json"
 
 
-SEARCHED: Final = {"mixed": (mixed, range(400)), "drawn": (drawn, range(2000))}
+SEARCHED: Final = {"mixed": (mixed, range(450)), "drawn": (drawn, range(2000))}
 """The random programs that a search tries, in order. The first group takes under five CPU-minutes."""
 
 

@@ -57,17 +57,17 @@ class ClusterMachine(RuleBasedStateMachine):
         """Leave a change of another client or thread half done."""
         self._take(step)
 
-    @rule(step=_steps("fail", "glitch", "drop", "cut_power", "restart", "slow_disk"))
+    @rule(step=_steps("fail", "glitch", "drop", "cut_power", "restart", "slow_disk", "squeeze"))
     def fail(self, step: Step) -> None:
         """Break a disk or the power."""
         self._take(step)
 
-    @rule(step=_steps("link", "swap", "attach"))
+    @rule(step=_steps("link", "echo", "swap", "attach"))
     def disturb_network(self, step: Step) -> None:
         """Break a link, or move nodes."""
         self._take(step)
 
-    @rule(step=_steps("crash", "restart_nodes", "away", "reopen", "pause", "skew"))
+    @rule(step=_steps("crash", "restart_nodes", "away", "reopen", "pause", "stall", "skew"))
     def disturb_processes(self, step: Step) -> None:
         """Restart or pause a process, or change its clock."""
         self._take(step)

@@ -23,6 +23,8 @@ class Route:
     drops_replies: bool = False
     fault_rate: float = 0
     """The probability of each of loss, delay and repetition."""
+    echoes: bool = False
+    """Whether every request arrives once more, behind later ones."""
     bytes_per_second: float = math.inf
     free_at: float = 0
     sent: int = 0
@@ -49,6 +51,8 @@ class Network:
         self.routes: Final[defaultdict[tuple[int, int], Route]] = defaultdict(Route)
         """By client and node."""
         self.links: Final[list[Link]] = []
+        self.on_send: Callable[[Owner], None] = lambda _: None
+        """Called with the client that has sent a request."""
 
     def stop(self, address: str, *, says_so: bool) -> None:
         """Remove a server. Unless its machine has lost power, its peers learn of that at once."""
@@ -106,7 +110,11 @@ class Link:
             self.lost(server)
         elif not (route := self._route(server)).drops_requests:
             reply = partial(self._reply, route, self._inbox)
-            self._network.carry(route, len(frame), partial(server.inbox.put, (frame, reply)))
+            self._network.carry(route, len(frame), arrive := partial(server.inbox.put, (frame, reply)))
+            if route.echoes:
+                scheduler = self._network.scheduler
+                scheduler.call_at(route.free_at + 10 ** scheduler.chance.uniform(-3.5, -0.5), arrive)
+        self._network.on_send(self._owner)
 
     def _reply(self, route: Route, inbox: Queue, frame: bytes) -> None:
         if not route.drops_replies:

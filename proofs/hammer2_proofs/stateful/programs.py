@@ -65,12 +65,17 @@ RULES: Final[Rules] = LOCAL_RULES | {
     "attach": (),
     "rot_block": (_NODES, ("header", "reserved", "tree", "tree"), range(64)),
     "recover": (),
+    "stall": (_CLIENTS, range(48), (0.3, 2.5, 5, 15)),
+    "echo": (_CLIENTS,),
+    "squeeze": (_NODES,),
 }
 """The methods of ``System``, each with the values of its arguments."""
 _WORK: Final = ("change", "change", "start", "start", "burst", "read", "download")
 _UPKEEP: Final = ("replace", "replace", "resync", "fail", "cut_power", "status", "command")
 _DISK_FAULTS: Final = ("fail", "glitch", "slow_disk", "cut_power", "restart", "reopen", "pause", "rot")
 _NETWORK: Final = ("crash", "restart_nodes", "away", "link", "swap", "attach")
+_PREPARING: Final = ("stall", "echo", "squeeze")
+"""Faults that show only in the work that follows them, so they are left to ``collisions``."""
 
 Step = tuple[str, tuple[object, ...]]
 
@@ -163,7 +168,8 @@ def swarm(seed: int, length: int = 16) -> Program:
     chance = Random(seed)  # noqa: S311 - reproducible, not secret
     layout = chance.choice(("network", "network", *LAYOUTS))
     is_large = chance.random() < (0.04 if layout == "network" else 0.25)
-    usable = [it for it in RULES if it not in _NETWORK] + [*_NETWORK] * {"local": 0, "mixed": 1, "network": 3}[layout]
+    usable = [it for it in RULES if it not in (*_NETWORK, *_PREPARING)]
+    usable += [*_NETWORK] * {"local": 0, "mixed": 1, "network": 3}[layout]
     rules = [*chance.sample(_WORK, 4), "change", chance.choice(_UPKEEP), *chance.sample(usable, chance.randint(2, 6))]
     rules = [it for it in rules if it != "churn" or chance.random() < 0.3]
     steps: tuple[Step, ...] = (("read", (1,)),) * chance.randrange(2)  # a client starts with or without caches
@@ -204,6 +210,93 @@ def episodes(seed: int) -> Program:
     return Program((*chance.choice(SHAPES), seed, layout, is_large), tuple(steps))
 
 
+class _Scene:
+    """Steps that meet: they share a file and two nodes. The arguments that a situation leaves open are random."""
+
+    def __init__(self, chance: Random, nodes: int, *, is_served: bool) -> None:
+        self._chance, self._nodes, self._is_served = chance, nodes, is_served
+        self._one, self._other = chance.sample(range(2), 2)
+        self._pair = [it % nodes for it in chance.sample(range(max(nodes, 2)), 2)]
+        self._name, self._kind = chance.choice(_NAMES), chance.choice(("put", "remove", "remove", *_KINDS))
+        self.steps: Final[list[Step]] = []
+
+    def _add(self, rules: Sequence[str], *first: object, client: int | None = None, node: int | None = None) -> None:
+        """Add one of these rules. ``first`` are its first arguments."""
+        rule = self._chance.choice(rules)
+        given: dict[int, object] = {id(_NAMES): self._name, id(_CLIENTS): self._one if client is None else client}
+        nodes = iter(self._pair if node is None else [node])
+        values = [next(nodes) if it is _NODES else given.get(id(it), self._chance.choice(it)) for it in RULES[rule]]
+        self.steps.append((rule, (*first, *values[len(first) :])))
+
+    def race(self) -> None:
+        """One client stalls in the middle of a change, while another changes the same file."""
+        self._add(["change"], "put", self._name, 700, client=self._chance.randrange(2))
+        self._add(["read"])
+        requests_per_node = self._chance.choice((2, 3, 8))
+        self._add(["stall"], self._one, self._chance.randrange(requests_per_node * self._nodes), 4)
+        self._add(["start"], self._one, self._kind, self._name, self._chance.choice(_SIZES), 0.3, None)
+        self._add(["change"], self._chance.choice((self._kind, self._kind, *_KINDS)), client=self._other)
+        self._add(["idle"], 4)
+        self._add(["read"], client=self._other)
+
+    def outage(self) -> None:
+        """Disks fail in the same way on top of another fault, and an operator attends to both nodes."""
+        others = ("rot", "swap", "swap", "echo", "echo") if self._is_served else ("rot", "slow_disk")
+        if (other := self._chance.choice(others)) == "rot":
+            self._add(["rot"], self._name, 31 & ~(1 << self._pair[0]))
+        else:
+            self._add([other])
+        self._add(("read", "change"))
+        how = self._chance.choice(("read", "read", "write", "full"))
+        for node in self._pair[: self._chance.choice((0, 1, 2, 2))]:
+            self._add(["fail"], node, how, self._chance.choice((0, 0, 0, self._chance.randrange(30))))
+        if self._chance.random() < 0.3:
+            self._add(["status"])
+        else:
+            for node in self._pair:
+                self._add(["replace"], node, self._one, 1e9)
+
+    def long_read(self) -> None:
+        """A slow download lasts while its file is changed many times."""
+        self._add(["change"], "put", self._name, size := self._chance.choice((66_000, 140_000, 140_000)))
+        self._add(["download"], self._one, self._name, 3, 0.3)
+        for _ in range(self._chance.randrange(1, 9)):
+            self._add(["change"], self._chance.choice(("put",) * 8 + _KINDS), self._name, size, client=self._other)
+        self._add(["idle"], 7)
+
+    def broken_write(self) -> None:
+        """A change is cut short, ever later, and the store is read at once. Another may have timed out before it."""
+        fault, size = self._chance.choice(("kill", "glitch", "power")), self._chance.choice(_SIZES)
+        for node in self._pair * (fault == "power"):
+            self._add(["slow_disk"], node, 0.7, False)
+        first, stride = self._chance.randrange(12), 1 if fault == "glitch" else 4
+        for after in range(first, first + 6 * stride, stride):
+            if fault == "power":
+                self._add(["change"], "put")
+                self._add(["start"], self._one, "put", self._name, size, 30, 0.3)
+            if fault == "glitch":
+                for node in self._pair:
+                    self._add(["squeeze"], node)
+                self._add(["glitch"], self._pair[0], "write", after)
+            else:
+                self._add(["cut_power"], after, fault == "kill")
+            self._add(["change"], "put", self._name, size)
+            self._add(["read"])
+
+
+def collisions(seed: int) -> Program:
+    """Return a random program of situations in which several faults or calls overlap. All faults end after each."""
+    chance = Random(seed)  # noqa: S311 - reproducible, not secret
+    layout = chance.choice(("network", "network", "local"))
+    masters, slaves = chance.choice((*SHAPES, (5, 0), (3, 2)) if layout == "network" else (*SHAPES, (2, 0), (2, 0)))
+    situations = [_Scene.race, _Scene.outage] if layout == "network" else [_Scene.broken_write] * 2
+    steps: list[Step] = []
+    for situation in chance.choices([*situations * 2, _Scene.outage, _Scene.long_read], k=3):
+        situation(scene := _Scene(chance, masters + slaves, is_served=layout == "network"))
+        steps += [*scene.steps, ("heal", ())]
+    return Program((masters, slaves, seed, layout), tuple(steps[:-1]))
+
+
 def mixed(seed: int) -> Program:
-    """Return a program of ``swarm`` or of ``episodes``, in turn."""
-    return (swarm, episodes)[seed % 2](seed // 2)
+    """Return a program of ``swarm``, ``episodes`` or ``collisions``, in turn."""
+    return (swarm, episodes, collisions)[seed % 3](seed // 3)

@@ -11,6 +11,7 @@ from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.core import host
 from hammer2_cluster.device.faults import Kind
+from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_proofs.stateful.contents import first_contents, first_images, tid_of
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS, Deployment
 from hammer2_proofs.stateful.drives import LARGE_SIZE, SIZE, Stable
@@ -68,6 +69,8 @@ class Run:
         self._first_drives: Final = [self.site.drive(n) for n in self._nodes]
         self._replaced: Final[set[int]] = set()
         """The nodes for which ``replace`` was called."""
+        self._squeezed: Final[dict[QueuedDevice, int]] = {}
+        """The queues that a rule has shortened, with their limits before that."""
         self._has_had_read_faults = False
         """Whether a call in progress may have met read faults that have ended since."""
 

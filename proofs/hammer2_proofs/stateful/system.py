@@ -19,7 +19,7 @@ from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.fsck import problems_of
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import BadVolumeError
-from hammer2_proofs.stateful.contents import Seen, alone, data_of, read_all, shares_blocks, tid_of, versions
+from hammer2_proofs.stateful.contents import Seen, alone, data_of, is_full, read_all, shares_blocks, tid_of, versions
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS
 from hammer2_proofs.stateful.drives import SIZE
 from hammer2_proofs.stateful.faults import Faults
@@ -73,16 +73,24 @@ class System(Faults):
         self._repair(client, Cluster.resync, wait)
 
     def replace(self, node: int, client: int = 0, wait: float = math.inf) -> None:
-        """Call replace. It empties no other node."""
+        """Call replace. It empties no other node, and destroys no last good copy that it can read."""
         if self._is_replacing:
             self._end_calls()
         n = node % len(self._nodes)
         self._backups.pop(n, None)
         self._replaced.add(n)
         self._has_lost_media = True
+        self._note_losses()
+        doomed, others = {*self._doomed}, {m: self.site.drive(m) for m in self._nodes if m != n}
+        is_readable = n in self._sound() and self._must_work() and not self._calls
         self._repair(client, lambda cluster: cluster.replace(n), wait)
         self._is_replacing = bool(self._calls)
         self._note_losses()
+        for m, drive in others.items():
+            require(self.site.drive(m) is drive, f"node {m} was emptied in place of node {n}")
+        for marker in sorted(self._doomed - doomed) if is_readable and not self._calls else ():
+            is_needed = all(any(data.startswith(marker) for data in it.values()) for it in self._model.possible())
+            require(not is_needed, f"replace has destroyed the last good copy of {marker!r}")
 
     _is_replacing = False
 
@@ -142,7 +150,11 @@ class System(Faults):
         return self._size * 2 // 3 if self._size > SIZE else self._size // 4
 
     def _is_well(self, status: Status | None) -> bool:
-        return status is not None and all(not it.problem or it.problem == "it is full" for it in status.nodes)
+        """Return whether no node has a problem, except one that is up to date and has no room for a file."""
+        if status is None:
+            return False
+        newest = max(it.tid or 0 for it in status.nodes)
+        return all(not it.problem or (it.tid == newest and is_full(self._disk(it.node))) for it in status.nodes)
 
     def _await_health(self) -> None:
         """Require that the open clusters heal the store by themselves, or else ``resync --watch`` does."""

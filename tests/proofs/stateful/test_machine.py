@@ -10,10 +10,10 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.stateful.__main__ import main
-from hammer2_proofs.stateful.injected_bugs import BUGS, MISSED, injected, stored
+from hammer2_proofs.stateful.injected_bugs import BUGS, MISSED, SEARCHED, injected, stored
 from hammer2_proofs.stateful.machine import ClusterMachine
 from hammer2_proofs.stateful.model import READ, Change, Model, Violation
-from hammer2_proofs.stateful.programs import LOCAL_RULES, RULES, SMALL, swarm
+from hammer2_proofs.stateful.programs import LOCAL_RULES, RULES, SMALL, mixed
 from hammer2_proofs.stateful.system import System
 from tests.support.paths import ROOT
 
@@ -24,7 +24,7 @@ def without_the_last_sync():
 
 def test_every_rule_is_drawn_and_enumerated():
     rules = {name for name in dir(System) if not name.startswith("_")} - {"finish", "close"}
-    assert rules == {*RULES} == {rule for seed in range(300) for rule, _ in swarm(seed).steps}
+    assert rules == {*RULES} == {rule for seed in range(900) for rule, _ in mixed(seed).steps}
     assert {*LOCAL_RULES} == {rule for rule, _ in SMALL}
 
 
@@ -80,7 +80,7 @@ def test_a_read_that_takes_time_may_see_any_moment_since_it_began():
 @pytest.mark.parametrize("seed", range(4))
 def test_a_seed_reproduces_a_run_to_the_byte(seed):
     def outcome():
-        with closing(System(*(program := swarm(seed)).setup)) as system:
+        with closing(System(*(program := mixed(seed)).setup)) as system:
             for rule, arguments in program.steps:
                 getattr(system, rule)(*arguments)
             return system.site.scheduler.now, [it.stable() for it in system.site.drives.all()]
@@ -99,6 +99,16 @@ def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_ho
 
 def test_every_injected_bug_has_a_stored_program_or_is_listed_as_missed():
     assert sorted([*stored(), *MISSED]) == sorted(BUGS)
+
+
+@pytest.mark.parametrize("bug", stored())
+def test_a_stored_program_is_part_of_the_random_program_of_its_seed(bug):
+    generator, seed, program = stored()[bug]
+    generate, seeds = SEARCHED[generator]
+    steps = iter(generate(seed).steps)
+    assert seed in seeds
+    assert program.setup == generate(seed).setup
+    assert all(step in steps for step in program.steps)
 
 
 @pytest.mark.parametrize("bug", BUGS)
