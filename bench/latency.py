@@ -9,7 +9,6 @@ import shutil
 import socket
 import statistics
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -24,14 +23,13 @@ from typing import NamedTuple, Protocol
 from unittest.mock import patch
 
 import hammer2_cluster
-from bench import Figure, cost_of, not_compared
+from bench import Figure, not_compared
 from bench._nodes import served
 from hammer2_cluster.device.file import FileDevice
 
 VALUE = b"x" * 100
 OPERATIONS = 300
 CLIENTS = 8
-FILES = 10_000
 LARGE_BYTES = 64 << 20
 SNAPSHOTS = 40
 
@@ -188,13 +186,6 @@ def _network(directory: Path, theirs: Speed | None) -> Iterator[Figure]:
             hangs.set()
 
 
-def _listing(directory: Path) -> Figure:
-    with hammer2_cluster.create(directory) as cluster, ThreadPoolExecutor(32) as pool:
-        [*pool.map(lambda n: cluster.put(f"file{n}", VALUE), range(FILES))]
-    cost = cost_of([sys.executable, "-m", "hammer2_oracle", "store", "ls", directory], runs=3)
-    return Figure(f"store ls of {FILES:,} files", cost.cpu_seconds, "CPU-s", at_most=2.6)
-
-
 def _plain_copies(directory: Path, data: bytes) -> float:
     started = time.perf_counter()
     for n in range(3):
@@ -263,4 +254,3 @@ def figures() -> Iterator[Figure]:
         yield from _network(directory / "network", theirs)
         yield from _large(directory)
         yield from _resync(directory / "resync")
-        yield _listing(directory / "listing")

@@ -7,12 +7,13 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Coroutine
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import hammer2_cluster
-from bench import ROOT, Figure
+from bench import ROOT, Figure, cost_of
 from hammer2_cluster.core.objects import Blockref, ClusterItem
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.faults import FaultyDevice
@@ -30,6 +31,7 @@ from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Lookup, Resolve
 SEED = 20150330
 SIZES = (100, 1_000, 10_000, 100_000)
 SAMPLES = 20
+FILES = 10_000
 VOLUME_BYTES = 1 << 28
 MIB = 1 << 20
 
@@ -209,6 +211,15 @@ def memory() -> list[Figure]:
     return [Figure("store: memory to put 96 MiB on 3 nodes", int(result.stdout) / 1024, "MiB", at_most=160)]
 
 
+def listing() -> list[Figure]:
+    """Measure `store ls` of many small files."""
+    with tempfile.TemporaryDirectory() as directory:
+        with hammer2_cluster.create(directory) as cluster, ThreadPoolExecutor(32) as pool:
+            [*pool.map(lambda n: cluster.put(f"file{n}", b"x" * 100), range(FILES))]
+        cost = cost_of([sys.executable, "-m", "hammer2_oracle", "store", "ls", directory], runs=3)
+    return [Figure(f"store ls of {FILES:,} files", cost.cpu_seconds, "CPU-s", at_most=2.6)]
+
+
 def figures() -> list[Figure]:
     """Return all figures."""
-    return [*growth(), *speed(), *memory()]
+    return [*growth(), *speed(), *memory(), *listing()]
