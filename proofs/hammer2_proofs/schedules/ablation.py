@@ -1,9 +1,10 @@
 """Disable each protocol mechanism and repair in the real code, one at a time, and report what breaks.
 
-For a protocol mechanism, small scenarios are explored first, then random walks, then guided runs. The verdict is
-"found" (a violation), "idle" (not exercised: it changes no action that the code attempts), "spare" (redundant: the
-model holds without it too), "progress" (needed only for liveness) or "undecided", which fails the run. A repair of the
-operations must be found by the programs of `python -m hammer2_proofs.operations`. Named repairs are also drawn.
+For a protocol mechanism, its known schedule is replayed first, if it has one. Then small scenarios are explored, and
+then come random walks and guided runs, each with a time budget. The verdict is "found" (a violation), "idle" (not
+exercised: it changes no action that the code attempts), "spare" (redundant: the model holds without it too), "progress"
+(needed only for liveness) or "undecided", which fails the run. A repair of the operations must be found by the programs
+of `python -m hammer2_proofs.operations`. The violations of named repairs are shrunk and drawn.
 
 Canaries run first: each method must find an injected bug, and none may report the unchanged code.
 """
@@ -12,12 +13,12 @@ import json
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from itertools import cycle, islice
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from unittest.mock import patch
 
 import click
@@ -33,6 +34,7 @@ from hammer2_proofs.schedules.guided import guided
 from hammer2_proofs.schedules.injected_bugs import PLANTS, without_halves
 from hammer2_proofs.schedules.judge import SPECIFIED
 from hammer2_proofs.schedules.scenarios import EVERY, GUIDED, WW, W
+from hammer2_proofs.schedules.scripts import SCRIPTS
 from hammer2_proofs.schedules.search import Counterexample, search
 from hammer2_proofs.schedules.walks import drawn_for, walk
 from hammer2_proofs.schedules.world import Scenario
@@ -54,8 +56,8 @@ SCENARIOS: Final = (
 )
 """Explored in this order until one has a violation."""
 ROUND: Final = 1000
-"""Guided runs per round, alternating over GUIDED."""
 MOST_ROUNDS: Final = 20
+"""A violation that must exist is given up after so many rounds of so many guided runs."""
 
 Shown = tuple[Scenario, Counterexample]
 
@@ -80,7 +82,7 @@ class Tooth(NamedTuple):
     """The violation, or why there is none."""
     scenario: str
     steps: int
-    """The length of the shrunk counterexample; 0 for a repair of the operations."""
+    """The length of the counterexample; 0 for a repair of the operations."""
     schedules: int
     """Runs in all scenarios tried."""
     seconds: float
@@ -99,6 +101,14 @@ class _Ablation:
         self.schedules = 0
         self.asked = 0
         self.changed: Final = Counter[str]()
+
+    def replayed(self) -> Shown | None:
+        """Return the violation in the mechanism's known schedule."""
+        if (script := SCRIPTS.get(self.repair)) is None:
+            return None
+        self.schedules += 1
+        wrong = script.run(without=self.repair)
+        return None if wrong is None else (replace(script.scenario, without=self.repair), wrong)
 
     def explored(self) -> Shown | None:
         """Return the first violation in the small scenarios."""
@@ -119,16 +129,16 @@ class _Ablation:
                 return weak, wrong
         return None
 
-    def guided(self) -> Shown | None:
-        """Return the first violation in guided runs. Rounds continue while its absence is unexplained."""
+    def guided(self, *, expected: bool = False) -> Shown | None:
+        """Return the first violation in guided runs. Only one that must exist may exceed the time budget."""
         scenarios = [replace(scenario, without=self.repair) for scenario in GUIDED]
         runs = cycle([(weak, guided(weak, self.seed)) for weak in scenarios])
-        for _ in range(MOST_ROUNDS):
-            for weak, its in islice(runs, ROUND):
-                self.schedules += 1
-                if (wrong := next(its)) is not None:
-                    return weak, wrong
-            if self.why_not()[0] != "undecided":
+        until = time.process_time() + self.seconds
+        for weak, its in islice(runs, MOST_ROUNDS * ROUND):
+            self.schedules += 1
+            if (wrong := next(its)) is not None:
+                return weak, wrong
+            if time.process_time() >= until and not expected and self.why_not()[0] != "undecided":
                 break
         return None
 
@@ -147,7 +157,7 @@ class _Ablation:
             return "idle", "there is nothing to find"
         if self.asked and not self.changed and self.repair in REASONS:
             return "idle", f"it changes none of {self.asked:,} actions that the code tries: {REASONS[self.repair]}"
-        known = shortest(load(), self.repair)
+        known = _in_the_model(self.repair)
         if known is None:
             return "spare", "the model also holds without it"
         if known["standing"] == STUCK:
@@ -157,20 +167,25 @@ class _Ablation:
 
 
 @cache
+def _in_the_model(repair: str) -> Mapping[str, Any] | None:
+    return shortest(load(), repair)
+
+
+@cache
 def _with(setup: Setup, ingredient: str) -> Setup:
     return setup._replace(**{ingredient: True})  # type: ignore[arg-type]  # all are bools
 
 
-def bite(repair: str, seconds: float, seed: int = 0) -> Tooth:
+def bite(repair: str, seconds: float, seed: int = 0, *, shrinks: bool = True) -> Tooth:
     """Search for a violation without a mechanism, for ``seconds`` in each scenario and in walks."""
     with without_halves(repair):
         began, ablation = time.process_time(), _Ablation(repair, seconds, seed)
         with patch.dict(STEPS, {action: partial(ablation.compared, action) for action in STEPS}):
-            found = ablation.explored() or ablation.walked() or ablation.guided()
+            found = ablation.replayed() or ablation.explored() or ablation.walked() or ablation.guided()
         spent = round(time.process_time() - began, 1)
         if found is not None:
             weak, wrong = found
-            short = shortened(weak, wrong)
+            short = shortened(weak, wrong) if shrinks and repair not in SCRIPTS else wrong
             drawn_run = tuple(picture(weak, short.moves))
             return Tooth(repair, "found", short.what, weak.name, len(short.moves), ablation.schedules, spent, drawn_run)
     verdict, what = ablation.why_not()
@@ -196,7 +211,7 @@ def canaries(seconds: float, seed: int) -> Iterator[str]:
         for kind, found in (
             ("exploration", search(canary.scenario, seconds=seconds).counterexample),
             ("walks", _Ablation("", seconds, seed).walked()),
-            ("guided runs", _Ablation("", seconds, seed).guided()),
+            ("guided runs", _Ablation("", seconds, seed).guided(expected=True)),
         ):
             if found is None:
                 yield f"not found by {kind}: {canary.why}"
@@ -242,7 +257,7 @@ def _all(repairs: Sequence[str], seconds: float, seed: int) -> Iterator[Tooth]:
     """Yield the results for the protocol, then for the operations. Two names occur in both."""
     for name in MECHANISMS:
         if not repairs or name in repairs:
-            yield bite(name, seconds, seed)
+            yield bite(name, seconds, seed, shrinks=bool(repairs))
     for name in Semantics._fields:
         if not repairs or name in repairs:
             yield bite_operations(name)

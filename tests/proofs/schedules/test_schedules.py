@@ -30,11 +30,11 @@ from hammer2_proofs.schedules.injected_bugs import PLANTS, without_halves
 from hammer2_proofs.schedules.judge import Violation
 from hammer2_proofs.schedules.mounting import mount
 from hammer2_proofs.schedules.scenarios import COMPLETE, DEEP, EVERY, GUIDED, STANDARD, WALKS
+from hammer2_proofs.schedules.scripts import SCRIPTS
 from hammer2_proofs.schedules.search import Counterexample, search, search_all
 from hammer2_proofs.schedules.world import ANY, FAULTS, Move, Scenario, World
 from hammer2_spec.protocol.state import MECHANISMS
 from tests.support.paths import ROOT
-from tests.support.scripted_schedules import SCRIPTS
 
 TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), masters=2)
 

@@ -120,7 +120,7 @@ def test_only_deep_scenarios_may_time_out(
 def ablation_status(patch: pytest.MonkeyPatch, verdict: Callable[[str], str]) -> int:
     """Return the exit status of the ablations, given each one's verdict."""
     for name in ("bite", "bite_operations"):
-        patch.setattr(ablation, name, lambda repair, *_: Tooth(repair, verdict(repair), "", "", 0, 0, 0))
+        patch.setattr(ablation, name, lambda repair, *_, **__: Tooth(repair, verdict(repair), "", "", 0, 0, 0))
     patch.setattr(ablation, "canaries", lambda *_: [])
     return CliRunner().invoke(ablation.main).exit_code
 
@@ -137,8 +137,13 @@ def test_guided_runs_continue_while_an_ablation_is_undecided(monkeypatch: pytest
     monkeypatch.setattr(ablation, "SCENARIOS", ())
     monkeypatch.setattr(ablation, "ROUND", 2)
     monkeypatch.setattr(ablation, "MOST_ROUNDS", 3)
-    results = [bite(repair, 0) for repair in ("unique_tids", "refuse_lower_epochs")]
-    assert [(it.verdict, it.schedules) for it in results] == [("idle", 2), ("undecided", 6)]
+    results = [bite(repair, 0) for repair in ("unique_tids", "promise")]
+    assert [(it.verdict, it.schedules) for it in results] == [("idle", 1), ("undecided", 6)]
+
+
+def test_a_known_schedule_is_replayed_before_any_search():
+    result = bite("refuse_lower_epochs", 0)
+    assert (result.verdict, result.schedules, result.scenario) == ("found", 1, "a-pass-of-an-old-session")
 
 
 @pytest.mark.slow

@@ -21,10 +21,11 @@ FILE = click.Path(dir_okay=False, path_type=Path)
 @click.command("verify")
 @click.argument("names", metavar="[STEP]...", nargs=-1)
 @click.option("--quick", is_flag=True, help="Run a subset that takes about a minute.")
-@click.option("--deep", is_flag=True, help="Add the steps with larger bounds (two to three CPU-hours).")
-@click.option("--nightly", is_flag=True, help="Add the deep steps and those that take hours.")
+@click.option("--changed", is_flag=True, help="Reuse the result of each step that has passed on its current inputs.")
+@click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing (about a CPU-hour).")
+@click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
 @click.option("--list", "listing", is_flag=True, help="List the steps and their commands without running them.")
-@click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2; 1 for deep steps]")
+@click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2]")
 @click.option("--verbose", "-v", is_flag=True, help="Print the output of the steps as they run.")
 @click.option(
     "--json",
@@ -51,6 +52,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
     html: Path | None,
     keep: bool,
     scheduler: str | None,
+    changed: bool = False,
 ) -> ExitStatus:
     """Run the proofs and model checkers, or only the named steps, and summarize the results.
 
@@ -59,7 +61,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
     if report and present_name(report) in [step.name for step in level()]:  # --json STEP
         names, report = (*names, report), "-"
     if quick and (names or deep or nightly):
-        raise click.UsageError("--quick selects its own steps: leave out STEP, --deep and --nightly")
+        raise click.UsageError("--quick selects its own steps: leave out STEP and --deep")
     if keep and paths.INSTALLED:
         raise click.UsageError("--keep needs a checkout of the project")
     asked = selected(level(), names) if names else level(deep=deep, nightly=nightly)
@@ -81,10 +83,9 @@ def verify(  # noqa: PLR0913 - one parameter per option
         if verbose:
             print(f"{step.name}| {line}", end="", file=sys.stderr if report == "-" else sys.stdout, flush=True)
 
-    fit_in_memory = 2 if set(steps) <= set(level(deep=False, nightly=False)) else 1
     with connected(scheduler) as cluster:
-        jobs = jobs or (sum(cluster.threads.values()) if cluster else fit_in_memory)
-        run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster)
+        jobs = jobs or (sum(cluster.threads.values()) if cluster else 2)
+        run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster, changed=changed)
     run = replace(run, left_out=[step for step in asked if step not in steps])
     if report == "-":
         click.echo(outputs.as_json(run), nl=False)

@@ -5,8 +5,12 @@ runs are in build/; ``--keep`` stores those of long-running steps in the reposit
 """
 
 import json
+import platform
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from hashlib import sha256
+from importlib.metadata import distributions
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -45,6 +49,8 @@ class Record(NamedTuple):
     cpu_seconds: float
     noticed: Mapping[str, Sequence[str]]
     """The mutants that each check killed."""
+    environment: str = ""
+    """Hash of the versions of Python and of the installed packages."""
 
     @property
     def is_current(self) -> bool:
@@ -79,6 +85,21 @@ def latest() -> dict[str, tuple[Record, bool]]:
         one = record, record.is_current
         found[record.step] = max(one, found.get(record.step, one), key=lambda it: (it[1], it[0].date))
     return found
+
+
+def last_pass(step: str, command: Sequence[str]) -> Record | None:
+    """Return a step's newest result for the current command, inputs and environment, if it is a pass."""
+    now = step, [*command], sources_of(command), environment()
+    records = [it for it in (*read(LAST), *read(KEPT)) if (it.step, [*it.command], it.sources, it.environment) == now]
+    newest = max(records, key=lambda it: (it.date, it.outcome != "passed"), default=None)
+    return newest if newest and newest.outcome == "passed" else None
+
+
+@cache
+def environment() -> str:
+    """Hash the versions of Python and of the installed packages."""
+    versions = sorted({f"{it.name} {it.version}" for it in distributions()})
+    return sha256(repr((platform.python_version(), platform.machine(), versions)).encode()).hexdigest()
 
 
 def digest(files: Iterable[Path]) -> str:

@@ -26,6 +26,7 @@ def as_json(run: Run) -> bytes:
             "command": it.step.shown,
             "status": it.status,
             "result": WORDS[it.status],
+            "reused": it.reused or None,
             "said": it.summary,
             "seconds": it.seconds,
             "cpu_seconds": it.cpu_seconds,
@@ -62,6 +63,8 @@ def as_junit(run: Run) -> bytes:
             )
             problem.text = f"Reproduce with: {result.step.shown}"
             case.result = [problem]
+        elif result.reused:
+            case.result = [Skipped(f"reused: passed on the same inputs at {result.reused}")]
         suite.add_testcase(case)
     for step, reason in _skipped(run).items():
         case = TestCase(step.name, "verify")
@@ -82,7 +85,6 @@ def as_html(run: Run) -> bytes:
     page = templates.get_template("report.html").render(
         run=run,
         kinds=Kind,
-        words=WORDS,
         summary=summary,
         skipped=_skipped(run),
         tables=[*results.property_tables(run)],

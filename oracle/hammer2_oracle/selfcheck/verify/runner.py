@@ -54,10 +54,15 @@ def run_steps(
     *,
     keep: bool = False,
     cluster: DaskCluster | None = None,
+    changed: bool = False,
 ) -> Run:
-    """Run the steps until Ctrl-C, passing each line of their output to ``say``. ``keep`` stores results for git."""
+    """Run the steps until Ctrl-C, passing each line of their output to ``say``.
+
+    ``keep`` stores the results for git. ``changed`` reuses the result of each step that has passed on its inputs.
+    """
     started, stopper = time.monotonic(), process.Stopper()
-    runnable = [step for step in steps if not step.obstacle]
+    done = {step: result for step in steps if changed and (result := _reused(step, keep=keep))}
+    runnable = [step for step in steps if not step.obstacle and step not in done]
     if jobs > 1:
         runnable.sort(key=lambda step: -step.cpu_budget)  # so that all jobs end at about the same time
 
@@ -71,16 +76,25 @@ def run_steps(
             _store(result, sources, keep=keep)
         return result
 
-    done: dict[Step, Result] = {}
+    reused = len(done)
     click.echo(f"verify: running {len(runnable)} of {len(steps)} steps, {jobs} at a time", err=True)
     with stopper.listening(), progress_display("steps", len(runnable)) as update, ThreadPoolExecutor(jobs) as pool:
         for future in as_completed([pool.submit(perform, step) for step in runnable]):
             if result := future.result():
                 done[result.step] = result
-                print(f"[{len(done)}/{len(runnable)}] {result.step.name}: {WORDS[result.status]}", file=sys.stderr)
+                print(f"[{len(done) - reused}/{len(runnable)}] {result.step.name}: {result.word}", file=sys.stderr)
                 update(1)
     not_run = {step: step.obstacle or "interrupted" for step in steps if step not in done}
     return Run([done[step] for step in steps if step in done], not_run, time.monotonic() - started)
+
+
+def _reused(step: Step, *, keep: bool) -> Result | None:
+    if not step.reusable or (record := evidence.last_pass(step.name, step.command)) is None:
+        return None
+    if keep:
+        evidence.write(record, evidence.KEPT)
+    killed = {check: [*mutants] for check, mutants in record.noticed.items()}
+    return Result(step, ExitStatus.AGREE, record.said, "", 0, 0, 0, killed, record.date)
 
 
 def _store(result: Result, sources: str, *, keep: bool) -> None:
@@ -94,6 +108,7 @@ def _store(result: Result, sources: str, *, keep: bool) -> None:
         result.summary,
         round(result.cpu_seconds, 1),
         result.killed,
+        evidence.environment(),
     )
     if keep:
         evidence.write(record, evidence.KEPT)

@@ -44,6 +44,8 @@ class Step(NamedTuple):
     needs: tuple[str, ...] = ()
     """Optional packages."""
     quick: bool = False
+    reusable: bool = True
+    """False if it reads docstrings or pages, which the hash of its inputs leaves out."""
 
     @property
     def needs_checkout(self) -> bool:
@@ -98,6 +100,13 @@ class Result:
     """Peak of the largest process, in bytes."""
     killed: dict[str, list[str]]
     """The mutants that each check killed."""
+    reused: str = ""
+    """If the step did not run because its inputs are unchanged, the time at which it passed."""
+
+    @property
+    def word(self) -> str:
+        """The result in one word."""
+        return "reused" if self.reused else WORDS[self.status]
 
     @property
     def over_budget(self) -> bool:

@@ -8,7 +8,7 @@ from typing import Final
 
 from hammer2_oracle.selfcheck.verify.results import property_tables
 from hammer2_oracle.selfcheck.verify.runner import Run
-from hammer2_oracle.selfcheck.verify.step import WORDS, Kind, Result
+from hammer2_oracle.selfcheck.verify.step import Kind, Result
 from hammer2_oracle.terminal.status import ExitStatus
 
 WIDTH: Final = 120
@@ -30,7 +30,7 @@ def described(result: Result) -> str:
 
 def conclusion(run: Run) -> str:
     """Return the last line of the summary."""
-    counts = Counter(WORDS[status] for status in sorted(it.status for it in run.results))
+    counts = Counter(it.word for it in sorted(run.results, key=lambda it: (it.status, bool(it.reused))))
     counts.update({"not run": len(run.not_run), "left out": len(run.left_out)})
     counted = ", ".join(f"{count} {word}" for word, count in counts.items() if count)
     return f"verify: {counted} in {duration(run.seconds)} ({duration(run.cpu_seconds)} of CPU time)"
@@ -48,7 +48,7 @@ def lines(run: Run) -> Iterator[tuple[str, str]]:
         if results := [it for it in run.results if it.step.kind is kind]:
             yield kind.value, "bold"
         for result in results:
-            text = f"  {result.step.name}: {WORDS[result.status]}. {described(result)}"
+            text = f"  {result.step.name}: {result.word}. {described(result)}"
             yield from _wrapped(text, STYLES.get(result.status, "red"))
     for step, reason in run.not_run.items():
         yield f"{step.name}: not run ({reason})", "yellow"

@@ -430,3 +430,34 @@ def test_the_page_draws_the_counterexamples_in_a_browser(tmp_path):
         [shutil.which("chromium"), *options, "--dump-dom", tmp_path / "page.html"], text=True
     )
     assert re.findall("<title>(.*)</title>", shown) == ["true,0,true,true,true"]
+
+
+def test_changed_reruns_only_the_steps_that_have_not_passed_on_their_inputs(monkeypatch, tmp_path):
+    always = HOLDS._replace(name="always", reusable=False)
+    monkeypatch.setattr(known, "STEPS", (HOLDS, GAVE_UP))
+    monkeypatch.setattr(known, "LEDGER", always)
+
+    def reused(*options):
+        steps = json.loads(command(*options, "--json").stdout)["steps"]
+        return [step["name"] for step in steps if step["reused"]]
+
+    assert (reused("--changed"), reused("--changed"), reused()) == ([], ["holds"], [])
+    result = command("--changed", "--junit", tmp_path / "r.xml")
+    assert (result.exit_code, row(result.stdout, "holds")) == (UNDECIDED, "  holds: reused. 3 of 3 proved")
+    assert "verify: 1 passed, 1 reused, 1 undecided in " in result.stdout
+    assert [suite.skipped for suite in JUnitXml.fromfile(str(tmp_path / "r.xml"))] == [1]
+    for module, name, value in (
+        (evidence, "sources_of", lambda _: "others"),
+        (evidence, "environment", lambda: "another z3"),
+        (known, "STEPS", (HOLDS._replace(command=(*HOLDS.command, "--more")),)),
+    ):
+        monkeypatch.setattr(module, name, value)
+        assert (reused("--changed"), reused("--changed")) == ([], ["holds"]), name
+
+
+def test_a_later_failure_on_the_same_inputs_is_not_hidden_by_a_kept_pass():
+    runner.run_steps([HOLDS], keep=True)
+    [kept] = evidence.read(evidence.KEPT)
+    assert evidence.last_pass(HOLDS.name, HOLDS.command) == kept
+    evidence.write(kept._replace(outcome="failed"), evidence.LAST)
+    assert evidence.last_pass(HOLDS.name, HOLDS.command) is None
