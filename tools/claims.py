@@ -4,16 +4,13 @@ With ``--check``, write nothing, and fail unless every claim has a check and the
 """
 
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 import click
 
-from hammer2_oracle.selfcheck.claims import evidence
-from hammer2_oracle.selfcheck.claims.evidence import Record
-from hammer2_oracle.selfcheck.claims.ledger import Check, Means, checks, findings_of, mutants
-from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.selfcheck.claims.ledger import Check, Means, checks, findings_of
 from hammer2_spec.claims import CLAIMS, GAPS
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.transition_system import for_display
@@ -30,9 +27,7 @@ A claim is implemented, except for a part that is marked in bold as only modelle
 - *explored*: every run or reachable state, up to the bounds that `make verify` prints
 - *tested*: by the named tests
 
-The mutant counts show how many wrong versions a check has killed, including versions with a repair disabled. They come
-from the findings and from stored long runs, which may be out of date. `hammer2-cluster claims C34` lists the mutants
-and marks stale results.
+`hammer2-cluster claims C34` also lists the mutants that each check has killed.
 """
 WORDS: Final = {
     Means.PROOF: "proved",
@@ -50,7 +45,6 @@ def page() -> str:
 def _claims() -> Iterator[str]:
     section = ""
     every = checks()
-    records = {record.step: record for record in evidence.read(evidence.KEPT)}
     for number, claim in CLAIMS.items():
         if claim.section != section:
             section = claim.section
@@ -62,16 +56,14 @@ def _claims() -> Iterator[str]:
         for finding in findings_of(number):
             repair = FINDINGS[finding].repair
             yield f"- broken by the original: [{finding}](findings/{finding}.md), repaired by `{repair}`"
-        yield from (_line(check, records) for check in every[number])
+        yield from map(_line, every[number])
         yield ""
 
 
-def _line(check: Check, records: Mapping[str, Record]) -> str:
+def _line(check: Check) -> str:
     by = f"[{check.by}](../../{check.by})" if check.by.startswith("tests/") else f"`{check.by}`"
     statement = f": {check.says}" if check.says else ""
-    count = sum(map(len, mutants(check, records).values()))
-    killed = f" *{counted(count, 'mutant')}.*" if count else ""
-    return f"- {WORDS[check.means]} ({by}) `{for_display(check.name)}`{statement}{killed}"
+    return f"- {WORDS[check.means]} ({by}) `{for_display(check.name)}`{statement}"
 
 
 def wrong() -> Iterator[str]:

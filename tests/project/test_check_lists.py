@@ -109,20 +109,15 @@ PROPERTY_NAMES = [
 EXPLORED = [
     "one client, faults unlimited",
     "one client, from a cold start",
-    "a slave",
     "two masters, two slaves",
     "five masters",
-    "two clients",
-    "two clients, a partition",
-    "two clients, a read in parts",
     "a soft master, the quorum lost and regained",
-    "two clients, two losses",
-    "below the root",
+    "the inductive invariants",
+    "a read in parts",
+    "below the root, two tids",
     "progress, faults unlimited",
-    "progress, two clients in a partition",
     "progress, two clients",
     "progress, endless writes",
-    "progress, endless writes and a slave",
     "progress, operations complete",
 ]
 FAMILY_NAMES = {"equivalence", "induction", "counting", "sizes", "completeness", "properties"}
@@ -205,9 +200,9 @@ def test_the_protocol_proofs_cover_every_action() -> None:
 
 def test_no_exploration_is_dropped_and_every_invariant_is_checked() -> None:
     assert [run.name for run in verification.STANDARD[2:]] == EXPLORED  # after two that compare symmetry
-    assert len(verification.DEEP) == 19
+    assert len(verification.DEEP) == 24
     assert [run.name for run in verification.STANDARD if run.live] == [
-        name for name in EXPLORED if name.startswith("progress") or name == "below the root"
+        name for name in EXPLORED if name.startswith(("progress", "below the root"))
     ]
     models = [build(run.model, run.bounds, run.switches) for run in verification.STANDARD]
     checked = {judged for model in models for judged in (*model.invariants, *(s.holds for s in model.step_invariants))}

@@ -1,6 +1,6 @@
 """Run every test program against every answer of the chain layer, up to bounds.
 
-    python -m hammer2_proofs.operations [MOST_BAD [SHARE]]
+    python -m hammer2_proofs.operations [MOST_BAD [SHARE]] [--quick]
 
 A "bad" answer is a fault, or any other answer but the usual one. MOST_BAD limits the bad answers in one run. Only one
 in SHARE of the cases gets the full limit; the others get one less.
@@ -56,6 +56,8 @@ VARIANTS = frozenset(
     }
 )
 """Variations of other programs. Unless explored completely, they get one bad answer."""
+SMALLEST = "a master"
+"""The only world that a quick run explores completely."""
 AGAIN = "no PFS"
 """The one-node world without a PFS, on which programs with many choices are not explored completely."""
 PAIRS = frozenset({"two masters", "a master and a slave", "two masters, an indirect block on one"})
@@ -96,7 +98,7 @@ def varies_another(case: Case) -> bool:
     return case.program_name in VARIANTS or case.world_name in MUCH_LIKE_OTHERS
 
 
-def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
+def main(most_bad: int = MOST_BAD, share: int = SHARE, *, quick: bool = False) -> int:
     """Run all cases. Return 0 if every rule held and every possible answer was given, else 1."""
 
     def up_to(bad: int, some: Sequence[Case], coverage: Coverage) -> list[Counterexample]:
@@ -105,23 +107,27 @@ def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
         return [*search(some[::share], REPAIRED_2, bad, coverage), *search(rest, REPAIRED_2, max(bad - 1, 0), coverage)]
 
     began = time.process_time()
-    every = cases(PROGRAMS, WORLDS)
-    small, large = [case for case in every if is_small(case)], [case for case in every if not is_small(case)]
-    plain = [case for case in large if not varies_another(case)]
-    variants = [case for case in large if varies_another(case)]
+    small, plain, variants = list[Case](), list[Case](), list[Case]()
+    for case in cases(PROGRAMS, WORLDS):
+        if is_small(case) and (not quick or case.world_name == SMALLEST):
+            small.append(case)
+        else:
+            (variants if varies_another(case) and not quick else plain).append(case)
+    stride = share if quick else 1
     complete, bounded, late = Coverage(), Coverage(), Coverage()
     broken = [*search(small, REPAIRED_2, None, complete), *up_to(most_bad, plain, bounded)]
     broken += search(variants, REPAIRED_2, min(1, most_bad), bounded)
     late_only = {name: world for name, world in WORLDS.items() if name not in LATE_AND_BAD}
     late_and_bad = {name: world for name, world in WORLDS.items() if name in LATE_AND_BAD}
-    broken += search(late_cases(PROGRAMS, late_only), REPAIRED_2, 0, late)
+    broken += search(late_cases(PROGRAMS, late_only)[::stride], REPAIRED_2, 0, late)
     broken += up_to(min(1, most_bad), late_cases(PROGRAMS, late_and_bad), late)
     for counterexample in broken[:10]:
         print(counterexample)
     never = set(complete.never_given()) & set(bounded.never_given())
     for question, answer in sorted(never):
         print(f"never answered: {question}: {answer}")
-    print(f"The last fault is injected in one of {share} cases. A variation of another case gets at most 1.")
+    print(f"The last fault is injected in one of {share} cases.")
+    print(f"One of {share} cases has a late node." if quick else "A variation of another case gets at most 1 fault.")
     print(
         f"operations, repaired-2: {len(PROGRAMS)} programs, {len(broken)} violations in "
         f"{complete.runs:,} runs that exhaust small clusters, {bounded.runs:,} with up to {most_bad} injected faults, "
@@ -133,9 +139,10 @@ def main(most_bad: int = MOST_BAD, share: int = SHARE) -> int:
 @click.command(help=__doc__)
 @click.argument("most_bad", type=click.IntRange(min=0), default=MOST_BAD)
 @click.argument("share", type=click.IntRange(min=1), default=SHARE)
-def command(most_bad: int, share: int) -> None:
+@click.option("--quick", is_flag=True, help="Exhaust one world only, and give one in SHARE of the cases a late node.")
+def command(most_bad: int, share: int, quick: bool = False) -> None:
     """Run all cases and exit with the result."""
-    sys.exit(main(most_bad, share))
+    sys.exit(main(most_bad, share, quick=quick))
 
 
 if __name__ == "__main__":

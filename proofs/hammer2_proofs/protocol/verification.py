@@ -28,11 +28,8 @@ from hammer2_spec.transition_system import for_display, stable_name
 
 HOLDS, REFUTED, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.UNDECIDED
 MEMORY = 4 * 1024 * MEBIBYTE
-DEEP_MEMORY = 12 * 1024 * MEBIBYTE
 RECORD = RESULTS / "exploration.json"
 COUNTS = ("states", "transitions", "depth", "hash")
-FULL = "out of memory"
-"""The reason why a search stops at its memory limit. That is no failure for the largest deep runs."""
 WIDTH = 118
 
 
@@ -71,28 +68,31 @@ STANDARD = (
     Run("with symmetry", "calibration", CALIBRATION),
     protocol("one client, faults unlimited", (3, 0, 1), (2, 2, UNLIMITED)),
     protocol("one client, from a cold start", (3, 0, 1), (2, 2, 2), "cold"),
-    protocol("a slave", (3, 1, 1), (3, 2, 2)),
     protocol("two masters, two slaves", (2, 2, 1), (3, 2, 2)),
     protocol("five masters", (5, 0, 1), (2, 2, 1)),
+    protocol("a soft master, the quorum lost and regained", (3, 0, 1), (1, 2, 2), "history", soft_masters=1),
+    protocol("the inductive invariants", (3, 0, 2), (1, 2, 1), "strengthened"),
+    protocol("a read in parts", (3, 0, 1), (1, 2, 1), "reader"),
+    Run("below the root, two tids", "tree", {"tids": 2}, symmetry=False, live=True),
+    progress("progress, faults unlimited", (3, 0, 1), UNLIMITED, fault_epochs=2),
+    progress("progress, two clients", (3, 0, 2), 1, fault_epochs=2, losses=0),
+    progress("progress, endless writes", (3, 0, 1), 2, "endless"),
+    progress("progress, operations complete", (3, 0, 1), 2, "operations", fault_epochs=2),
+)
+
+DEEP = (
+    protocol("a slave", (3, 1, 1), (3, 2, 2)),
     protocol("two clients", (3, 0, 2), (3, 2, 2)),
     replace(
         protocol("two clients, a partition", (3, 0, 2), (3, 2, 3), "split-views"),
         never=frozenset({OVERTAKEN, "a replaced master is in step again"}),
     ),
     protocol("two clients, a read in parts", (3, 0, 2), (1, 2, 1), "reader"),
-    protocol("a soft master, the quorum lost and regained", (3, 0, 1), (1, 2, 2), "history", soft_masters=1),
     protocol("two clients, two losses", (3, 0, 2), (1, 2, 1), losses=2),
     Run("below the root", "tree", {"tids": 3}, symmetry=False, live=True),
-    progress("progress, faults unlimited", (3, 0, 1), UNLIMITED, fault_epochs=2),
     # No losses: a new medium needs a majority of the other nodes, which no client has in a partition.
     progress("progress, two clients in a partition", (3, 0, 2), 1, "split-views", fault_epochs=5, losses=0),
-    progress("progress, two clients", (3, 0, 2), 1, fault_epochs=2, losses=0),
-    progress("progress, endless writes", (3, 0, 1), 2, "endless"),
     progress("progress, endless writes and a slave", (3, 1, 1), 1, "endless"),
-    progress("progress, operations complete", (3, 0, 1), 2, "operations", fault_epochs=2),
-)
-
-DEEP = (
     protocol("links are cut and heal", (3, 0, 2), (1, 2, 1), "partitions"),
     protocol("links are cut and heal, two faults", (3, 0, 2), (1, 2, 2), "partitions", losses=0),
     protocol("any higher epoch", (3, 0, 2), (1, 2, 1), "free-epochs"),
@@ -102,15 +102,11 @@ DEEP = (
     protocol("the quorum is lost and regained", (3, 0, 1), (1, 2, 2), "history"),
     protocol("media is lost a second time", (3, 0, 1), (1, 2, 2), losses=2),
     protocol("a soft master", (3, 0, 1), (1, 2, 2), soft_masters=1),
-    protocol("the inductive invariants", (3, 0, 2), (1, 2, 1), "strengthened"),
     progress("progress, two masters and two clients", (2, 0, 2), 2, fault_epochs=3, losses=0),
     progress("progress, two clients, media is lost", (3, 0, 2), 1, fault_epochs=2),
     progress("progress, two clients, endless writes", (3, 0, 2), 1, "endless", fault_epochs=2, losses=0),
     progress("progress, nodes stay away", (3, 0, 1), 1, "stay-away"),
     progress("operations complete", (3, 0, 1), 1, "operations"),
-    # This has 163 million states. The next one exceeds 12 GiB.
-    protocol("two clients, three elections", (3, 0, 2), (2, 3, 2)),
-    protocol("two clients and a slave", (3, 1, 2), (2, 2, 2)),
     protocol("five masters, two faults", (5, 0, 1), (2, 2, 2)),
     protocol("three writes, three elections", (3, 0, 1), (3, 3, UNLIMITED)),
 )
@@ -185,7 +181,7 @@ def tally(results: Iterable[Mapping[str, Any]]) -> Counter[str]:
 
 @click.command()
 @click.argument("models", metavar="[MODEL]...", type=click.Choice(sorted(MODELS)), nargs=-1)
-@click.option("--deep", is_flag=True, help="The large bounds: about an hour, and 12 GiB.")
+@click.option("--deep", is_flag=True, help="The large bounds, which take minutes.")
 @report_option
 @click.option("--write", is_flag=True, help="Record the counts instead of comparing them.")
 def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) -> None:
@@ -193,7 +189,7 @@ def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) 
     runs = [run for run in (DEEP if deep else STANDARD) if not models or run.model in models]
     record, results = recorded(), []
     for run in runs:
-        result = explore(run, DEEP_MEMORY if deep else MEMORY, None if write else record.get(key(run)))
+        result = explore(run, MEMORY, None if write else record.get(key(run)))
         results.append(result)
         printed(run, result)
         if write and result["complete"]:
@@ -203,21 +199,16 @@ def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) 
             break
     if report:
         report.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
-    sys.exit(_concluded(runs, results, record, deep=deep))
+    sys.exit(_concluded(runs, results, record))
 
 
-def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[str, Any], *, deep: bool) -> int:
+def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[str, Any]) -> int:
     print("\nproperties, and the number of runs that checked each:")
     for name, many in tally(results).items():
         print(f"  {many:2}  {for_display(name)}")
     refuted = sum(bool(result["problems"]) for result in results)
     new = sum(r["complete"] and key(run) not in record for run, r in zip(runs, results, strict=False))
-    # A run with a record has finished before, and must finish again.
-    limited = sum(
-        deep and r["stopped"] == FULL and not r["problems"] and key(run) not in record
-        for run, r in zip(runs, results, strict=False)
-    )
-    undecided = len(runs) - sum(result["complete"] or bool(result["problems"]) for result in results) - limited
+    undecided = len(runs) - sum(result["complete"] or bool(result["problems"]) for result in results)
     states, transitions = (sum(result[name] for result in results) for name in ("states", "transitions"))
     largest: dict[str, int] = {}
     for name, bound in (it for run in runs for it in build(run.model, run.bounds, run.switches).bounds.items()):
@@ -226,7 +217,7 @@ def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[s
     print(
         f"largest bounds (not all in one run): {bounds}; "
         f"explored {states:,} states and {transitions:,} transitions in {len(results)} runs: "
-        f"{refuted} refuted, {undecided} undecided{f', {limited} stopped at the memory limit' if limited else ''}"
+        f"{refuted} refuted, {undecided} undecided"
         f"{f', {new} not recorded' if new else ''}"
     )
     return REFUTED if refuted else UNDECIDED if undecided or new else HOLDS

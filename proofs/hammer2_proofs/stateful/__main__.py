@@ -1,7 +1,9 @@
 """Check the shipped stack with every short sequence of rules, with random longer ones, and with injected bugs."""
 
 import sys
-from collections.abc import Sequence
+import time
+from collections.abc import Iterable, Iterator
+from itertools import chain
 
 import click
 
@@ -12,8 +14,8 @@ from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
 
-def _all_pass(programs: Sequence[Program]) -> bool:
-    with progress_display("programs", len(programs)) as update:
+def _all_pass(programs: Iterable[Program], total: int | None) -> bool:
+    with progress_display("programs", total) as update:
         for program in programs:
             if program.failure() is not None:
                 shortest = program.shrunk()
@@ -51,16 +53,25 @@ def _finds_all_bugs(*, renews: bool) -> bool:
 @click.command(help=__doc__)
 @click.option("--depth", type=click.IntRange(0, 4), default=2, show_default=True, help="Of the exhaustive search.")
 @click.option("--runs", type=click.IntRange(0, 10**6), default=30, show_default=True, help="Random programs.")
+@click.option("--seconds", type=click.IntRange(0), default=0, help="CPU time for more random programs after those.")
 @click.option("--bugs", is_flag=True, help="Also require that random programs find each injected bug.")
 @click.option("--write", is_flag=True, help="With --bugs, store the programs that had to be searched for.")
 @seed_option(0)
-def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False) -> None:
+def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False, seconds: int = 0) -> None:
     """Exit with status 1 if a program fails or a bug is missed."""
     short = [*exhaustive(depth)]
+    fixed = [*short, RESYNC_WITHOUT_SPACE, *map(mixed, range(seed, seed + runs))]
+
+    def more() -> Iterator[Program]:
+        nonlocal runs
+        until = time.process_time() + seconds
+        while time.process_time() < until:
+            yield mixed(seed + runs)
+            runs += 1
+
     try:
-        if not _all_pass([*short, RESYNC_WITHOUT_SPACE, *map(mixed, range(seed, seed + runs))]) or (
-            bugs and not _finds_all_bugs(renews=write)
-        ):
+        passes = _all_pass(chain(fixed, more()), None if seconds else len(fixed))
+        if not passes or (bugs and not _finds_all_bugs(renews=write)):
             sys.exit(ExitStatus.DIFFER)
     except KeyboardInterrupt:
         print("stateful: interrupted")

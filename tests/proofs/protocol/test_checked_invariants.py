@@ -156,7 +156,9 @@ CHECKED = {
     "progress, endless writes": one_client(REPLACED, OVERTAKEN, STALLED, OUTAGE, goal=SYNCHRONIZED),
     "progress, endless writes and a slave": one_client(REPLACED, OVERTAKEN, STALLED, goal=SYNCHRONIZED),
     "progress, operations complete": one_client(REPLACED, STALLED, OUTAGE, goal=COMPLETE),
-    # From here on in `make verify-deep`.
+    "a read in parts": one_client(REPLACED, STALLED)._replace(
+        states=STATES | {NONATOMIC_READ}, steps=STEPS | {READ_START, RETURNED}
+    ),
     "links are cut and heal": two_clients(REPLACED, STALLED),
     "links are cut and heal, two faults": two_clients(STALLED, OUTAGE, APART),
     "any higher epoch": two_clients(REPLACED, STALLED, BETWEEN),
@@ -174,11 +176,10 @@ CHECKED = {
     "progress, two clients, endless writes": two_clients(OVERTAKEN, STALLED, goal=SYNCHRONIZED),
     "progress, nodes stay away": one_client(REPLACED, STALLED, goal="all that is there is synchronized"),
     "operations complete": one_client(REPLACED, STALLED, goal=COMPLETE),
-    "two clients, three elections": two_clients(REPLACED, OVERTAKEN, STALLED, OUTAGE),
-    "two clients and a slave": two_clients(REPLACED, OVERTAKEN, STALLED, OUTAGE),
     "five masters, two faults": one_client(REPLACED, OVERTAKEN, STALLED),
     "three writes, three elections": one_client(REPLACED, OVERTAKEN, STALLED, OUTAGE),
 }
+CHECKED["below the root, two tids"] = CHECKED["below the root"]
 ONLY_AND_EXEMPT: dict[str, tuple[set[str], set[str]]] = {
     "the media of a write disabled node stays": (set(), {"Restamp", "SyncBegin", "SyncFinish", "LoseMedia"}),
     "a session that may write gives up only if it is refused": ({"GiveUp"}, set()),

@@ -80,11 +80,9 @@ def test_liveness_check_with_omitted_successors_fails(monkeypatch: pytest.Monkey
 
 
 @pytest.mark.slow
-def test_only_unrecorded_runs_may_stop_at_the_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(verification, "DEEP_MEMORY", 2**20)
+def test_a_run_that_stops_at_the_memory_limit_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(verification, "MEMORY", 2**20)
     assert key(RECORDED) in recorded()
-    assert verified(monkeypatch, RECORDED, "--deep").exit_code == verification.UNDECIDED
     assert key(LARGER) not in recorded()
-    result = verified(monkeypatch, LARGER, "--deep")
-    assert result.exit_code == verification.HOLDS
-    assert "1 stopped at the memory limit" in result.stdout
+    for run in (RECORDED, LARGER):
+        assert verified(monkeypatch, run, "--deep").exit_code == verification.UNDECIDED

@@ -142,24 +142,25 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
                 )
 
 
-def _explored() -> set[object]:
-    """Return the protocol's invariants, witnesses and goals that the explorer evaluates."""
+def _explored() -> dict[object, str]:
+    """Return the protocol's invariants, witnesses and goals that the explorer evaluates, with the step that does."""
     from hammer2_proofs.protocol.models import build
     from hammer2_proofs.protocol.verification import DEEP, STANDARD
 
-    models = [build(run.model, run.bounds, run.switches) for run in (*STANDARD, *DEEP)]
-    steps = {step.holds for model in models for step in model.step_invariants}
-    return steps | {it for model in models for it in (*model.invariants, *model.witnesses, model.goal)}
+    found: dict[object, str] = {}
+    for step, runs in ("protocol-deep", DEEP), ("protocol", STANDARD):
+        for model in (build(run.model, run.bounds, run.switches) for run in runs):
+            of_steps = (it.holds for it in model.step_invariants)
+            found |= dict.fromkeys((*of_steps, *model.invariants, *model.witnesses, model.goal), step)
+    return found
 
 
 def _protocol_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     explored, proved = _explored(), {*inductive.INDUCTIVE, *inductive.CONSEQUENCES}
     for module in (invariants, goals, witnesses, tree):
         for function in filter(explored.__contains__, _functions(module)):
-            yield (
-                _claims_cited_by(function),
-                Check(Means.EXPLORATION, stable_name(function).replace(" ", "_"), _statement_of(function), "protocol"),
-            )
+            name, step = stable_name(function).replace(" ", "_"), explored[function]
+            yield _claims_cited_by(function), Check(Means.EXPLORATION, name, _statement_of(function), step)
     for function in filter(proved.__contains__, _functions(inductive)):
         yield (
             _claims_cited_by(function),
