@@ -20,13 +20,12 @@ help:
 verify: environment
 	@.venv/bin/hammer2-cluster verify $(ARGS)
 
-## make verify-deep      also larger bounds and more mutation testing (two to three CPU-hours)
+## make verify-deep      also larger bounds and more mutation testing (about a CPU-hour)
 verify-deep: environment
 	@.venv/bin/hammer2-cluster verify --deep $(ARGS)
 
-## make verify-nightly   also the stateful, stress and mutation runs that take hours
-verify-nightly: environment
-	@.venv/bin/hammer2-cluster verify --nightly $(ARGS)
+# A released name.
+verify-nightly: verify-deep
 
 ## make test             the quick tests
 test: environment
@@ -58,6 +57,7 @@ regenerate: environment
 	$(PY) tools/findings.py
 	$(PY) tools/sync_findings.py
 	$(PY) tools/claims.py
+	$(PY) tools/results.py
 
 ## make docs             build the manual in build/site
 docs: environment
@@ -85,7 +85,7 @@ clean:
 ##
 ## Each target creates or updates .venv first. Examples:
 ##   make verify PYTHON=python3.12
-##   make verify ARGS="--json verify.json"
+##   make verify ARGS="--changed --json verify.json"
 ##   make test ARGS="-k packaging"
 ##   make fuzz MINUTES=60
 

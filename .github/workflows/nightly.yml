@@ -1,4 +1,4 @@
-name: Nightly fuzzing
+name: Nightly
 on:
   schedule:
     - cron: "0 2 * * *"
@@ -6,6 +6,23 @@ on:
 permissions:
   contents: read
 jobs:
+  deep:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.13"
+      - run: sudo apt-get update && sudo apt-get install --yes libjson-c-dev
+      - run: make verify-deep ARGS="--html verify.html"
+        env:
+          REQUIRE_TOOLS: "1"
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: verify
+          path: verify.html
   fuzz:
     runs-on: ubuntu-latest
     timeout-minutes: 90

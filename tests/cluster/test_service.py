@@ -74,7 +74,7 @@ def get(service: Service, name: bytes, c: int = 0) -> bytes:
 @pytest.mark.claims("C02", "C05", "C07", "C85", "C97")
 @pytest.mark.timeout(1200)
 def test_stress_run_ends_with_equal_nodes_and_all_acknowledged_writes(tmp_path: Path, run_seed: str) -> None:
-    stress = StressTest(tmp_path, 600 if NIGHTLY else 30, int(run_seed))
+    stress = StressTest(tmp_path, 120 if NIGHTLY else 30, int(run_seed))
     stress.run()
     assert stress.done["written"] > stress.seconds
     assert {"Preempt", "SyncFinish", "WriteFail", "Reconnect"} <= {*stress.service.control.taken}

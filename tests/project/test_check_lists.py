@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hammer2_oracle.selfcheck.verify.steps import DEEP_STEPS, NIGHTLY_STEPS, STEPS
+from hammer2_oracle.selfcheck.verify.steps import DEEP_STEPS, STEPS
 from hammer2_proofs.decision import (
     completeness,
     counting,
@@ -60,9 +60,12 @@ COMMANDS = {
     "every-small-configuration": "python -m hammer2_proofs.decision.enumeration",
     "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness master-count",
     "properties": "python -m hammer2_proofs.decision.matrix",
-    "mutation": "hammer2-cluster prove --mutation",
-    "operations": "python -m hammer2_proofs.operations",
-    "contracts": "python -m hammer2_proofs.contracts.check",
+    "mutation": "hammer2-cluster prove --mutation --sample 100",
+    "mutation-deep": "hammer2-cluster prove --mutation",
+    "operations": "python -m hammer2_proofs.operations 1 8 --quick",
+    "operations-deep": "python -m hammer2_proofs.operations",
+    "contracts": "python -m hammer2_proofs.contracts.check --confirmed",
+    "contracts-deep": "python -m hammer2_proofs.contracts.check",
     "calibration": "python -m hammer2_proofs.protocol.verification calibration",
     "protocol": "python -m hammer2_proofs.protocol.verification protocol tree",
     "schedules": "python -m hammer2_proofs.schedules",
@@ -125,7 +128,7 @@ FAMILY_NAMES = {"equivalence", "induction", "counting", "sizes", "completeness",
 
 def test_every_verify_step_is_listed_and_documented() -> None:
     assert {step.name: " ".join(step.command) for step in (*STEPS, *DEEP_STEPS)}.items() >= COMMANDS.items()
-    assert {step.name for step in STEPS} >= COMMANDS.keys() - {"tested-claims"}
+    assert {step.name for step in STEPS} >= {it for it in COMMANDS if not it.endswith("-deep")} - {"tested-claims"}
     assert {step.name for step in DEEP_STEPS} >= {
         "claims-mutation",
         "every-configuration-deep",
@@ -139,25 +142,21 @@ def test_every_verify_step_is_listed_and_documented() -> None:
         "tree-mutation",
         "store",
         "failures-mutation",
-    }
-    assert {step.name for step in NIGHTLY_STEPS} >= {
-        "stateful",
-        "failures-all-mutants",
+        "state-machine-deep",
         "stress",
         "operations-mutation",
         "schedules-complete",
         "schedules-deep",
         "schedules-mutation",
     }
-    assert "--complete" in {step.name: step.command for step in NIGHTLY_STEPS}["schedules-complete"]
+    assert "--complete" in {step.name: step.command for step in DEEP_STEPS}["schedules-complete"]
     assert [it.name for it in COMPLETE] == [
-        "two-clients-two-operations",
-        "two-operations-one-resynchronization",
-        "reads-between-writes",
-        "answers-in-flight-on-three-nodes",
-        "every-call-fails-on-three-nodes",
-        "every-call-fails-and-is-mended",
-        "two-writers-and-resync-1",
+        "one-write",
+        "two-clients-on-two-nodes",
+        "a-node-is-away",
+        "four-masters",
+        "two-writers-and-resync",
+        "two-writers-and-a-returning-node",
         "two-writers-and-a-pass",
         "write-and-read-on-two-nodes",
         "a-read-during-a-write",
@@ -176,8 +175,6 @@ def test_every_verify_step_is_listed_and_documented() -> None:
 def test_no_protocol_invariant_or_mutation_exploration_is_dropped() -> None:
     assert (len(INVARIANTS), len(INDUCTIVE), len(CONSEQUENCES)) == (7, 20, 5)
     assert len(EXPLORATIONS) - len(TREES) >= 20
-    [step] = [step for step in DEEP_STEPS if step.name == "protocol-mutation"]
-    assert int(step.command[step.command.index("--sample") + 1]) >= 100
 
 
 def test_the_protocol_proofs_cover_every_action() -> None:

@@ -13,7 +13,10 @@ from pathlib import Path
 import pytest
 
 import properties
+import results
 from hammer2_oracle.cli import COMMANDS
+from hammer2_proofs.protocol import findings
+from hammer2_proofs.protocol.verification import recorded
 from hammer2_spec.decision.properties import PROPERTIES
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
@@ -123,6 +126,18 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
 
 def test_the_tables_and_counts_of_properties_are_current():
     assert {path: path.read_text() for path in properties.pages()} == properties.pages(), "make regenerate"
+
+
+def test_the_page_of_results_and_the_counts_in_the_readme_are_those_stored():
+    assert {path: path.read_text() for path in results.pages()} == results.pages(), "make regenerate"
+
+
+def test_every_state_count_of_the_protocol_is_a_stored_one():
+    stored = {run["states"] for run in recorded().values()}
+    stored |= {json.loads(line).get("states") for line in findings.STORED.read_text().splitlines()}
+    quoted = re.findall(r"\d+(?:,\d{3})+", (ROOT / "docs/reference/protocol-results.md").read_text())
+    assert quoted
+    assert [it for it in quoted if int(it.replace(",", "")) not in stored] == []
 
 
 @pytest.mark.parametrize(("page", "limit"), [("README.md", 8000), ("CHANGELOG.md", 6000)])

@@ -15,7 +15,7 @@ import environment
 from hammer2_oracle.cli import COMMANDS
 from tests.support.paths import ROOT
 
-TARGETS = ["verify", "verify-deep", "verify-nightly", "test", "lint", "format", "docs", "fuzz", "bench", "lock"]
+TARGETS = ["verify", "verify-deep", "test", "lint", "format", "docs", "fuzz", "bench", "lock"]
 
 
 @pytest.fixture
@@ -219,7 +219,6 @@ def test_a_failed_update_invalidates_the_environment(
 RECIPES = {
     "verify": ["@.venv/bin/hammer2-cluster verify $(ARGS)"],
     "verify-deep": ["@.venv/bin/hammer2-cluster verify --deep $(ARGS)"],
-    "verify-nightly": ["@.venv/bin/hammer2-cluster verify --nightly $(ARGS)"],
     "test": ['@$(PY) -m pytest -n auto --dist worksteal -m "not slow" $(ARGS)'],
     "test-slow": ["@$(PY) -m pytest -n auto --dist worksteal -m slow $(ARGS)"],
     "fuzz": ["@.venv/bin/hammer2-cluster fuzz --minutes $(MINUTES) $(ARGS)"],

@@ -294,7 +294,7 @@ def judged(name: str, confirmed: bool, finding: Finding) -> tuple[ExitStatus, st
     return HOLDS, ""
 
 
-def check(found: dict[str, Target], listed: Mapping[str, Entry]) -> int:
+def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bool = True) -> int:
     """Check the listed functions, print any problems and a summary, and return the exit status."""
     wrong = list(disagreements(found, listed))
     for line in wrong:
@@ -303,6 +303,8 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry]) -> int:
     counts = dict.fromkeys(Verdict, 0)
     contracts = 0
     to_do = sorted(found.keys() & listed.keys(), key=lambda name: (bool(listed[name].checked_by), name))
+    left_out = [name for name in to_do if listed[name].checked_by and not searches]
+    to_do = [name for name in to_do if name not in left_out]
     try:
         jobs = [(name, SEARCH_SECONDS if listed[name].checked_by else CONFIRM_SECONDS) for name in to_do]
         for name, finding in examine_all(found, jobs):
@@ -316,7 +318,7 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry]) -> int:
     except KeyboardInterrupt:
         statuses.add(UNDECIDED)
         print(f"interrupted: {len(to_do) - sum(counts.values())} functions were not checked")
-    others = counts[Verdict.NOT_CONFIRMED] + counts[Verdict.OUT_OF_TIME]
+    others = counts[Verdict.NOT_CONFIRMED] + counts[Verdict.OUT_OF_TIME] + len(left_out)
     print(
         f"{contracts} contracts of {counts[Verdict.CONFIRMED]} functions confirmed over all paths, "
         f"{counts[Verdict.REFUTED]} functions refuted, {others} left to other checks; "
@@ -350,9 +352,10 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
 @click.command()
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--write", "writes", is_flag=True, help="Rewrite the list.")
+@click.option("--confirmed", is_flag=True, help="Do not search for counterexamples to the unconfirmed contracts.")
 @click.option("--package", default=PACKAGE, show_default=True, help="The package to check.")
 @click.option("--list", "file", type=click.Path(path_type=Path), default=LIST, help="The list of contracts.")
-def main(functions: Sequence[str], writes: bool, package: str, file: Path) -> None:
+def main(functions: Sequence[str], writes: bool, package: str, file: Path, confirmed: bool = False) -> None:
     """Check the contracts of a package, or of the named functions, with CrossHair, and compare with the list."""
     found = targets_in(package)
     listed = {} if writes and not file.exists() else read_list(file)
@@ -364,7 +367,7 @@ def main(functions: Sequence[str], writes: bool, package: str, file: Path) -> No
     if functions:
         found = {name: one for name, one in found.items() if name in functions}
         listed = {name: entry for name, entry in listed.items() if name in functions}
-    sys.exit(check(found, listed))
+    sys.exit(check(found, listed, searches=not confirmed))
 
 
 if __name__ == "__main__":

@@ -171,6 +171,12 @@ class Summary:
     fates: tuple[Classification, ...]
     asked_too: Counter[str]
     least: int = LEAST_MUTANTS
+    is_sample: bool = False
+
+    @property
+    def least_asked(self) -> int:
+        """The number of mutants that the prover must refute by itself."""
+        return LEAST_ASKED * len(self.fates) // LEAST_MUTANTS if self.is_sample else LEAST_ASKED
 
     @property
     def counts(self) -> Counter[ProofOutcome]:
@@ -200,14 +206,14 @@ class Summary:
     @property
     def passed(self) -> bool:
         """Whether every mutant was refuted or proved equivalent, and the prover refuted enough of its sample."""
-        return self.complete and not self.undecided and self.asked_too["refuted"] >= LEAST_ASKED
+        return self.complete and not self.undecided and self.asked_too["refuted"] >= self.least_asked
 
     @property
     def sentence(self) -> str:
         """The result in one line."""
         counts = self.counts
         return (
-            f"{len(self.fates)} mutants: {counts[ProofOutcome.REFUTED]} refuted, "
+            f"{'a sample of ' * self.is_sample}{len(self.fates)} mutants: {counts[ProofOutcome.REFUTED]} refuted, "
             f"{counts[ProofOutcome.EQUIVALENT]} proved equivalent, {counts[ProofOutcome.UNDECIDED]} undecided"
         )
 

@@ -1,7 +1,7 @@
 """Explore every schedule of the real code, up to the printed bounds.
 
-The explorer tests itself first: it must find each injected bug, pruned and unpruned searches must reach the same
-states, and that comparison must catch incomplete fingerprints.
+The explorer tests itself first: it must find each injected bug. With --deep, pruned and unpruned searches must also
+reach the same states, and that comparison must catch incomplete fingerprints.
 """
 
 import json
@@ -71,10 +71,15 @@ def trial(*, deep: bool) -> Iterator[str]:
         if wrong.sentence:
             print(f"noticed by {wrong.sentence}: {plant.why}")
     yield from (f"{it.__name__}: no injected bug violates it" for it in SENTENCES if it.__name__ not in broken)
-    caught = set[str]()
-    schedules = 0
-    scenarios = (*soundness.SMALL, *(soundness.LARGER if deep else ()))
-    reduced = (*soundness.REDUCED, *(soundness.REDUCED_LARGER if deep else ()))
+    print(f"self-test: {len(broken)} injected bugs are found; {time.process_time() - began:.1f} CPU-s")
+    if deep:
+        yield from _reductions()
+
+
+def _reductions() -> Iterator[str]:
+    began, caught, schedules = time.process_time(), set[str](), 0
+    scenarios = (*soundness.SMALL, *soundness.LARGER)
+    reduced = (*soundness.REDUCED, *soundness.REDUCED_LARGER)
     for scenario in reduced:
         if not soundness.reduction_agrees(scenario):
             yield f"{scenario.name}: the unreduced search reaches other states"
@@ -91,8 +96,7 @@ def trial(*, deep: bool) -> Iterator[str]:
                 caught.add(name)
     yield from (f"a fingerprint without {name} was not caught" for name in soundness.PLANTED if name not in caught)
     print(
-        f"self-test: {len(broken)} injected bugs are found; "
-        f"on {len(scenarios)} scenarios, {schedules:,} schedules, pruning loses nothing, "
+        f"self-test: on {len(scenarios)} scenarios, {schedules:,} schedules, pruning loses nothing, "
         f"and {len(caught)} incomplete fingerprints are caught; "
         f"on {len(reduced)} scenarios, partial-order reduction loses nothing; "
         f"{time.process_time() - began:.1f} CPU-s"
@@ -170,7 +174,7 @@ def _scenarios(names: Sequence[str], plant: InjectedBug | None, *, deep: bool) -
             raise click.UsageError(f"there is no scenario {name!r}; there are: {', '.join(known)}")
     if names:
         return [known[name] for name in names]
-    return [plant.scenario] if plant else [*STANDARD, *DEEP] if deep else [*STANDARD]
+    return [plant.scenario] if plant else [*DEEP] if deep else [*STANDARD]
 
 
 def again(scenario: Scenario, steps: str, plant: str) -> int:
@@ -192,8 +196,8 @@ def again(scenario: Scenario, steps: str, plant: str) -> int:
 
 @click.command(help=__doc__, context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("names", metavar="[SCENARIO]...", nargs=-1)
-@click.option("--deep", is_flag=True, help="Add the large scenarios, each until its time limit.")
-@click.option("--complete", is_flag=True, help="Run the nightly scenarios that are explored completely.")
+@click.option("--deep", is_flag=True, help="Run the large scenarios instead, each until its time limit.")
+@click.option("--complete", is_flag=True, help="Run the medium scenarios instead, which are explored completely.")
 @click.option("--list", "list_only", is_flag=True, help="List the scenarios and their bounds.")
 @click.option("--seconds", default=600.0, help="CPU time for each scenario.")
 @click.option("--jobs", type=click.IntRange(min=1), default=1, help="Scenarios at once.")
@@ -231,8 +235,10 @@ def main(  # noqa: PLR0913 - one for each option
             sys.exit(again(scenarios[0], steps, plant or ""))
         everything = not names and plant is None
         wrong = list(trial(deep=deep)) if everything else []
-        runs = _all(scenarios, seconds, report, plant or "", wrong, everything=everything, jobs=jobs, shorter=shorter)
-        sys.exit(_summarize(runs, wrong, len(scenarios), deep=deep))
+        runs, skipped = _all(scenarios, seconds, report, plant or "", wrong, deep=deep, jobs=jobs, shorter=shorter)
+        if everything and not deep and all(found.complete for found in runs):  # a skipped schedule might take it
+            wrong += [f"{action}, an action of the protocol, was never taken" for action in never_taken(runs)]
+        sys.exit(_summarize(runs, wrong, len(scenarios), skipped, deep=deep))
 
 
 def _all(
@@ -242,12 +248,13 @@ def _all(
     plant: str,
     wrong: list[str],
     *,
-    everything: bool,
+    deep: bool,
     jobs: int,
     shorter: int,
-) -> list[Found]:
-    """Run the scenarios, and append each problem to ``wrong``."""
+) -> tuple[list[Found], int]:
+    """Run the scenarios, and append each problem to ``wrong``. Also return the number of failed comparisons."""
     runs: list[Found] = []
+    skipped = 0
     results = []
     for found in _searched(scenarios, seconds, jobs):
         scenario = found.scenario
@@ -258,7 +265,10 @@ def _all(
             found.counterexample = minimal(found, found.counterexample, shorter)
             print("\n".join(told(scenario, found.counterexample, plant)))
             wrong.append(f"{scenario.name}: {found.counterexample.what}")
+        elif deep and scenario in DEEP:
+            beside = "the model is too large at these bounds"
         elif isinstance(beside := compared(found), str):
+            skipped += 1
             print(f"  protocol not compared: {beside}; every action was still checked when taken")
         else:
             reached = f"{'first ' if beside.undecided else ''}{beside.explored:,}"
@@ -271,11 +281,9 @@ def _all(
         if found.complete and found.counterexample is None and (never := never_done(found)):
             wrong.append(f"{scenario.name}: never succeeds: {', '.join(never)}")
         results.append(as_json(found, beside, plant))
-    if everything and all(found.complete for found in runs[: len(STANDARD)]):  # a skipped schedule might take it
-        wrong += [f"{action}, an action of the protocol, was never taken" for action in never_taken(runs)]
     if report:
         report.write_text(json.dumps(results, indent=1, default=str) + "\n", encoding="utf-8")
-    return runs
+    return runs, skipped
 
 
 def _largest(scenarios: Sequence[Scenario]) -> str:
@@ -284,7 +292,7 @@ def _largest(scenarios: Sequence[Scenario]) -> str:
     return words.format(*map(max, zip(*sizes, strict=True))) if sizes else ""
 
 
-def _summarize(runs: Sequence[Found], wrong: Sequence[str], wanted: int, *, deep: bool) -> int:
+def _summarize(runs: Sequence[Found], wrong: Sequence[str], wanted: int, skipped: int, *, deep: bool) -> int:
     limited = sum(found.stopped == OUT_OF_TIME and found.scenario in DEEP for found in runs) if deep else 0
     undecided = wanted - limited - sum(found.complete or found.counterexample is not None for found in runs)
     print()
@@ -293,10 +301,12 @@ def _summarize(runs: Sequence[Found], wrong: Sequence[str], wanted: int, *, deep
     print(
         f"schedules: {sum(found.schedules for found in runs):,} schedules and {sum(found.states for found in runs):,} "
         f"states in {len(runs)} scenarios, {len(wrong)} problems, {undecided} incomplete"
-        f"{f', {limited} stopped at their time limit' if limited else ''}; "
+        f"{f', {limited} stopped at their time limit' if limited else ''}"
+        f"{f', {skipped} not compared with the protocol model' if skipped else ''}"
+        f"{'; their states are not compared with the protocol model' if deep else ''}; "
         f"{sum(found.seconds for found in runs):.0f} CPU-seconds{_largest([found.scenario for found in runs])}"
     )
-    return REFUTED if wrong else UNDECIDED if undecided else HOLDS
+    return REFUTED if wrong else UNDECIDED if undecided or skipped else HOLDS
 
 
 if __name__ == "__main__":

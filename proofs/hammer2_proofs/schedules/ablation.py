@@ -247,9 +247,9 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
     if report:
         report.write_text(json.dumps([result._asdict() for result in results], indent=1) + "\n", encoding="utf-8")
     verdicts = Counter(result.verdict for result in results)
-    print(f"schedule ablations: {len(results)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
     for it in wrong:
         print(f"wrong: {it}")
+    print(f"schedule ablations: {len(results)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
     sys.exit(exit_status(len(results), total, passed=verdicts["found"] > 0 and not wrong))
 
 

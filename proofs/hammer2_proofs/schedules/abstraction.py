@@ -14,8 +14,8 @@ from hammer2_spec.protocol.model import SPACE, protocol
 from hammer2_spec.protocol.ranks import ranked
 from hammer2_spec.protocol.state import Setup, State
 
-MEMORY: Final = 8 << 30
-"""Bytes for the model checker. Only nightly scenarios come near this."""
+MEMORY: Final = 4 << 30
+"""Bytes for the model checker."""
 
 
 @dataclass(frozen=True)

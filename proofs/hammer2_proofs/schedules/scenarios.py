@@ -20,12 +20,10 @@ OF_DEVICES: Final = ("read-error", "write-error")
 """With ``every_call``, write errors also cover syncs."""
 
 STANDARD: Final = (
-    Scenario("one-write", (W,), faults=1),
-    Scenario("two-clients-on-two-nodes", (W, W), faults=1, masters=2),
+    Scenario("one-write-with-a-delay", (W,), faults=1, delays=1),
     Scenario("a-read-after-a-cancelled-write", (WR,), 1, ("cancel",), watched=True, pausing=True, delays=0),
     Scenario("every-call-fails", (W,), 1, OF_DEVICES, every_call=True, masters=2),
     Scenario("two-failures-under-a-read", (R,), faults=2),
-    Scenario("a-node-is-away", (WR,), 1, ("gone",), masters=2, watched=True, struck_only=True),
     Scenario("two-operations-and-resynchronization", (WW,), faults=1, watched=True, delays=0, pausing=True),
     Scenario("a-new-medium", (WRITE_AND_RECORD,), faults=1, kinds=("new-medium",), watched=True, delays=0),
     Scenario("a-full-node", (W,), faults=1, kinds=("full", "no-room"), watched=True, delays=0),
@@ -39,15 +37,12 @@ STANDARD: Final = (
     Scenario("two-writes-are-made-again", (W, W), 1, ("write-error",), masters=2, watched=True, delays=0, again=True),
     Scenario("power-loss-and-restart", (W,), 1, ("power-loss", "sync-error"), watched=True, delays=0, restarts=True),
     Scenario("a-slave", (W,), 1, ("gone", "write-error"), masters=2, slaves=1, watched=True, delays=0, restarts=True),
-    Scenario("four-masters", (W,), 2, ("write-error",), masters=4, delays=0, restarts=True),
     Scenario("a-file-is-removed", (("create", "remove"),), 1, ("write-error",), watched=True, delays=0),
     Scenario("a-snapshot-is-copied", (("snapshot",),), 1, ("write-error", "cancel"), watched=True, delays=0),
     Scenario("a-snapshot-is-deleted", (("snapshot", "delete snapshot"),), 1, ("write-error",), watched=True, delays=0),
     Scenario(
         "a-resync-saves-checkpoints", (("create",),), 1, ("write-error",), watched=True, delays=0, checkpoints=True
     ),
-    Scenario("two-writers-and-resync", (W, W), faults=1, watched=True, delays=0),
-    Scenario("two-writers-and-a-returning-node", (W, W), 1, ("gone",), watched=True, delays=1),
 )
 """Part of ``verify``."""
 
@@ -66,6 +61,17 @@ SHORT: Final = (
 """Too slow for ``verify``, at some seconds each."""
 
 COMPLETE: Final = (
+    Scenario("one-write", (W,), faults=1),
+    Scenario("two-clients-on-two-nodes", (W, W), faults=1, masters=2),
+    Scenario("a-node-is-away", (WR,), 1, ("gone",), masters=2, watched=True, struck_only=True),
+    Scenario("four-masters", (W,), 2, ("write-error",), masters=4, delays=0, restarts=True),
+    Scenario("two-writers-and-resync", (W, W), faults=1, watched=True, delays=0),
+    Scenario("two-writers-and-a-returning-node", (W, W), 1, ("gone",), watched=True, delays=1),
+    *SHORT,
+)
+"""Explored completely by ``verify --deep``."""
+
+DEEP: Final = (
     Scenario("two-clients-two-operations", (WR, RR), faults=1),
     Scenario("two-operations-one-resynchronization", (WL,), faults=1, watched=True, struck_only=True),
     Scenario("reads-between-writes", (WR, W), faults=1, kinds=("cancel",), masters=2, pausing=True),
@@ -73,11 +79,6 @@ COMPLETE: Final = (
     Scenario("every-call-fails-on-three-nodes", (W,), 1, OF_DEVICES, every_call=True),
     Scenario("every-call-fails-and-is-mended", (WR,), 1, OF_DEVICES, every_call=True, masters=2, watched=True),
     Scenario("two-writers-and-resync-1", (W, W), faults=1, watched=True, delays=1),
-    *SHORT,
-)
-"""Explored completely in the nightly run."""
-
-DEEP: Final = (
     Scenario("two-failures-under-a-write", (W,), faults=2),
     Scenario("two-writes", (WW,)),
     Scenario("two-clients", (W, W)),
@@ -98,7 +99,7 @@ DEEP: Final = (
     Scenario("a-record-fails", (RECORD,), 2, ("new-medium", "read-error"), watched=True, delays=0),
     Scenario("a-new-medium-and-a-failure", (WRITE_AND_RECORD,), 2, (*ANY, "new-medium"), watched=True, delays=0),
 )
-"""Explored in the nightly run until their time limit."""
+"""Explored by ``verify --deep`` until their time limit."""
 
 WALKS: Final = (
     Scenario("many-faults", (WW, WR), faults=4, watched=True),

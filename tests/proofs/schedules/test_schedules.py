@@ -506,7 +506,7 @@ def test_replay_of_an_impossible_step_is_undecided(steps: str, status: int, said
     assert (result.exit_code, said in result.output) == (status, True), result.output
 
 
-def test_list_prints_the_complete_nightly_scenarios() -> None:
+def test_list_prints_the_complete_scenarios() -> None:
     listed = CliRunner().invoke(main, ["--complete", "--list"]).output.splitlines()
     assert listed == [f"{it.name}: {it.bounds}" for it in COMPLETE]
 

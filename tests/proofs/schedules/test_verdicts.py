@@ -33,6 +33,9 @@ MINIMAL = {
     "__main__.never_taken": lambda _: [],
     "soundness.SMALL": (),
     "soundness.REDUCED": (),
+    "soundness.LARGER": (),
+    "soundness.REDUCED_LARGER": (),
+    "__main__.DEEP": (),
     "soundness.PLANTED": {},
     "__main__.PLANTS": {"early": EARLY},
     "__main__.SENTENCES": (Judge.nothing_is_lost,),
@@ -85,7 +88,7 @@ def test_exploration_without_problems_exits_with_0(monkeypatch: pytest.MonkeyPat
 
 @pytest.mark.parametrize("what", PROBLEMS)
 def test_each_problem_is_reported_and_exits_with_1(monkeypatch: pytest.MonkeyPatch, what: str) -> None:
-    status, lines = explored(monkeypatch, PROBLEMS[what])
+    status, lines = explored(monkeypatch, PROBLEMS[what], *["--deep"] * ("soundness" in str([*PROBLEMS[what]])))
     assert status == 1
     [wrong] = [line for line in lines if line.startswith("wrong: ")]
     assert wrong.startswith(f"wrong: {what}")
@@ -102,11 +105,12 @@ def test_each_problem_is_reported_and_exits_with_1(monkeypatch: pytest.MonkeyPat
         ),
     ],
 )
-def test_skipped_model_comparison_prints_its_reason(
+def test_skipped_model_comparison_is_undecided(
     monkeypatch: pytest.MonkeyPatch, name: str, changed: object, why: str
 ) -> None:
-    _, lines = explored(monkeypatch, {f"__main__.{name}": changed})
+    status, lines = explored(monkeypatch, {f"__main__.{name}": changed})
     assert f"  protocol not compared: {why}; every action was still checked when taken" in lines
+    assert (status, "1 not compared with the protocol model" in lines[-1]) == (3, True)
 
 
 @pytest.mark.parametrize(("standard", "deep", "status"), [((SMALL,), (), 3), ((), (SMALL,), 0)])
@@ -114,7 +118,7 @@ def test_only_deep_scenarios_may_time_out(
     monkeypatch: pytest.MonkeyPatch, standard: tuple[Scenario, ...], deep: tuple[Scenario, ...], status: int
 ) -> None:
     changes = {"__main__.STANDARD": standard, "__main__.DEEP": deep, "__main__.trial": lambda **_: ()}
-    assert explored(monkeypatch, changes, "--deep", "--seconds", "0")[0] == status
+    assert explored(monkeypatch, changes, *["--deep"] * bool(deep), "--seconds", "0")[0] == status
 
 
 def ablation_status(patch: pytest.MonkeyPatch, verdict: Callable[[str], str]) -> int:

@@ -50,6 +50,7 @@ SOURCE_OPTIONS: Final = ("headers", "defines", "function", "slots", "properties_
     help="Write each obligation as an SMT-LIB script instead.",
 )
 @click.option("--mutation", "--teeth", "teeth", is_flag=True, help="Run mutation testing of resolve instead.")
+@click.option("--sample", type=click.IntRange(1), metavar="N", help="With --mutation: test only N of the mutants.")
 @click.option("--source", type=FILE, metavar="FILE", help="Prove the function in this C file instead of the reference.")
 @click.option("--header", "headers", type=FILE, multiple=True, metavar="FILE", help="With --source: read it first.")
 @click.option("--define", "defines", multiple=True, metavar="NAME[=VALUE]", help="With --source: define a macro.")
@@ -75,6 +76,7 @@ def prove(
     semantics: Semantics | Repairs,
     decision: Decision | Vote,
     as_json: bool,
+    sample: int | None = None,
     **port: Any,  # noqa: ANN401 - the options of --source
 ) -> ExitStatus:
     """Prove all obligations, or those whose names contain a NAME.
@@ -88,6 +90,8 @@ def prove(
     --source proves a port's resolve or check from its C text, without compiling it: either that all outputs equal those
     of the reference under --semantics, or each property.
     """
+    if sample and not teeth:
+        raise click.UsageError("--sample needs --mutation")
     if port.get("source"):
         return _prove_source(names, timeout, semantics, decision, as_json, port)
     for option in given_options(*SOURCE_OPTIONS):
@@ -106,7 +110,7 @@ def prove(
             raise click.UsageError(
                 "--mutation tests all mutants: it takes no NAME, --solver, --timeout, --list, --smt2 or --semantics"
             )
-        return run_mutation_testing(as_json)
+        return run_mutation_testing(as_json, sample=sample)
     if (listing or smt2) and (solver or timeout):
         raise click.UsageError("--list and --smt2 run no solver: they take no --solver or --timeout")
     if listing and smt2:

@@ -11,7 +11,8 @@ from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.decision.killers import Kill
 from hammer2_proofs.decision.mutation import (
-    LEAST_ASKED,
+    LEAST_MUTANTS,
+    SEED_OF_CALLS,
     Classification,
     MutationTester,
     ProofOutcome,
@@ -19,7 +20,7 @@ from hammer2_proofs.decision.mutation import (
     mutants_of_resolve,
 )
 from hammer2_proofs.mutation.mutants import Mutation
-from hammer2_proofs.mutation.runner import run_mutants
+from hammer2_proofs.mutation.runner import draw_sample, run_mutants
 from hammer2_spec.decision.notation import arguments, format_slot
 from hammer2_spec.semantics import describe
 
@@ -27,13 +28,16 @@ STYLES = {ProofOutcome.REFUTED: "", ProofOutcome.EQUIVALENT: "cyan", ProofOutcom
 
 
 def run_mutation_testing(
-    as_json: bool, mutation: Mutation | None = None, teeth: MutationTester | None = None
+    as_json: bool, mutation: Mutation | None = None, teeth: MutationTester | None = None, sample: int | None = None
 ) -> ExitStatus:
     """Check the mutants, printing each result. After Ctrl-C, summarize the results so far.
 
     Return AGREE if all are refuted or proved equivalent, DIFFER if there are too few, else UNDECIDED.
     """
     mutation = mutation or mutants_of_resolve()
+    least = LEAST_MUTANTS
+    if sample and len(mutation.mutants) >= max(least, sample):
+        mutation, least = mutation._replace(mutants=(*draw_sample(mutation.mutants, sample, SEED_OF_CALLS),)), sample
     teeth = teeth or MutationTester()
     screen = Screen()
 
@@ -42,7 +46,7 @@ def run_mutation_testing(
             screen.line(line, STYLES[fate.outcome])
 
     fates = run_mutants(teeth.judge(mutation.mutants), len(mutation.mutants), report)
-    summary = Summary(mutation, tuple(fates), teeth.asked_too)
+    summary = Summary(mutation, tuple(fates), teeth.asked_too, least, is_sample=least == sample)
     if as_json:
         click.echo(json.dumps(summary_as_json(summary)))
     else:
@@ -101,8 +105,8 @@ def show(summary: Summary, screen: Screen) -> None:
         screen.line(f"stopped after {len(summary.fates)} of {len(mutation.mutants)} mutants", "bold red")
     elif not summary.complete:
         screen.line(f"expected at least {summary.least} mutants: check the mutation operators", "bold red")
-    elif summary.asked_too["refuted"] < LEAST_ASKED:
-        screen.line(f"expected the solver to refute at least {LEAST_ASKED} by itself", "bold red")
+    elif summary.asked_too["refuted"] < summary.least_asked:
+        screen.line(f"expected the solver to refute at least {summary.least_asked} by itself", "bold red")
     for fate in summary.undecided:
         screen.line(f"undecided: {fate.mutant.name}: {fate.mutant.description}: {fate.obligation}", "bold red")
     screen.line(summary.sentence, "bold")

@@ -126,6 +126,8 @@ def files_of(command: Sequence[str]) -> list[Path]:
     """Return the inputs of a command, or all sources if they cannot be determined."""
     every = every_source()
     match command:
+        case _ if any(word.startswith("tests/") for word in command):
+            return every
         case ("hammer2-cluster", name, *_):
             first = f"hammer2_oracle.cli.commands.{name}"
         case ("python", "-m", name, *_):

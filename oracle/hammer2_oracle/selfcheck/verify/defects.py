@@ -8,10 +8,11 @@ from hammer2_oracle.terminal.status import ExitStatus
 
 def main() -> ExitStatus:
     """Print one line per finding, and a summary."""
-    wrong, summaries = [], []
+    wrong, summaries, status = [], [], ExitStatus.AGREE
     for kind in KINDS:
         if not kind.can_be_replayed():
             summaries.append(f"none in {kind.subject}, whose stored counterexamples are out of date")
+            status = ExitStatus.UNDECIDED
             continue
         for entry in kind.entries():
             problems = "; ".join(entry.problems())
@@ -20,7 +21,7 @@ def main() -> ExitStatus:
         summaries.append(f"{len(entries(kind))} in {kind.subject} ({ranges(kind)})")
     summary = f"{', '.join(summaries)}; `hammer2-cluster findings` explains each"
     print(f"not reproduced: {', '.join(wrong)}" if wrong else summary)
-    return ExitStatus.DIFFER if wrong else ExitStatus.AGREE
+    return ExitStatus.DIFFER if wrong else status
 
 
 if __name__ == "__main__":

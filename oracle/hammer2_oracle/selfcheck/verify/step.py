@@ -50,7 +50,7 @@ class Step(NamedTuple):
     @property
     def needs_checkout(self) -> bool:
         """Whether the step uses tests/ or tools/, which a wheel does not have."""
-        return any(word == "pytest" or word.startswith("tools/") for word in self.command)
+        return any(word == "pytest" or word.startswith(("tools/", "tests/")) for word in self.command)
 
     @property
     def obstacle(self) -> str:

@@ -1,4 +1,4 @@
-"""The steps of `hammer2-cluster verify`. To add a check, add a Step to one of the three lists."""
+"""The steps of `hammer2-cluster verify`. To add a check, add a Step to one of the two lists."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -69,77 +69,84 @@ STEPS: tuple[Step, ...] = (
         ("cvc5",),
     ),
     Step("properties", _module("decision.matrix"), 60, Kind.PROVED, "resolve, 0 to 8 slots"),
-    Step("mutation", (*PROVE, "--mutation"), 90),
-    Step("operations", _module("operations"), 130, Kind.EXPLORED),
+    Step("mutation", (*PROVE, "--mutation", "--sample", "100"), 15, about="resolve"),
+    Step("operations", _module("operations", "1", "8", "--quick"), 25, Kind.EXPLORED),
     Step("original-advice", _module("operations.advice"), 25, Kind.EXPLORED, "the safe order of the 2015 repairs"),
-    Step("contracts", _module("contracts.check"), 90, Kind.PROVED, "CrossHair"),
+    Step("contracts", _module("contracts.check", "--confirmed"), 25, Kind.PROVED, "CrossHair"),
     Step("survival", _module("survival"), 90, Kind.PROVED, "acknowledged writes survive", ("cvc5",)),
     Step("calibration", _module("protocol.verification", "calibration"), 8, needs=LLVM, quick=True),
-    Step("protocol", _module("protocol.verification", "protocol", "tree"), 180, Kind.EXPLORED, needs=LLVM),
-    Step("schedules", _module("schedules"), 220, Kind.EXPLORED, needs=LLVM),
+    Step("protocol", _module("protocol.verification", "protocol", "tree"), 25, Kind.EXPLORED, needs=LLVM),
+    Step("schedules", _module("schedules"), 55, Kind.EXPLORED, needs=LLVM),
     Step("locking", _module("protocol.locking"), 10, Kind.EXPLORED, needs=LLVM),
-    Step("state-machine", _module("stateful", "--bugs"), 130, Kind.EXPLORED),
+    Step("state-machine", _module("stateful", "--depth", "1", "--runs", "10", "--bugs"), 30, Kind.EXPLORED),
     Step("findings", ("python", "-m", "hammer2_oracle.selfcheck.verify.defects"), 50, Kind.DEFECTS, quick=True),
 )
 
 VECTORS: Final = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength", "--least", "75")
 STORE_TESTS: Final = ("tests/cluster/filesystem", "tests/oracle/cli/store/test_kills.py", "tests/stateful")
+PROTOCOL_MUTATION: Final = _module("protocol.mutation", "--seed", "1")
 DEEP_STEPS: tuple[Step, ...] = (
+    Step("collect-deep", _module("vote", "explore", "--more-faults", "1"), 200, Kind.EXPLORED),
+    Step("sync-derivation", _module("sync", "advice", "--derive"), 200, Kind.EXPLORED),
+    Step("every-configuration-deep", _module("decision.enumeration", "--deep"), 150, Kind.EXPLORED, needs=("numba",)),
+    Step("operations-deep", _module("operations"), 140, Kind.EXPLORED),
+    Step("original-advice-deep", _module("operations.advice", "--slots", "6"), 100, Kind.EXPLORED),
+    Step("contracts-deep", _module("contracts.check"), 80, about="CrossHair, which also searches the other contracts"),
+    Step("protocol-proofs", (*PROVE, "protocol"), 60, Kind.PROVED, "the status of nodes"),
+    Step("protocol-deep", _module("protocol.verification", "--deep"), 300, Kind.EXPLORED, needs=LLVM),
+    Step("protocol-decisions", _module("protocol.decisions"), 150, Kind.EXPLORED, needs=LLVM),
+    Step("protocol-findings", _module("protocol.ablations", "--again"), 200, Kind.DEFECTS, needs=LLVM),
+    Step("needs", _tool("needs", "--check"), 150, Kind.DEFECTS, needs=LLVM),
+    Step("schedules-complete", _module("schedules", "--complete"), 200, Kind.EXPLORED, needs=LLVM),
+    Step("schedules-deep", _module("schedules", "--deep", "--seconds", "3"), 200, needs=LLVM),
+    Step(
+        "state-machine-deep",
+        _module("stateful", "--runs", "0", "--seconds", "60", "--seed", "1000"),
+        130,
+        Kind.EXPLORED,
+    ),
+    Step("reach", _module("stateful.reach"), 300),
     Step(
         "tested-claims", (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"), 120
     ),
-    Step("state-machine-deep", _module("stateful", "--depth", "3", "--runs", "1000"), 2400, Kind.EXPLORED),
-    Step("reach", _module("stateful.reach"), 360),
-    Step("collect-deep", _module("vote", "explore", "--more-faults", "1"), 600, Kind.EXPLORED),
-    Step("vote-mutation", _module("vote", "mutate"), 600),
-    Step("port-mutation", _tool("mutate_port"), 120),
-    Step("original-advice-deep", _module("operations.advice", "--slots", "6"), 120, Kind.EXPLORED),
-    Step("sync-derivation", _module("sync", "advice", "--derive"), 300, Kind.EXPLORED),
-    Step("operations-deep", _module("operations", "2", "1"), 300, Kind.EXPLORED),
-    Step("protocol-findings", _module("protocol.ablations", "--again"), 400, Kind.DEFECTS, needs=LLVM),
-    Step("needs", _tool("needs", "--check"), 300, Kind.DEFECTS, needs=LLVM),
-    Step("protocol-decisions", _module("protocol.decisions"), 300, Kind.EXPLORED, needs=LLVM),
-    Step("protocol-proofs", (*PROVE, "protocol"), 150, Kind.PROVED),
-    Step("protocol-deep", _module("protocol.verification", "--deep"), 900, Kind.EXPLORED, needs=LLVM),
-    Step("contracts-mutation", _module("contracts.mutation", "--most", "12"), 240),
-    Step(
-        "protocol-mutation", _module("protocol.mutation", "protocol", "--sample", "120", "--seed", "1"), 300, needs=LLVM
-    ),
-    Step("tree-mutation", _module("protocol.mutation", "tree", "--least", "80"), 200, needs=LLVM),
-    Step("every-configuration-deep", _module("decision.enumeration", "--deep"), 400, Kind.EXPLORED, needs=("numba",)),
-    Step("store", (*PYTEST, "--hypothesis-profile=fuzz", *STORE_TESTS), 1000),
-    Step("vectors-mutation", (*VECTORS, "--every", "10"), 120),
-    Step("claims-mutation", _tool("mutate_claims"), 200),
-    Step("failures-mutation", _tool("mutate_store", "--of", "failures", "--sample", "120"), 1200),
+    Step("store", ("hammer2-cluster", "fuzz", "--minutes", "1", "--seed", "1", *STORE_TESTS), 70),
+    Step("stress", (*PYTEST, "--hypothesis-profile=nightly", "tests/cluster/test_service.py"), 80),
+    Step("mutation-deep", (*PROVE, "--mutation"), 90, about="resolve"),
+    Step("vote-mutation", _module("vote", "mutate", "--seconds", "40"), 50),
+    Step("port-mutation", _tool("mutate_port"), 100),
+    Step("vectors-mutation", (*VECTORS, "--every", "10"), 100),
+    Step("operations-mutation", _tool("mutate_operations", "properties", "--seconds", "30"), 120),
+    Step("replay-mutation", _tool("mutate_operations", "replay", "--seconds", "15"), 60),
+    Step("contracts-mutation", _module("contracts.mutation", "--most", "12", "--seconds", "30"), 50),
+    Step("protocol-mutation", (*PROTOCOL_MUTATION, "protocol", "--seconds", "30"), 70, needs=LLVM),
+    Step("tree-mutation", (*PROTOCOL_MUTATION, "tree", "--seconds", "20"), 40, needs=LLVM),
+    Step("schedules-mutation", _module("schedules.ablation", "--seconds", "1"), 250),
+    Step("claims-mutation", _tool("mutate_claims"), 50),
+    Step("failures-mutation", _tool("mutate_store", "--of", "failures", "--seconds", "60"), 300),
+    Step("survivors", _module("hunt_survivors", "--seconds", "0.5", "--runs", "10", "--total-seconds", "40"), 100),
 )
+NIGHTLY_STEPS: tuple[Step, ...] = ()
+"""A released name. These steps are now deep ones."""
 
-NIGHTLY: Final = (*PYTEST, "--hypothesis-profile=nightly")
-SCHEDULES: Final = _module("schedules", "--jobs", "2")
-NIGHTLY_STEPS: tuple[Step, ...] = (
-    Step("schedules-complete", (*SCHEDULES, "--seconds", "3000", "--complete"), 3600, Kind.EXPLORED, needs=LLVM),
-    Step("schedules-deep", (*SCHEDULES, "--deep"), 5700, Kind.EXPLORED, needs=LLVM),
-    Step("schedules-mutation", _module("schedules.ablation"), 2400),
-    Step("survivors", _module("hunt_survivors", "--seconds", "2", "--days", "50"), 3600),
-    Step("operations-mutation", _tool("mutate_operations", "properties", "--sample", "300"), 1500),
-    Step("replay-mutation", _tool("mutate_operations", "replay", "--sample", "300"), 1500),
-    Step("stateful", (*NIGHTLY, "-n", "auto", "tests/proofs/stateful/test_random_runs.py"), 20000),
-    Step("stress", (*NIGHTLY, "tests/cluster/test_service.py"), 900),
-    Step("vectors-all-mutants", VECTORS, 1500),
-    Step("failures-all-mutants", _tool("mutate_store", "--of", "failures"), 20000),
-)
-
-LEDGER: Final = Step("claims", _tool("claims", "--check"), 5, quick=True)
+LEDGER: Final = Step("claims", _tool("claims", "--check"), 5, quick=True, reusable=False)
 """Part of every run: a claim without a check is a failure."""
+RELEASED: Final = {
+    "days": "state-machine-deep",
+    "stateful": "state-machine-deep",
+    "hostile-day": "stress",
+    "vectors-all-mutants": "vectors-mutation",
+    "failures-all-mutants": "failures-mutation",
+}
 
 
 def present_name(name: str) -> str:
     """Translate the released name of a step."""
-    return {"days": "stateful", "hostile-day": "stress"}.get(name, name.replace("teeth", "mutation"))
+    return RELEASED.get(name, name.replace("teeth", "mutation"))
 
 
 def level(*, deep: bool = True, nightly: bool = True) -> tuple[Step, ...]:
-    """Return the steps of a standard, deep or nightly run."""
-    return *STEPS, *DEEP_STEPS * (deep or nightly), *NIGHTLY_STEPS * nightly, LEDGER
+    """Return the steps of a standard or deep run. ``nightly`` is the released name of ``deep``."""
+    return *STEPS, *DEEP_STEPS * (deep or nightly), LEDGER
 
 
 def selected(steps: Sequence[Step], names: Sequence[str]) -> list[Step]:

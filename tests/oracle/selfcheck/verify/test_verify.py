@@ -330,17 +330,19 @@ def test_an_unknown_step_is_named_together_with_the_known_ones() -> None:
 
 
 def test_every_step_has_a_unique_name_and_a_budget() -> None:
-    steps = (*known.STEPS, *known.DEEP_STEPS, *known.NIGHTLY_STEPS, known.LEDGER)
+    steps = (*known.STEPS, *known.DEEP_STEPS, known.LEDGER)
     assert len({step.name for step in steps}) == len(steps)
     assert all(step.cpu_budget > 0 for step in steps)
-    assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 26 * 60
+    assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 11 * 60
+    assert sum(step.cpu_budget for step in known.DEEP_STEPS) <= 75 * 60
+    assert max(step.cpu_budget for step in steps) <= 20 * 60
 
 
 def test_committed_results_match_the_current_step_commands() -> None:
-    commands = {step.name: list(step.command) for step in (*known.STEPS, *known.DEEP_STEPS, *known.NIGHTLY_STEPS)}
+    commands = {step.name: list(step.command) for step in known.level()}
     records = list(evidence.read(Path("data/evidence")))
-    assert "protocol-proofs" in {record.step for record in records}
-    assert all(record.command == commands[record.step] for record in records)
+    assert {record.step: record.command for record in records} == commands
+    assert {record.outcome for record in records} == {"passed"}
 
 
 def test_the_list_shows_every_step_without_running_it() -> None:
@@ -377,7 +379,14 @@ def test_a_claim_without_checks_fails_verify(tmp_path: Path) -> None:
 
 def test_released_step_names_still_select_their_steps():
     listed = command("--list", "teeth", "days", "hostile-day", "tree-teeth").stdout
-    assert [line.split()[0] for line in listed.splitlines()] == ["mutation", "tree-mutation", "stateful", "stress"]
+    assert [line.split()[0] for line in listed.splitlines()] == [
+        "mutation",
+        "state-machine-deep",
+        "stress",
+        "tree-mutation",
+    ]
+    assert len(known.selected(known.level(), ["stateful", "vectors-all-mutants", "failures-all-mutants"])) == 3
+    assert command("--list", "--nightly").stdout == command("--list", "--deep").stdout
 
 
 def test_a_step_that_cannot_run_here_is_listed_and_never_passed(monkeypatch):
