@@ -14,11 +14,12 @@ from properties import ROOT, replaced
 PAGE: Final = ROOT / "docs" / "reference" / "results.md"
 HEAD: Final = """# Results of the checks
 
-These are the last lines that the steps of [`verify --deep`](verify.md) printed in the stored run, which ended on {date}.
-`make regenerate` writes this page from `data/evidence`. `hammer2-cluster claims` shows whether the sources have changed since.
+The steps of [`verify --deep`](verify.md) printed these summaries in the stored run, which ended on {date}.
+`make regenerate` writes this page from `data/evidence`. `hammer2-cluster claims` shows whether the sources have changed
+since.
 
-The steps of `make verify` took {standard} CPU-minutes, and the deep ones {deep}, on [this machine](performance.md). A search with a time
-budget gets further on a faster machine.
+With two steps at a time on [two cores](performance.md), those of `make verify` took {standard} CPU-minutes, and the
+deep ones {deep}. A search with a time budget gets further on a faster machine.
 """
 Records = Mapping[str, evidence.Record]
 

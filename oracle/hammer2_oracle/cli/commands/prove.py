@@ -66,7 +66,7 @@ SOURCE_OPTIONS: Final = ("headers", "defines", "function", "slots", "properties_
 @semantics_option(default="repaired")
 @decision_option
 @json_option
-def prove(
+def prove(  # noqa: PLR0913 - one parameter per option
     names: tuple[str, ...],
     solver: str | None,
     timeout: float | None,
