@@ -142,7 +142,6 @@ def every_subset(switches: Sequence[str]) -> list[Semantics]:
 
 SEED_AND_REPAIRED: Final = (SEED, REPAIRED)
 CAMPAIGNS: Final = (
-    Campaign("4 slots, errors or none", 4, (0, 1), SEED_AND_REPAIRED, 317_134_240),
     Campaign("3 slots, errors in every order", 3, (-1, 0, 1, 2, 3, 4), SEED_AND_REPAIRED, 99_056_000),
     Campaign("2 slots, every set of repairs", 2, (0, 1, 2), every_subset(RESOLVE_REPAIRS), 16_601_088),
 )

@@ -64,11 +64,11 @@ def test_pinned_configuration_counts_are_correct(campaign: Campaign) -> None:
 
 
 def test_campaigns_cover_four_slots_and_every_repair_subset_on_two() -> None:
-    assert CAMPAIGNS[0].most_slots == 4
-    assert set(CAMPAIGNS[0].semantics) == {SEED, REPAIRED}
-    assert 0 in CAMPAIGNS[0].errors
-    assert CAMPAIGNS[2].most_slots == 2
-    assert len(set(CAMPAIGNS[2].semantics)) == 2 ** len(RESOLVE_REPAIRS)
+    for campaign, slots in (CAMPAIGNS[0], 3), (DEEP_CAMPAIGNS[0], 4):
+        assert (campaign.most_slots, set(campaign.semantics)) == (slots, {SEED, REPAIRED})
+        assert {0, 1} <= {*campaign.errors}
+    assert CAMPAIGNS[1].most_slots == 2
+    assert len(set(CAMPAIGNS[1].semantics)) == 2 ** len(RESOLVE_REPAIRS)
 
 
 def test_resolve_repairs_are_the_switches_that_resolve_reads() -> None:

@@ -57,7 +57,7 @@ STEPS: tuple[Step, ...] = (
         _module("decision.enumeration"),
         45,
         Kind.EXPLORED,
-        "resolve against a naive reference, up to 4 slots",
+        "resolve against a naive reference, up to 3 slots",
         ("numba",),
     ),
     Step(
@@ -88,7 +88,14 @@ PROTOCOL_MUTATION: Final = _module("protocol.mutation", "--seed", "1")
 DEEP_STEPS: tuple[Step, ...] = (
     Step("collect-deep", _module("vote", "explore", "--more-faults", "1"), 200, Kind.EXPLORED),
     Step("sync-derivation", _module("sync", "advice", "--derive"), 200, Kind.EXPLORED),
-    Step("every-configuration-deep", _module("decision.enumeration", "--deep"), 150, Kind.EXPLORED, needs=("numba",)),
+    Step(
+        "every-configuration-deep",
+        _module("decision.enumeration", "--deep"),
+        150,
+        Kind.EXPLORED,
+        "up to 4 slots",
+        ("numba",),
+    ),
     Step("operations-deep", _module("operations"), 140, Kind.EXPLORED),
     Step("original-advice-deep", _module("operations.advice", "--slots", "6"), 100, Kind.EXPLORED),
     Step("contracts-deep", _module("contracts.check"), 80, about="CrossHair, which also searches the other contracts"),
