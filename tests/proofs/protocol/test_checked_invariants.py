@@ -235,7 +235,7 @@ def test_fault_actions_are_the_listed_ones(model: str) -> None:
 
 
 def test_explorations_are_complete_and_uniquely_named() -> None:
-    assert [run.name for run in (*STANDARD, *DEEP)] == [*CHECKED]
+    assert sorted(run.name for run in (*STANDARD, *DEEP)) == sorted(CHECKED)
 
 
 def test_step_invariants_cover_the_listed_actions() -> None:

@@ -299,6 +299,9 @@ def test_an_invariant_that_no_exploration_evaluates_is_not_a_check(monkeypatch: 
     assert "a_pass_skips_a_subtree" in every
     assert "certified" not in every
     monkeypatch.setattr(verification, "STANDARD", [run for run in verification.STANDARD if run.model != "tree"])
+    by = {check.by for its in checks().values() for check in its if check.name == "a_pass_skips_a_subtree"}
+    assert by == {"protocol-deep"}
+    monkeypatch.setattr(verification, "DEEP", [run for run in verification.DEEP if run.model != "tree"])
     fewer = {check.name for its in checks().values() for check in its}
     assert "a_pass_skips_a_subtree" not in fewer
 

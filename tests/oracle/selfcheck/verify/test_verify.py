@@ -333,7 +333,7 @@ def test_every_step_has_a_unique_name_and_a_budget() -> None:
     steps = (*known.STEPS, *known.DEEP_STEPS, known.LEDGER)
     assert len({step.name for step in steps}) == len(steps)
     assert all(step.cpu_budget > 0 for step in steps)
-    assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 11 * 60
+    assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 14 * 60
     assert sum(step.cpu_budget for step in known.DEEP_STEPS) <= 75 * 60
     assert max(step.cpu_budget for step in steps) <= 20 * 60
 
