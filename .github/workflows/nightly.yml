@@ -16,8 +16,6 @@ jobs:
           python-version: "3.13"
       - run: sudo apt-get update && sudo apt-get install --yes libjson-c-dev
       - run: make verify-deep ARGS="--html verify.html"
-        env:
-          REQUIRE_TOOLS: "1"
       - if: always()
         uses: actions/upload-artifact@v4
         with:

@@ -110,7 +110,7 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
     process = subprocess.Popen(  # noqa: S603 - our own commands
         [*GUARDED, *LIMITED, str(limit), *step.argv],
         cwd=step.directory,
-        env=os.environ | {"PYTHONUNBUFFERED": "1"},
+        env=os.environ | {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1"},  # a skipped test must not pass
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
