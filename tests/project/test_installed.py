@@ -52,7 +52,11 @@ def install(source, target):
 def built(tmp_path_factory):
     """An environment with the wheel and our dependencies, in which the checkout cannot be imported."""
     home = tmp_path_factory.mktemp("installed")
-    subprocess.run([sys.executable, "-m", "hatchling", "build", "-d", home], cwd=ROOT, check=True)
+    backend = tmp_path_factory.mktemp("backend")  # as in an isolated build, only the backend can be imported
+    for name in ("hatchling", "packaging", "pathspec", "pluggy", "trove_classifiers"):
+        (backend / name).symlink_to(Path(sysconfig.get_path("purelib"), name))
+    command = [sys.executable, "-S", "-m", "hatchling", "build", "-d", home]
+    subprocess.run(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": str(backend)}, check=True)
     venv.create(home / "env", symlinks=True)
     [packages] = home.glob("env/lib/*/site-packages")
     files = install(*home.glob("*.whl"), packages)
