@@ -53,7 +53,7 @@ def pages() -> dict[Path, str]:
         r"\d+(?= defects\]\(docs/reference/current-findings.md#resync)": len(of_sync.FINDINGS),
         r"\d+(?=\sremain when the vote)": sum(not it.of_the_vote for it in of_sync.FINDINGS.values()),
         r"\d+(?=\sproperties hold in every arrival)": len(of_sync.property_table()),
-        r"\d+(?=\sCPU-minutes)": _minutes(records, deep=False),
+        r"\d+(?= CPU-minutes)": _minutes(records, deep=False),
     }
     return {PAGE: "\n".join(_lines(records)), ROOT / "README.md": replaced(ROOT / "README.md", counts)}
 

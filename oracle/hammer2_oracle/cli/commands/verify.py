@@ -20,7 +20,7 @@ FILE = click.Path(dir_okay=False, path_type=Path)
 
 @click.command("verify")
 @click.argument("names", metavar="[STEP]...", nargs=-1)
-@click.option("--quick", is_flag=True, help="Run a subset that takes about a minute.")
+@click.option("--quick", is_flag=True, help="Run a subset that takes about two CPU-minutes.")
 @click.option("--changed", is_flag=True, help="Reuse the result of each step that has passed on its current inputs.")
 @click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing (about a CPU-hour).")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
