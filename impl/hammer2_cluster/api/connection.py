@@ -285,15 +285,18 @@ class Connection:
         """Return the highest tid that a medium has confirmed."""
         return at_once(members_of(self.devices)).confirmed_tid
 
-    def scrub(self) -> int:
-        """Rewrite damaged blocks from any image at hand, and return their number."""
+    def scrub(self, count: Callable[[int], None] = lambda _: None) -> int:
+        """Rewrite damaged blocks from any image at hand, and return their number.
+
+        ``count`` gets the node of each block. Replaced images are numbered after the nodes.
+        """
         self.reset()
-        confirmed, volumes = self.confirmed_tid(), []
+        confirmed, volumes = self.confirmed_tid(), dict[int, Volume]()
         with self.media.old_devices() as old:
-            for device in filter(None, (*self.devices, *old)):
+            for n, device in enumerate((*self.devices, *old)):
                 with suppress(BadVolumeError):
-                    volumes.append(peek(device, confirmed))
-            return at_once(scrub(volumes, self.poll))
+                    volumes |= {n: peek(device, confirmed)} if device else {}
+            return at_once(scrub([*volumes.values()], self.poll, lambda k: count([*volumes][k])))
 
     def _with_quorum(self, operation: Callable[[], None], *, may_scrub: bool = True) -> None:
         """Run an operation that has no effect if it fails. If damage cost the quorum, repair it and try once more."""
@@ -357,6 +360,8 @@ class Connection:
             self.reset()
             self.engine.failures.evidence = self.engine.failures.evidence._replace(newest=0)
             self.engine.read(0, nothing, self.patience)
+        if _agreed_tid(self.engine.control.setup, self.engine.control.state) is None:
+            raise UnavailableError("a node failed during the read")  # a queued write can fail at any time
 
     def volumes(self, tid: int) -> dict[int, Volume]:
         """Return the members' volumes. Those that have failed are read as of their media."""

@@ -29,7 +29,7 @@ def _as_file(data: Content, stack: ExitStack) -> IO[bytes]:
     if isinstance(cast("object", data), str | io.TextIOBase):
         raise TypeError("the content is text; encode it, or open the file in binary mode")
     if isinstance(data, bytes | bytearray | memoryview):
-        return io.BytesIO(data)
+        return io.BytesIO(bytes(data))  # a view may have strides
     if hasattr(data, "read"):
         if has_size(file := cast("IO[bytes]", data)):
             return file

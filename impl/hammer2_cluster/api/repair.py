@@ -41,7 +41,7 @@ class NodeReport(NamedTuple):
     """The reason if not."""
     passes: int
     copied: int
-    """Blocks."""
+    """Blocks, including damaged ones that were rewritten."""
     removed: int
     """Elements."""
     skipped: int
@@ -134,7 +134,10 @@ class Repair:
                     volume = peek(device, confirmed)
                     has_damage = has_damage or (at_once(is_damaged(volume, self._sharing.poll)) and not is_lost(device))
         if has_damage:
-            self._connection.scrub()
+            self._connection.scrub(self._count_rewritten)
+
+    def _count_rewritten(self, node: int) -> None:
+        self._reports = [it._replace(copied=it.copied + (it.node == node)) for it in self._reports]
 
     async def _first_problem(self, device: Device, confirmed: int) -> str:
         async for progress in fsck(device, confirmed):

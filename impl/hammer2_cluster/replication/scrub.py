@@ -46,8 +46,10 @@ def _candidates(entry: Entry, damaged: bytes, donor: bytes) -> Iterator[bytes]:
                 yield damaged[:at] + donor[at : at + size] + damaged[at + size :]
 
 
-async def scrub(volumes: Sequence[Volume], poll: Callable[[], None] = lambda: None) -> int:
-    """Rewrite damaged blocks from the other volumes' copies, and return how many were rewritten."""
+async def scrub(
+    volumes: Sequence[Volume], poll: Callable[[], None] = lambda: None, count: Callable[[int], None] = lambda _: None
+) -> int:
+    """Rewrite damaged blocks from the other volumes' copies, and return their number. ``count`` gets each volume."""
     read = Replicas.of(dict(enumerate(volumes))).read
     rewritten: set[tuple[int, int]] = set()
     before = -1
@@ -64,6 +66,7 @@ async def scrub(volumes: Sequence[Volume], poll: Callable[[], None] = lambda: No
             for donor in donors[identity(entry)]:
                 if await _rewrite(volumes[n], entry, (await read(n, entry)).data, (await read(*donor)).data):
                     rewritten.add((n, entry.data_off))
+                    count(n)
                     break
     return len(rewritten)
 

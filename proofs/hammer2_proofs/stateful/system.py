@@ -142,7 +142,9 @@ class System(Faults):
         require(len({versions(self._disk(n)) for n in self._nodes}) == 1, "nodes in sync differ in their files")
         self._pass(0.1)
         for client in range(1 if self.site.old_nodes else self.site.client_count):  # protocol 1 shares no faults
-            require(self._is_well(status := self._status(client)), f"unhealthy after resync: {status}")
+            if not self._is_well(self._status(client)):
+                self._pass(1)  # status takes no lock, so it may have seen a healer's commit halfway
+                require(self._is_well(status := self._status(client)), f"unhealthy after resync: {status}")
 
     @property
     def _low_space(self) -> int:

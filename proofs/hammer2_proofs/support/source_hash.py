@@ -21,21 +21,30 @@ class Syntax(NamedTuple):
     strings: frozenset[str]
     names: frozenset[str]
     """Variables and attributes."""
+    places: frozenset[tuple[int, int, str]] = frozenset()
+    """For each imported name: the number of other nodes before its import, and the depth of that statement."""
 
 
 @cache
 def syntax_of(source: bytes) -> Syntax:
     """Parse a module. The result is the same under every supported version of Python."""
     imports, strings, names = set[tuple[str, str]](), set[str](), set[str]()
+    places, before, depth = set[tuple[int, int, str]](), 0, 0
 
     def statements(nodes: list[object]) -> Iterator[object]:
+        nonlocal before, depth
+        depth += 1
         for node in nodes:
+            if isinstance(node, ast.Import | ast.ImportFrom):
+                places.update((before, depth, it.asname or it.name) for it in node.names)
             if isinstance(node, ast.Import):
                 imports.update((it.name, it.asname or "") for it in node.names)
             elif isinstance(node, ast.ImportFrom):
                 imports.update((f"{node.module}.{it.name}", it.asname or it.name) for it in node.names)
             elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
+                before += 1
                 yield plain(node)
+        depth -= 1
 
     def plain(node: object) -> object:
         if isinstance(node, ast.Name):
@@ -52,7 +61,9 @@ def syntax_of(source: bytes) -> Syntax:
         return [*statements(node)] if isinstance(node, list) else node
 
     body = plain(ast.parse(source).body)
-    return Syntax(_hashed(body) if body else "", frozenset(imports), frozenset(strings), frozenset(names))
+    return Syntax(
+        _hashed(body) if body else "", frozenset(imports), frozenset(strings), frozenset(names), frozenset(places)
+    )
 
 
 def module_name(file: Path) -> str:
@@ -61,8 +72,11 @@ def module_name(file: Path) -> str:
     return ".".join([*reversed(packages), file.stem]).removesuffix(".__init__")
 
 
-def source_hash(files: Iterable[Path]) -> str:
-    """Hash modules without their comments, docstrings and locations, and other files by name and content."""
+def source_hash(files: Iterable[Path], *, with_places: bool = False) -> str:
+    """Hash modules without their comments, docstrings and locations, and other files by name and content.
+
+    ``with_places`` adds the position of each import, which decides whether a module loads but not what it computes.
+    """
     modules: list[tuple[str, Syntax]] = []
     parts: list[str] = []
     for file in files:
@@ -80,6 +94,7 @@ def source_hash(files: Iterable[Path]) -> str:
     for _, syntax in modules:
         if syntax.logic or syntax.imports:
             parts.append(_hashed((syntax.logic, sorted((target(it), local) for it, local in syntax.imports))))
+            parts += [_hashed((syntax.logic, sorted(syntax.places)))] * with_places
     return _hashed(sorted(parts))
 
 

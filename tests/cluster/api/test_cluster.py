@@ -69,6 +69,21 @@ def test_damage_found_by_a_later_operation_is_noted_for_status(tmp_path):
         assert (cluster.get("bad"), h2.status(tmp_path).healthy) == (b"marker" * 1000, False)
 
 
+def test_resync_counts_the_damaged_blocks_that_it_rewrites(tmp_path):
+    with h2.create(tmp_path, size=SIZE) as cluster:
+        cluster.put("bad", b"marker" * 1000)
+    image = tmp_path / "1.img"
+    image.write_bytes(image.read_bytes().replace(b"marker", b"broken"))
+    with h2.open(tmp_path, auto_resync=False) as cluster:
+        assert [(it.in_step, it.copied) for it in cluster.resync()] == [(True, 0), (True, 1), (True, 0)]
+
+
+def test_a_view_with_strides_is_content():
+    with h2.create(size=SIZE) as cluster:
+        cluster.put("a", memoryview(b"abcdef")[::2])
+        assert cluster.get("a") == b"ace"
+
+
 def test_threads_share_a_cluster():
     with h2.create(size=SIZE) as cluster, ThreadPoolExecutor(4) as pool:
 

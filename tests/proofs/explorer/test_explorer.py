@@ -449,7 +449,6 @@ def test_unreached_action_fails_with_an_explanation() -> None:
     ("arguments", "complaint"),
     [
         (["calibration", "--tids", "2"], "calibration has no goal to make progress to"),
-        (["protocol", "--elections", "15", "--workers", "2"], "progress is checked by one worker"),
         (
             ["protocol", "--elections", "2"],
             "progress needs --elections 15 (unlimited): recovery takes an election",
@@ -473,6 +472,11 @@ def test_liveness_report_says_what_holds_and_what_is_unchecked(tmp_path: Path) -
     assert f"{itf} is not written: there is no counterexample" in held.stderr
     assert not itf.exists()
     assert "not checked, with --symmetry: fair cycles" in CliRunner().invoke(explore, [*AWAY, "--symmetry"]).stdout
+
+
+@pytest.mark.parametrize(("without", "status"), [([], 0), (["--without", "disabled-is-evidence", "--faults", "2"], 1)])
+def test_liveness_has_the_same_verdict_with_two_workers(without, status):
+    assert [CliRunner().invoke(explore, [*AWAY, *without, "--workers", it]).exit_code for it in "12"] == [status] * 2
 
 
 def test_liveness_is_undecided_if_successors_were_omitted(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -115,3 +115,16 @@ def test_a_stored_program_is_part_of_the_random_program_of_its_seed(bug):
 def test_edits_of_an_injected_bug_apply(bug):
     with injected(bug):
         pass
+
+
+def test_a_read_survives_a_queued_write_that_fails_during_it():
+    with closing(System(2, 0, 106, "local")) as system:
+        system.glitch(0, "write", 11)
+        system.change("put", "bb", 66000, 0)
+        system.read(0)
+        system.squeeze(0)
+        system.squeeze(1)
+        system.glitch(0, "write", 12)
+        system.change("put", "bb", 66000, 0)
+        system.finish()
+        assert system.site.scheduler.now > 0

@@ -114,7 +114,7 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
             switches |= switches_of(model, options["semantics"])
         built = build(model, {name: options[name] for name in BOUNDS}, frozenset(switches))
         if options["live"]:
-            _progress_can_be_checked(built, options)
+            _progress_can_be_checked(built)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     symmetry = options["symmetry"] and any(len(group) > 1 for group in built.alike)
@@ -181,14 +181,12 @@ def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":
         return [], "interrupted while progress was judged"
 
 
-def _progress_can_be_checked(model: Model[Any, Any], options: dict[str, Any]) -> None:
-    """Raise ValueError if a liveness check would be meaningless with these options."""
+def _progress_can_be_checked(model: Model[Any, Any]) -> None:
+    """Raise ValueError if a liveness check would be meaningless for this model."""
     from hammer2_spec.protocol.state import UNLIMITED
 
     if model.goal is None:
         raise ValueError(f"{model.name} has no goal to make progress to")
-    if options["workers"] != 1:
-        raise ValueError("progress is checked by one worker")
     if getattr(model.setup, "elections", UNLIMITED) < UNLIMITED:
         raise ValueError(f"progress needs --elections {UNLIMITED} (unlimited): recovery takes an election")
 

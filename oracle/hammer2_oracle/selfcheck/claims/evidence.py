@@ -1,7 +1,7 @@
 """Stored results of verification steps, each keyed on a hash of the step's inputs.
 
-The inputs are the modules that the step's command imports and the data files that they name. The results of the latest
-runs are in build/; ``--keep`` stores those of long-running steps in the repository.
+The inputs are the modules that the step's command imports and the data files that they name or include. The results of
+the latest runs are in build/; ``--keep`` stores them in the repository.
 """
 
 import json
@@ -31,6 +31,7 @@ RESOLVED: Final = ("hammer2_spec._compat", "hammer2_oracle.cli")
 """These load only aliases and the named command, which are both followed anyway."""
 FACADE, API = "hammer2_cluster", "hammer2_cluster.api."
 """The package loads its API on first use, so only modules that import names from the package depend on the API."""
+INCLUDE: Final = re.compile(r'#\s*include\s*["<](?:[^">]*/)?([^">]+)')
 NOTICED: Final = re.compile(r" *(?:noticed|killed|detected) by ([^:]+): (.+)")
 """Matches the output line in which a step names the checks that killed a mutant."""
 
@@ -104,7 +105,7 @@ def environment() -> str:
 
 def digest(files: Iterable[Path]) -> str:
     """Hash files, except the alias tables, which hold nothing but locations."""
-    return source_hash(file for file in files if file.name != "_aliases.py")
+    return source_hash((file for file in files if file.name != "_aliases.py"), with_places=True)
 
 
 def every_source() -> list[Path]:
@@ -142,7 +143,16 @@ def files_of(command: Sequence[str]) -> list[Path]:
         return every
     strings = set(command).union(*(syntax.strings for syntax in imported.values()))
     named = {text.rpartition("/")[2] for text in strings}
+    data = [file for file in every if file.suffix != ".py"]
+    while more := _included_by(it for it in data if it.name in named) - named:
+        named |= more
     return [file for file in every if file in imported or (file.suffix != ".py" and file.name in named)]
+
+
+def _included_by(files: Iterable[Path]) -> set[str]:
+    """Return the names of the headers that the C files among these include."""
+    texts = (it.read_text(encoding="utf-8", errors="replace") for it in files if it.suffix in (".c", ".h"))
+    return {name for text in texts for name in INCLUDE.findall(text)}
 
 
 def _imported_from(first: str, modules: Mapping[str, Path]) -> dict[Path, Syntax] | None:

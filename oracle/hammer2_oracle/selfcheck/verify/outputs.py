@@ -25,7 +25,7 @@ def as_json(run: Run) -> bytes:
             "kind": it.step.kind.name.lower(),
             "command": it.step.shown,
             "status": it.status,
-            "result": WORDS[it.status],
+            "result": it.word,
             "reused": it.reused or None,
             "said": it.summary,
             "seconds": it.seconds,

@@ -71,3 +71,19 @@ def test_the_lazy_api_is_an_input_only_of_its_users(copy, statement):
     assert api not in evidence.files_of(MATRIX)
     edit(copy / "proofs/hammer2_proofs/decision/stored_matrix.py", "\nimport ", f"\n{statement}\nimport ")
     assert api in evidence.files_of(MATRIX)
+
+
+def test_the_headers_of_a_c_file_are_inputs():
+    inputs = evidence.files_of(("hammer2-cluster", "prove", "--source", "harnesses/example_cluster.c"))
+    assert "example_hammer2.h" in {it.name for it in inputs}
+
+
+def test_the_position_of_an_import_matters_only_among_other_statements(tmp_path):
+    def digest(text):
+        (tmp_path / "module.py").write_text(text)
+        return evidence.digest([tmp_path / "module.py"])
+
+    usual = digest("import a\nimport b\ndef f():\n pass\n")
+    assert digest("import b\nimport a\ndef f():\n pass\n") == usual
+    others = ("def f():\n pass\nimport b\n", "def f():\n import b\n pass\n", "def f():\n pass\n import b\n")
+    assert len({usual, *(digest(f"import a\n{it}") for it in others)}) == 4

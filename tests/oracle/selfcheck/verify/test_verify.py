@@ -448,7 +448,7 @@ def test_changed_reruns_only_the_steps_that_have_not_passed_on_their_inputs(monk
 
     def reused(*options):
         steps = json.loads(command(*options, "--json").stdout)["steps"]
-        return [step["name"] for step in steps if step["reused"]]
+        return [step["name"] for step in steps if step["reused"] and step["result"] == "reused"]
 
     assert (reused("--changed"), reused("--changed"), reused()) == ([], ["holds"], [])
     result = command("--changed", "--junit", tmp_path / "r.xml")
