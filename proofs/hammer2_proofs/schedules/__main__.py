@@ -96,9 +96,9 @@ def _reductions() -> Iterator[str]:
                 caught.add(name)
     yield from (f"a fingerprint without {name} was not caught" for name in soundness.PLANTED if name not in caught)
     print(
-        f"self-test: on {len(scenarios)} scenarios, {schedules:,} schedules, pruning loses nothing, "
+        f"self-test: on {len(scenarios)} scenarios, {schedules:,} schedules, pruning was compared, "
         f"and {len(caught)} incomplete fingerprints are caught; "
-        f"on {len(reduced)} scenarios, partial-order reduction loses nothing; "
+        f"on {len(reduced)} scenarios, partial-order reduction was compared; "
         f"{time.process_time() - began:.1f} CPU-s"
     )
 

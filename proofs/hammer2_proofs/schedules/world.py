@@ -370,26 +370,16 @@ class World:
             if self.scenario.reduced and self.sim.is_silent(event):
                 return [Move("step", event.node), *self._step_faults(("no-room", "read-error"), [event])]
         moves = [Move(event.what, event.node, event.client) for event in events]
-        if self.scenario.reduced and (begins := self._immediate_resync()) in moves:
-            return [begins]
         moves += [Move("client", client=c) for c in range(len(self.clients)) if c in self.pausing]
         moves += [Move("back", n) for n in sorted(self.failures.away) if self.watchers]
         if not self._has_ended(moves):
             moves += self._faults(events)
         return moves
 
-    def _immediate_resync(self) -> Move | None:
-        """Return the start of the resync worker of a node that has just returned.
-
-        Delaying it is equivalent to a longer absence, unless the return wakes workers that have given up.
-        """
-        last = self.moves_made[-1] if self.moves_made else None
-        if last is None or last.what != "back" or any(watcher.has_given_up for watcher in self.watchers):
-            return None
-        return Move("client", client=f"sync{last.node}")
-
     def _has_ended(self, moves: list[Move]) -> bool:
-        return not moves and all(self.sim.has_ended(c) for c in range(len(self.clients)))
+        """Return whether only silent steps are left. No fault strikes then, whether or not they were taken first."""
+        is_silent = all(it.what == "step" and self.sim.is_silent(Event("step", it.node)) for it in moves)
+        return is_silent and all(self.sim.has_ended(c) for c in range(len(self.clients)))
 
     def _faults(self, events: list[Event]) -> list[Move]:
         kinds = self.scenario.kinds if self.left_faults else ()

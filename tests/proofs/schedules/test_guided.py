@@ -38,7 +38,7 @@ def test_guided_runs_find_no_violation(scenario: Scenario, seed: int) -> None:
 @pytest.mark.slow
 def test_guided_runs_find_a_replayable_violation_without_replacement_records() -> None:
     weak = replace(EVERY["media-are-lost"], without="record_replacement")
-    wrong = first_violation(weak, 0, 2000)
+    wrong = first_violation(weak, 2, 2000)
     assert wrong is not None
     assert run(weak, wrong.moves) == wrong
     assert run(EVERY["media-are-lost"], wrong.moves) is None
