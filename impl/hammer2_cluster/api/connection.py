@@ -130,6 +130,10 @@ class Connection:
         else:
             self._remount(wanted.intersection(self._failed()))
 
+    def busy_images(self) -> dict[int, QueuedDevice]:
+        """Return the queues of the local images that have work left. Any thread may call this."""
+        return {n: it for n, it in self._queues.items() if it.backlog and n not in self._turns.remote}
+
     def readmit_slow_nodes(self) -> None:
         """For a repair: mount anew if an operation in between has evicted a node only for being slow."""
         if slow := [n for n in self._failed() if not self._queues[n].has_lost_writes]:

@@ -105,23 +105,34 @@ class Healer:
                 self._repair_damage(look, is_still=look == before)
 
     def _copy(self, look: _Look, nodes: frozenset[int]) -> None:
-        _LOG.info("resync of %s", _named(nodes))
         try:
-            with self._gate() as gate, gate.long_operation(Limit.of(is_cancelled=self._stop.is_set)) as sharing:
-                gate.connection.remount(look.tids)
-                sharing.catch_up(rest=SLICE_SECONDS)
-                engine = gate.connection.engine
-                causes = {n: "" if engine.is_in_sync(n) else engine.why(n) for n in sorted(nodes)}
-                sharing.leave()
-                sharing.await_queues(engine)
-                failed = {n: str(queue.problem) for n, queue in engine.queues.items() if queue.has_lost_writes}
-            for n, why in causes.items():
-                if why or n in failed:
-                    _LOG.warning("node %d is not in sync: %s", n, why or failed[n])
-                else:
-                    _LOG.info("node %d is in sync", n)
+            with self._gate() as gate:
+                # Mounting an image that is still writing its queue would hold up every caller for as long as it hangs.
+                if nodes := nodes.difference(gate.connection.busy_images()):
+                    self._copy_to(gate, look, nodes)
         finally:
-            self._copies.postpone()
+            if nodes:
+                self._copies.postpone()
+
+    def _copy_to(self, gate: Gate, look: _Look, nodes: frozenset[int]) -> None:
+        _LOG.info("resync of %s", _named(nodes))
+        with gate.long_operation(Limit.of(is_cancelled=self._stop.is_set)) as sharing:
+            busy = gate.connection.busy_images()
+            slow = [n for n, queue in busy.items() if queue.problem or not queue.drain(SLICE_SECONDS)]
+            for n in slow:
+                busy[n].evict("it is too slow")
+            gate.connection.remount(look.tids.keys() - slow)
+            sharing.catch_up(rest=SLICE_SECONDS)
+            engine = gate.connection.engine
+            causes = {n: "" if engine.is_in_sync(n) else engine.why(n) for n in sorted(nodes)}
+            sharing.leave()
+            sharing.await_queues(engine)
+            failed = {n: str(queue.problem) for n, queue in engine.queues.items() if queue.has_lost_writes}
+        for n, why in causes.items():
+            if why or n in failed:
+                _LOG.warning("node %d is not in sync: %s", n, why or failed[n])
+            else:
+                _LOG.info("node %d is in sync", n)
 
     def _repair_damage(self, look: _Look, *, is_still: bool) -> None:
         if is_still and look != self._inspected:

@@ -23,8 +23,8 @@ LARGE = Random(0).randbytes(600_000)
 class Store:
     """Three masters with the files aa and bb, and two open clients."""
 
-    def __init__(self, slaves=0, auto_resync=True):
-        self.site = site = Deployment(first_images(3, slaves, False), "network", Random(1), auto_resync=auto_resync)
+    def __init__(self, slaves=0, auto_resync=True, layout="network"):
+        self.site = site = Deployment(first_images(3, slaves, False), layout, Random(1), auto_resync=auto_resync)
         site.drives.access_seconds, site.drives.sync_seconds = 0, 0.001
         self.wait(0.1)
         for client in site.clients.values():
@@ -58,7 +58,9 @@ class Store:
         return self.call(client, lambda it: it.put(name, data))
 
     def status(self):
-        return self.site.perform(lambda: h2.status(self.site.directory(1)), 1)
+        return self.site.perform(
+            lambda: h2.status(self.site.directory(self.site.client_count - 1)), self.site.client_count - 1
+        )
 
     def away(self, node, is_gone=True):
         self.site.stop_node(node, loses_power=False)
@@ -97,6 +99,20 @@ def test_nothing_is_healed_without_auto_resync(store):
     store.away(2, False)
     store.wait(60)
     assert "missed" not in store.files_on(2)
+
+
+@pytest.mark.parametrize("store", [{"layout": "local"}], indirect=True)
+@pytest.mark.parametrize("seconds", [0.7, 30])
+def test_healing_holds_up_no_put_beside_a_slow_or_hung_image(store, seconds):
+    store.put(0, "first")
+    store.site.drive(2).sync_seconds = seconds
+    for _ in range(40):
+        result, took = store.start(0, lambda it: it.put("next", b"x"))()
+        assert (result, took < 0.25) == (None, True)
+        store.wait(0.2)
+    store.site.drive(2).sync_seconds = 0.001
+    store.wait(60)
+    assert (store.status().healthy, "next" in store.files_on(2)) == (True, True)
 
 
 def test_damage_that_a_read_has_met_is_repaired(store):
