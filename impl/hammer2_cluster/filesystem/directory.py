@@ -179,17 +179,13 @@ async def create_inode(
     await stand_at(on, cparent, key)
     error, cluster = await create(on, pmp, cparent, None, key, 0, BrefType.INODE, INODE_BYTES, flags)
     check(error, cparent)
-    await _store_inode(on, deref(cluster), inode, embedded)  # a new chain is writable
+    await edit_inode(on, deref(cluster), inode, embedded)
     return deref(cluster)
 
 
 async def edit_inode(on: Runner, cluster: Cluster, inode: InodeData, embedded: bytes | None = None) -> None:
     """Write an inode's fields, and its embedded data if given, on all members."""
     check(await modify(on, cluster, 0), cluster)
-    await _store_inode(on, cluster, inode, embedded)
-
-
-async def _store_inode(on: Runner, cluster: Cluster, inode: InodeData, embedded: bytes | None) -> None:
     data = deref(wdata(trusted(cluster)).data)
     inode.write(data)
     if embedded is not None:

@@ -153,8 +153,12 @@ async def _append_at(chains: ChainLayer, inode: Chain, offset: int, run: Sequenc
             if await chains.create(parent, item, inode.pmp, key, BLOCK_RADIX, BrefType.DATA, size, 0):
                 return False
             chain = deref(item.chain)
-            deref(chain.data)[: len(block)] = block
+            await chains.modify(chain, 0)
+            if not (error := chain.error):
+                deref(chain.data)[: len(block)] = block
             chains.unlock(chain)
+            if error:
+                return False
     finally:
         chains.unlock(deref(parent.chain))
     return True

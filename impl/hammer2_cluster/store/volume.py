@@ -205,7 +205,6 @@ class Volume:
         if chain.locks == 0 and chain is not self.vchain:
             if chain.flags & ChainFlag.MODIFIED and chain.data is not None and not chain.written:
                 chain.buffer = chain.data
-                chain.flags &= ~ChainFlag.INITIAL  # its creator may have filled it
                 if chain.bref.type == BrefType.DATA:
                     self.buffered[chain.id] = chain
             chain.data = None

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import threading
 from contextlib import suppress
 from pathlib import Path
 
@@ -13,7 +14,7 @@ def write_whole(path: Path, content: bytes) -> None:
             path.write_bytes(content)
             return
         target = Path(os.path.realpath(path))
-        unfinished = target.with_name(f".{os.getpid()}.unfinished")
+        unfinished = target.with_name(f".{os.getpid()}.{threading.get_native_id()}.unfinished")
         try:
             unfinished.write_bytes(content)
             with suppress(FileNotFoundError):

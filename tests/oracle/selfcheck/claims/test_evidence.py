@@ -1,6 +1,7 @@
 """A stored result becomes out of date exactly when the logic or data of its own inputs changes."""
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -87,3 +88,10 @@ def test_the_position_of_an_import_matters_only_among_other_statements(tmp_path)
     assert digest("import b\nimport a\ndef f():\n pass\n") == usual
     others = ("def f():\n pass\nimport b\n", "def f():\n import b\n pass\n", "def f():\n pass\n import b\n")
     assert len({usual, *(digest(f"import a\n{it}") for it in others)}) == 4
+
+
+def test_steps_that_end_together_store_their_own_records(tmp_path):
+    records = [evidence.Record(f"{n:03}", [], "", "", "passed", "", 0, {}) for n in range(200)]
+    with ThreadPoolExecutor(8) as pool:
+        [*pool.map(lambda it: evidence.write(it, tmp_path), records)]
+    assert [*evidence.read(tmp_path)] == records
