@@ -132,6 +132,7 @@ class Healer:
             if why or n in failed:
                 _LOG.warning("node %d is not in sync: %s", n, why or failed[n])
             else:
+                self._media.note(notes.UNWRITABLE, {}, [n])  # even if its full queue had it evicted afterwards
                 _LOG.info("node %d is in sync", n)
 
     def _repair_damage(self, look: _Look, *, is_still: bool) -> None:

@@ -128,3 +128,8 @@ def test_a_read_survives_a_queued_write_that_fails_during_it():
         system.change("put", "bb", 66000, 0)
         system.finish()
         assert system.site.scheduler.now > 0
+
+
+@pytest.mark.slow
+def test_a_healed_node_loses_its_note_though_its_short_queue_has_it_evicted():
+    assert mixed(80).failure() is None
