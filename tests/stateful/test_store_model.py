@@ -349,7 +349,8 @@ class FilesAreADictionary(RuleBasedStateMachine):
         trees = [tree_of(deref(self.store.volumes[n])) for n in synchronized]
         assert trees == [trees[0]] * len(synchronized)
 
-    @precondition(lambda self: len(self.snapshots) < 3)
+    # A snapshot reaches a slave only by a resync, which this machine does not run.
+    @precondition(lambda self: len(self.snapshots) < 3 and self.semantics is not SLAVES_ARE_WRITTEN)
     @rule()
     def snapshot(self) -> None:
         label = b"snapshot %d" % len(self.snapshots)
