@@ -32,7 +32,6 @@ PORTABLE = {
     "node keys k": 0,
     "store init s --size 1M": 0,
     "store put s vectors.jsonl": 0,
-    "claims C36": 3,
     "verify recorded-traces claims --html report.html": 0,
     "fuzz --minutes 0.001 --seed 1": 0,
 }
@@ -91,7 +90,7 @@ def test_released_import_paths_work_and_have_stubs(built, python):
 
 
 def test_every_command_is_tried():
-    assert {line.split()[0] for line in (*PORTABLE, *COMPILED, "vectors")} == set(COMMANDS)
+    assert {line.split()[0] for line in (*PORTABLE, *COMPILED, "claims", "vectors")} == set(COMMANDS)
 
 
 def test_without_the_optional_packages_a_command_works_or_names_the_missing_one(python, tmp_path):
@@ -99,6 +98,8 @@ def test_without_the_optional_packages_a_command_works_or_names_the_missing_one(
     for line, status in PORTABLE.items():
         done = python(f"-m hammer2_oracle {line}")
         assert done.returncode == status, (line, done.stdout, done.stderr)
+    done = python("-m hammer2_oracle claims C36")  # an edit makes the stored results stale, which must fail no test
+    assert (done.returncode, done.stderr) == (0 if "properties: passed" in done.stdout else 3, ""), done.stdout
     for line, package in COMPILED.items():
         done = python(f"-m hammer2_oracle {line}")
         assert (done.returncode, done.stderr) == (
