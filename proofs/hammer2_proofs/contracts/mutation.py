@@ -10,7 +10,7 @@ not judged.
 import ast
 import sys
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import cache
 from importlib import import_module
 
@@ -69,19 +69,12 @@ def judged(mutant: Mutant) -> Finding:
     return examine(one, SECONDS)
 
 
-def within(seconds: int, work: Callable[[], Finding]) -> Finding:
-    """Run the work in a subprocess with a CPU limit, and report OUT_OF_TIME if that process dies."""
-    try:
-        return in_subprocess(work, seconds)
-    except Died as died:
-        return Finding(Verdict.OUT_OF_TIME, died.how, died.cpu_seconds)
-
-
 def _judge(job: tuple[str, Mutant]) -> MutantResult:
     name, mutant = job
-    found = within(LIMIT_SECONDS, lambda: judged(mutant))
-    if found.message in ("stopped", "died"):
-        return MutantResult(mutant, outcome_of(Died(found.message, found.seconds), LIMIT_SECONDS))
+    try:
+        found = in_subprocess(lambda: judged(mutant), LIMIT_SECONDS)
+    except Died as died:
+        return MutantResult(mutant, outcome_of(died, LIMIT_SECONDS))
     check = name.removeprefix("operations.") if found.verdict is Verdict.REFUTED else ""
     return MutantResult.of(mutant, check, UNREFUTED.get(found.verdict, Outcome.UNDECIDED))
 

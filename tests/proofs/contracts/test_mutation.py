@@ -5,46 +5,26 @@ import sys
 
 import pytest
 
-from tests.support.paths import ROOT
-
-TOOLS = ROOT / "tools"
-BEGIN = """
-import itertools, signal
+PROGRAM = """
+import itertools, os
+from hammer2_proofs.contracts import mutation
 from hammer2_proofs.contracts.check import Finding, Verdict
-from hammer2_proofs.contracts.mutation import within
 
-CONFIRMED = Finding(Verdict.CONFIRMED, "", 0.1)
-
-def loops():
-    return next(CONFIRMED for n in itertools.count() if n < 0)
-
-def dies():
-    raise SystemExit
-
-def cpu_seconds_left():
-    return max(signal.getitimer(timer)[0] for timer in (signal.ITIMER_PROF, signal.ITIMER_VIRTUAL))
-
-def ends():
-    return CONFIRMED
-
+mutation.LIMIT_SECONDS, mutation.judged = 1, lambda _: {}
+print(mutation._judge(("function", None)).outcome.name)
 """
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("expression", "expected"),
+    ("judged", "outcome"),
     [
-        ("within(1, loops).verdict is Verdict.OUT_OF_TIME", "True"),
-        ("(stopped := within(1, loops)).message, stopped.seconds > 0", "('stopped', True)"),
-        ("round(within(60, cpu_seconds_left))", "60"),
-        ("within(5, dies).message", "'died'"),
-        ("within(5, ends) == CONFIRMED", "True"),
+        ("next(n for n in itertools.count() if n < 0)", "TIMED_OUT"),
+        ("os._exit(1)", "CRASHED"),
+        ("Finding(Verdict.CONFIRMED, 'died', 0.1)", "SURVIVED"),
+        ("Finding(Verdict.REFUTED, 'stopped', 0.1)", "KILLED"),
     ],
 )
-def test_a_looping_or_crashing_mutant_is_undecided_and_others_return_their_result(
-    expression: str, expected: str
-) -> None:
+def test_only_a_refuted_mutant_is_killed(judged, outcome):
     """Use a subprocess, because loading CrossHair disables icontract."""
-    program = f"{BEGIN}print(repr(({expression})))"
-    ended = subprocess.run([sys.executable, "-c", program], cwd=TOOLS, capture_output=True, text=True, check=True)
-    assert ended.stdout.strip() == expected
+    assert subprocess.check_output([sys.executable, "-c", PROGRAM.format(judged)], text=True).strip() == outcome

@@ -73,9 +73,9 @@ def write(record: Record, directory: Path) -> None:
     write_whole(path, json.dumps(record._asdict(), indent=1).encode() + b"\n")
 
 
-def read(directory: Path) -> Iterator[Record]:
-    """Yield the records in a directory."""
-    for path in sorted((ROOT / directory).glob("*.json")):
+def read(directory: Path, step: str = "*") -> Iterator[Record]:
+    """Yield the records in a directory, or that of one step."""
+    for path in sorted((ROOT / directory).glob(f"{step}.json")):
         yield Record(**json.loads(path.read_text(encoding="utf-8")))
 
 
@@ -90,8 +90,10 @@ def latest() -> dict[str, tuple[Record, bool]]:
 
 def last_pass(step: str, command: Sequence[str]) -> Record | None:
     """Return a step's newest result for the current command, inputs and environment, if it is a pass."""
-    now = step, [*command], sources_of(command), environment()
-    records = [it for it in (*read(LAST), *read(KEPT)) if (it.step, [*it.command], it.sources, it.environment) == now]
+    now = [*command], sources_of(command), environment()
+    records = [
+        it for it in (*read(LAST, step), *read(KEPT, step)) if ([*it.command], it.sources, it.environment) == now
+    ]
     newest = max(records, key=lambda it: (it.date, it.outcome != "passed"), default=None)
     return newest if newest and newest.outcome == "passed" else None
 
