@@ -55,9 +55,8 @@ SCENARIOS: Final = (
     EVERY["a-copy-finds-no-room"],
 )
 """Explored in this order until one has a violation."""
-ROUND: Final = 1000
-MOST_ROUNDS: Final = 20
-"""A violation that must exist is given up after so many rounds of so many guided runs."""
+MOST_GUIDED_RUNS: Final = 20_000
+"""The search for a violation that must exist is given up after so many."""
 
 Shown = tuple[Scenario, Counterexample]
 
@@ -134,7 +133,7 @@ class _Ablation:
         scenarios = [replace(scenario, without=self.repair) for scenario in GUIDED]
         runs = cycle([(weak, guided(weak, self.seed)) for weak in scenarios])
         until = time.process_time() + self.seconds
-        for weak, its in islice(runs, MOST_ROUNDS * ROUND):
+        for weak, its in islice(runs, MOST_GUIDED_RUNS):
             self.schedules += 1
             if (wrong := next(its)) is not None:
                 return weak, wrong

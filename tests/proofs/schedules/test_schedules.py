@@ -306,11 +306,11 @@ def test_ablation_self_test_passes_and_reports_missed_bugs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
-    monkeypatch.setattr(ablation, "ROUND", 20)
+    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 400)
     assert not [*canaries(1, 0)]
     monkeypatch.setattr(walks, "WALKS", [PLANTS["early-acknowledgement"].scenario])
     monkeypatch.setattr(ablation, "walk", lambda *_: None)
-    monkeypatch.setattr(ablation, "ROUND", 0)
+    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 0)
     why = "a write is acknowledged when one node has flushed it"
     assert [*canaries(1, 0)] == [f"not found by walks: {why}", f"not found by guided runs: {why}"]
     assert REASONS.keys() <= {*MECHANISMS}

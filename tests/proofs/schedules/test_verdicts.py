@@ -139,8 +139,7 @@ def test_undecided_ablation_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> Non
 
 def test_guided_runs_continue_while_an_ablation_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
-    monkeypatch.setattr(ablation, "ROUND", 2)
-    monkeypatch.setattr(ablation, "MOST_ROUNDS", 3)
+    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 6)
     results = [bite(repair, 0) for repair in ("unique_tids", "promise")]
     assert [(it.verdict, it.schedules) for it in results] == [("idle", 1), ("undecided", 6)]
 
@@ -153,14 +152,14 @@ def test_a_known_schedule_is_replayed_before_any_search():
 @pytest.mark.slow
 def test_guided_runs_disable_the_repair(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
-    monkeypatch.setattr(ablation, "MOST_ROUNDS", 1)
+    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 1000)
     monkeypatch.setattr(ablation, "shortened", lambda _, found: found)
     assert bite("sound_votes", 0).verdict == "found"
 
 
 def test_unexercised_mechanism_needs_a_stated_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", (SMALL,))
-    monkeypatch.setattr(ablation, "ROUND", 0)
+    monkeypatch.setattr(ablation, "MOST_GUIDED_RUNS", 0)
     assert bite("unique_tids", 0).verdict == "undecided", "no action was tried at all"
     monkeypatch.setattr(ablation, "SCENARIOS", (Scenario("", (("write",),), masters=2),))
     assert bite("unique_tids", 0).verdict == "idle"
