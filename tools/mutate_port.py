@@ -11,7 +11,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
 import click
 import msgspec
@@ -21,7 +21,9 @@ from hammer2_oracle.cli.commands.harness import DIRECTORY
 from hammer2_oracle.cli.reports.conform_votes import CASES_PER_EXAMPLE
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of
-from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.mutation.mutants import Mutant
+from hammer2_proofs.mutation.runner import exit_status
+from hammer2_proofs.mutation.score import MutantResult, Outcome, measure
 
 SOURCES: Final = {"example_cluster.c": ("check", "collect"), "example_xop.c": ("collect",)}
 """The mutated files, and the functions that run them."""
@@ -49,18 +51,6 @@ EQUIVALENT: Final = {
 """The mutants that change no answer, with the reason."""
 
 
-class Mutant(NamedTuple):
-    """A source file with one changed line."""
-
-    file: str
-    number: int
-    line: str
-    text: str
-
-    def __str__(self) -> str:
-        return f"{self.file}:{self.number}: {self.line}"
-
-
 def mutants() -> Iterator[Mutant]:
     """Apply each operator at each place. The lines of the repaired variant are left alone."""
     for file in SOURCES:
@@ -77,8 +67,9 @@ def mutants() -> Iterator[Mutant]:
                 for pattern, replacement in OPERATORS:
                     for match in re.finditer(pattern, line):
                         changed = line[: match.start()] + match.expand(replacement) + line[match.end() :]
-                        name = changed.strip() if replacement != ";" else f"without {line.strip()}"
-                        yield Mutant(file, i + 1, name, "\n".join([*lines[:i], changed, *lines[i + 1 :], ""]))
+                        change = changed.strip() if replacement != ";" else f"without {line.strip()}"
+                        name, text = f"{file}:{i + 1}: {change}", "\n".join([*lines[:i], changed, *lines[i + 1 :], ""])
+                        yield Mutant(name, "", i + 1, pattern, name, file, text)
 
 
 def requests(decision: str) -> bytes:
@@ -109,9 +100,9 @@ def replies(objects: dict[str, Path], sent: bytes, scratch: Path) -> bytes | Non
 
 @click.command(help=__doc__)
 def main() -> None:
-    """Print the survivors and the score."""
-    every, survivors, timed_out = [*mutants()], [], 0
-    with tempfile.TemporaryDirectory() as name, progress_display("mutants", len(every)) as update:
+    """Print each outcome and the score."""
+    every = [*mutants()]
+    with tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         files = (*SOURCES, "example_main.c")
         objects = {it: compiled((DIRECTORY / it).read_text(), scratch / f"{it}.o") for it in files}
@@ -119,22 +110,19 @@ def main() -> None:
         right = {decision: replies(objects, sent[decision], scratch) for decision in sent}
         if None in right.values():
             raise click.ClickException("the example itself fails")
-        for it in every:
-            mutated = objects | {it.file: compiled(it.text, scratch / "mutant.o")}
+
+        def result_of(mutant: Mutant) -> MutantResult:
+            mutated = objects | {mutant.module: compiled(mutant.text, scratch / "mutant.o")}
+            differing = (it for it in SOURCES[mutant.module] if replies(mutated, sent[it], scratch) != right[it])
             try:
-                if all(replies(mutated, sent[decision], scratch) == right[decision] for decision in SOURCES[it.file]):
-                    survivors.append(it)
-                    click.echo(f"{it}: {EQUIVALENT.get(str(it), 'SURVIVED')}")
+                return MutantResult.of(mutant, next((f"conform's cases of {it}" for it in differing), ""))
             except TimeoutError:
-                timed_out += 1
-                click.echo(f"{it}: timed out")
-            update(1)
-    unexplained = {*map(str, survivors)} ^ EQUIVALENT.keys()
-    click.echo(
-        f"{len(every) - len(survivors) - timed_out} of {len(every)} mutants of the C example killed, "
-        f"{len(survivors)} survive, {timed_out} timed out; unexplained: {', '.join(sorted(unexplained)) or 'none'}"
-    )
-    sys.exit(bool(unexplained))
+                return MutantResult(mutant, Outcome.TIMED_OUT)
+
+        score = measure("the C example", map(result_of, every), len(every))
+    unexplained = {*score.survivors} ^ EQUIVALENT.keys()
+    click.echo(f"{score.summary}; unexplained: {', '.join(sorted(unexplained)) or 'none'}")
+    sys.exit(exit_status(score.mutants, len(every), passed=not unexplained))
 
 
 if __name__ == "__main__":
