@@ -78,12 +78,14 @@ def run_instead(module: ModuleType, tree: ast.Module, given: Mapping[str, object
 class _Noting(ast.NodeTransformer):
     """Inserts a probe before each statement and around each condition."""
 
-    def __init__(self, module: str) -> None:
-        self._module = module
+    def __init__(self, module: str, probes: list[tuple[Way, Way]]) -> None:
+        """A probe passes its index in ``probes``, which gets both its directions."""
+        self._module, self._probes = module, probes
 
     def _call(self, name: str, at: ast.AST, kind: str, *more: ast.expr) -> ast.Call:
-        where: list[ast.expr] = [ast.Constant(part) for part in place(self._module, at, kind)]
-        return ast.Call(ast.Name(name, ast.Load()), [ast.Tuple(where, ast.Load()), *more], [])
+        where = place(self._module, at, kind)
+        self._probes.append(((where, False), (where, True)))
+        return ast.Call(ast.Name(name, ast.Load()), [ast.Constant(len(self._probes) - 1), *more], [])
 
     def note(self, function: ast.AST) -> None:
         """Instrument one function."""
@@ -110,19 +112,20 @@ class _Noting(ast.NodeTransformer):
 
 def note_ways(into: set[Way]) -> None:
     """Make the operations in this process record every statement and branch that they execute."""
+    probes: list[tuple[Way, Way]] = []
 
-    def statement(where: tuple[str, int, int, str]) -> None:
-        into.add((Place(*where), True))
+    def statement(probe: int) -> None:
+        into.add(probes[probe][True])
 
-    def branch(where: tuple[str, int, int, str], value: object) -> object:
-        into.add((Place(*where), bool(value)))
+    def branch(probe: int, value: object) -> object:
+        into.add(probes[probe][bool(value)])
         return value
 
     for name, module in modules().items():
         tree = ast.parse(text_of(module))
         for function in functions_of(tree).values():
             function.decorator_list = []
-            _Noting(name).note(function)
+            _Noting(name, probes).note(function)
         run_instead(module, tree, {STATEMENT: statement, BRANCH: branch})
 
 

@@ -31,17 +31,27 @@ REASONS: Final = {
 """By the start of a file's name and function: why the simulation cannot run it."""
 
 
-def lines_run_by(work: Callable[[], object]) -> set[Line]:
-    """Return the lines in functions of the package that some thread runs during a call."""
+def lines_run_by(work: Callable[[], object], among: set[Line] | None = None) -> set[Line]:
+    """Return the lines in functions of the package that some thread runs during a call.
+
+    With ``among``, return only such lines. That is faster: a function is traced only until all of them have run.
+    """
     seen: set[Line] = set()
+    wanted: defaultdict[tuple[str, str], set[int]] = defaultdict(set)
+    for file, line, function in among or ():
+        wanted[_ROOT + file, function].add(line)
 
     def in_function(frame: FrameType, _event: str, _argument: object) -> Any:  # noqa: ANN401 - a trace function
-        seen.add((frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_qualname))
+        code = frame.f_code
+        seen.add((code.co_filename, frame.f_lineno, code.co_qualname))
+        wanted[code.co_filename, code.co_qualname].discard(frame.f_lineno)
         return in_function
 
     def on_call(frame: FrameType, _event: str, _argument: object) -> Any:  # noqa: ANN401 - a trace function
-        is_function = frame.f_code.co_flags & inspect.CO_OPTIMIZED
-        return in_function if is_function and frame.f_code.co_filename.startswith(_ROOT) else None
+        code = frame.f_code
+        if among is not None:
+            return in_function if wanted.get((code.co_filename, code.co_qualname)) else None
+        return in_function if code.co_flags & inspect.CO_OPTIMIZED and code.co_filename.startswith(_ROOT) else None
 
     before = sys.gettrace(), threading.gettrace()
     sys.settrace(on_call)
@@ -51,7 +61,8 @@ def lines_run_by(work: Callable[[], object]) -> set[Line]:
     finally:
         sys.settrace(before[0])
         threading.settrace(before[1])
-    return {(file.removeprefix(_ROOT), line, function) for file, line, function in seen if line}
+    lines = {(file.removeprefix(_ROOT), line, function) for file, line, function in seen if line}
+    return lines if among is None else lines & among
 
 
 def _simulate(runs: int) -> None:
@@ -69,7 +80,7 @@ def main(runs: int) -> None:
     with tempfile.TemporaryDirectory() as root:
         real = lines_run_by(lambda: workload.run(Path(root)))
     missed: defaultdict[str, list[int]] = defaultdict(list)
-    for file, line, function in sorted(real - lines_run_by(lambda: _simulate(runs))):
+    for file, line, function in sorted(real - lines_run_by(lambda: _simulate(runs), real)):
         missed[f"{file} {function}"].append(line)
     for place, lines in missed.items():
         reason = next((why for start, why in REASONS.items() if place.startswith(start)), "no random program got there")
