@@ -3,6 +3,7 @@
 import os
 import re
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -210,6 +211,16 @@ def _limit(seconds: float | None, default: float) -> float:
     return default if seconds is None else float(seconds)
 
 
+def _is_away(queue: QueuedDevice) -> bool:
+    return isinstance(queue.problem, DisconnectedError | BusyError)
+
+
+def _ended(call: Future[object]) -> Future[object]:
+    while not call.done():
+        host.current().wait([call], SLICE_SECONDS)
+    return call
+
+
 class Directory(Media):
     """The images and node addresses in a directory."""
 
@@ -276,13 +287,10 @@ class Directory(Media):
     def _at_remote(self, node: int, request: Callable[[RemoteNode], None]) -> None:
         queue = self._queues.get(node)
         problem = queue.problem if queue else None
-        is_away = isinstance(problem, DisconnectedError | BusyError)
         otherwise = "or detach it to replace it with a local image"
-        if queue is None or not isinstance(queue.below, RemoteNode) or is_away:
+        if queue is None or not isinstance(queue.below, RemoteNode) or _is_away(queue):
             raise DeviceError(f"node {node} is unreachable{f' ({problem})' if problem else ''}; start it, {otherwise}")
-        answer = queue.call(partial(request, queue.below))
-        while not answer.done():
-            host.current().wait([answer], SLICE_SECONDS)
+        answer = _ended(queue.call(partial(request, queue.below)))
         if problem and answer.exception():
             raise DeviceError(f"node {node} cannot switch its image ({problem}); restart it, {otherwise}")
         answer.result()
@@ -291,6 +299,8 @@ class Directory(Media):
         """See ``Media``. Raises StoreError."""
         try:
             if self._is_remote(node):
+                if (queue := self._queues.get(node)) and not _is_away(queue):
+                    _ended(queue.call(bool))  # an earlier call that fails would drop the request
                 self._at_remote(node, lambda remote: remote.replace(size))
             else:
                 swap_image(self._path / f"{node}.img", node, size, peer)

@@ -7,7 +7,7 @@ from itertools import chain
 
 import click
 
-from hammer2_proofs.stateful.injected_bugs import BUGS, MISSED, exposes, search, store, stored
+from hammer2_proofs.stateful.injected_bugs import BUGS, exposes, search, store, stored
 from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, exhaustive, mixed
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
@@ -30,10 +30,6 @@ def _finds_all_bugs(*, renews: bool) -> bool:
     exposures = stored()
     with progress_display("injected bugs", len(BUGS)) as update:
         for bug in BUGS:
-            if bug in MISSED:
-                print(f"known to be missed: {bug}")
-                update(1)
-                continue
             if bug not in exposures or not exposes(exposures[bug].program, bug):
                 if (found := search(bug)) is None:
                     print(f"stateful: the random programs miss the injected bug: {bug}")
@@ -79,7 +75,7 @@ def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False, seco
     print(
         f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 local "
         f"masters, and {runs} random programs on up to 5 local or served nodes and 3 clients (seed {seed})"
-        + f"; {len(BUGS) - len(MISSED)} of {len(BUGS)} injected bugs are found"
+        + f"; all {len(BUGS)} injected bugs are found"
         * bugs
     )
 

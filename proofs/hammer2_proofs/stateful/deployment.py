@@ -113,6 +113,7 @@ class Deployment:
         self.clients: Final[dict[int, Client]] = {}
         self.client_count: Final = chance.choice((2, 2, 3)) if len(self.served) == len(images) else 1
         self._commands: Final[list[Process]] = []
+        self._deleted: Final[dict[int, Drive]] = {}
         self.on_view: Callable[[int], None] = lambda _: None
         self.on_death: Callable[[Process], None] = lambda _: None
         self._limits: Final = [chance.choice((None, None, None, _SMALL_QUEUE_BYTES)) for _ in images]
@@ -152,7 +153,17 @@ class Deployment:
 
     def drive(self, n: int) -> Drive:
         """Return the drive that holds a node's present image."""
-        return self.drives.at(self._path(n))
+        return self._deleted[n] if n in self._deleted and not self._path(n).exists() else self.drives.at(self._path(n))
+
+    @contextmanager
+    def without_image(self, n: int) -> Iterator[None]:
+        """Delete an image under the running processes. Put it back afterwards, unless the node has a new one."""
+        path, self._deleted[n] = self._path(n), self.drive(n)
+        aside = path.replace(self._root / "deleted")
+        yield
+        del self._deleted[n]
+        if not path.exists():
+            aside.replace(path)
 
     def perform(self, function: Callable[[], Result], client: int = 0) -> Result | None:
         """Call a function in a new process on a client's machine, as a command. Return None if the power fails."""

@@ -121,10 +121,11 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "a node answers before it has synced": ((ServedNode, "_perform", "await self._device.sync()", "pass"),),
     "the healer leaves known damage": ((Healer, "_repair_damage", "elif self._repairs.is_due(", "elif False and ("),),
     "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
+    "a running node cannot replace its deleted image": (
+        (ServedNode, "_to_replace", "if version", "if False and version"),
+    ),
 }
 
-MISSED: Final[tuple[str, ...]] = ()
-"""The bugs that no random program has found so far. A new bug stays here until the generators find it."""
 STORED: Final = Path(__file__).parent.parent / "results" / "injected_bugs.json"
 
 

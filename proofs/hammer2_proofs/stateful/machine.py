@@ -82,7 +82,7 @@ class ClusterMachine(RuleBasedStateMachine):
         """Change an image behind the store's back."""
         self._take(step)
 
-    @rule(step=_steps("heal", "recover", "resync", "replace"))
+    @rule(step=_steps("heal", "recover", "resync", "replace", "delete_image"))
     def resync(self, step: Step) -> None:
         """Repair."""
         self._take(step)

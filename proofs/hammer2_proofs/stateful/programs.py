@@ -68,14 +68,15 @@ RULES: Final[Rules] = LOCAL_RULES | {
     "stall": (_CLIENTS, range(48), (0.3, 2.5, 5, 15)),
     "echo": (_CLIENTS,),
     "squeeze": (_NODES,),
+    "delete_image": (_NODES, _CLIENTS, _EITHER),
 }
 """The methods of ``System``, each with the values of its arguments."""
 _WORK: Final = ("change", "change", "start", "start", "burst", "read", "download")
 _UPKEEP: Final = ("replace", "replace", "resync", "fail", "cut_power", "status", "command")
 _DISK_FAULTS: Final = ("fail", "glitch", "slow_disk", "cut_power", "restart", "reopen", "pause", "rot")
 _NETWORK: Final = ("crash", "restart_nodes", "away", "link", "swap", "attach")
-_PREPARING: Final = ("stall", "echo", "squeeze")
-"""Faults that show only in the work that follows them, so they are left to ``collisions``."""
+_STAGED: Final = ("stall", "echo", "squeeze", "delete_image")
+"""Faults that show only beside certain work, so they are left to ``collisions``."""
 
 Step = tuple[str, tuple[object, ...]]
 
@@ -168,7 +169,7 @@ def swarm(seed: int, length: int = 16) -> Program:
     chance = Random(seed)  # noqa: S311 - reproducible, not secret
     layout = chance.choice(("network", "network", *LAYOUTS))
     is_large = chance.random() < (0.04 if layout == "network" else 0.25)
-    usable = [it for it in RULES if it not in (*_NETWORK, *_PREPARING)]
+    usable = [it for it in RULES if it not in (*_NETWORK, *_STAGED)]
     usable += [*_NETWORK] * {"local": 0, "mixed": 1, "network": 3}[layout]
     rules = [*chance.sample(_WORK, 4), "change", chance.choice(_UPKEEP), *chance.sample(usable, chance.randint(2, 6))]
     rules = [it for it in rules if it != "churn" or chance.random() < 0.3]
@@ -256,6 +257,12 @@ class _Scene:
             for node in self._pair:
                 self._add(["replace"], node, self._one, 1e9)
 
+    def lost_image(self) -> None:
+        """An image is deleted under a client that has it open, and perhaps in the middle of other work."""
+        self._add(("read", "change", "start"), client=self._other)
+        self._add(["delete_image"])
+        self._add(["read"], client=self._other)
+
     def long_read(self) -> None:
         """A slow download lasts while its file is changed many times."""
         self._add(["change"], "put", self._name, size := self._chance.choice((66_000, 140_000, 140_000)))
@@ -291,7 +298,8 @@ def collisions(seed: int) -> Program:
     masters, slaves = chance.choice((*SHAPES, (5, 0), (3, 2)) if layout == "network" else (*SHAPES, (2, 0), (2, 0)))
     situations = [_Scene.race, _Scene.outage] if layout == "network" else [_Scene.broken_write] * 2
     steps: list[Step] = []
-    for situation in chance.choices([*situations * 2, _Scene.outage, _Scene.long_read], k=3):
+    chosen = chance.choices([*situations * 2, _Scene.outage, _Scene.long_read], k=3)
+    for situation in chosen + [_Scene.lost_image] * (seed % 2):
         situation(scene := _Scene(chance, masters + slaves, is_served=layout == "network"))
         steps += [*scene.steps, ("heal", ())]
     return Program((masters, slaves, seed, layout), tuple(steps[:-1]))

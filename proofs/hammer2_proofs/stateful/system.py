@@ -94,6 +94,22 @@ class System(Faults):
 
     _is_replacing = False
 
+    def delete_image(self, node: int, client: int, writes: bool) -> None:
+        """Delete an image that is in use, perhaps put a file, and call replace. A healthy store gets a new image."""
+        self._end_calls()
+        site, n = self.site, node % len(self._nodes)
+        has_lost_data = self._rotted or self._replaced or self._has_lost_media
+        is_healthy = self._must_work() and len(self._sound()) == len(self._nodes) and not has_lost_data
+        can_spare = self._masters - (n < self._masters) >= self._majority and not site.old_nodes
+        must_succeed, old = is_healthy and can_spare and site.drives.fuse is None, site.drive(n)
+        if n not in site.gone and self._disturb():
+            with site.without_image(n):
+                if writes:
+                    self.change("put", "cc", 8, client)
+                self.replace(n, client)
+            require(site.drive(n) is not old or not must_succeed, f"node {n} got no image for its deleted one")
+            site.start_nodes()
+
     def _repair(self, client: int, repair: Callable[[Cluster], list[NodeReport]], wait: float) -> list[NodeReport]:
         reports: list[NodeReport] = []
         is_alone = wait > LONGEST_SECONDS and not self._calls and not self._clients_are_busy()

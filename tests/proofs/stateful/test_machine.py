@@ -10,10 +10,10 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.stateful.__main__ import main
-from hammer2_proofs.stateful.injected_bugs import BUGS, MISSED, SEARCHED, injected, stored
+from hammer2_proofs.stateful.injected_bugs import BUGS, SEARCHED, injected, stored
 from hammer2_proofs.stateful.machine import ClusterMachine
 from hammer2_proofs.stateful.model import READ, Change, Model, Violation
-from hammer2_proofs.stateful.programs import LOCAL_RULES, RULES, SMALL, mixed
+from hammer2_proofs.stateful.programs import LOCAL_RULES, RULES, SMALL, Program, mixed
 from hammer2_proofs.stateful.system import System
 from tests.support.paths import ROOT
 
@@ -97,8 +97,8 @@ def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_ho
     assert users == below_the_host | of_service | {"replication/engine.py"}  # its mutex is never held during a wait
 
 
-def test_every_injected_bug_has_a_stored_program_or_is_listed_as_missed():
-    assert sorted([*stored(), *MISSED]) == sorted(BUGS)
+def test_every_injected_bug_has_a_stored_program():
+    assert sorted(stored()) == sorted(BUGS)
 
 
 @pytest.mark.parametrize("bug", stored())
@@ -133,3 +133,8 @@ def test_a_read_survives_a_queued_write_that_fails_during_it():
 @pytest.mark.slow
 def test_a_healed_node_loses_its_note_though_its_short_queue_has_it_evicted():
     assert mixed(80).failure() is None
+
+
+def test_replace_of_a_deleted_image_survives_a_probe_that_fails_just_before_it():
+    steps = ("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False))
+    assert Program((3, 1, 1023, "network"), steps).failure() is None
