@@ -4,6 +4,7 @@ import logging
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from typing import Final
 
 from hammer2_cluster.api import notes
@@ -145,8 +146,14 @@ class Connection:
         if self._engine is not None:
             engine, self._engine = self._engine, None
             engine.close()
+            for n, queue in self._queues.items():
+                queue.is_spare = partial(self._can_mount_without, engine.control.setup, n)
         for queue in self._queues.values():
             queue.drop_cache()
+
+    def _can_mount_without(self, setup: Setup, node: int) -> bool:
+        """Return whether the other masters are a majority. If they prove too few, ``_with_quorum`` waits for all."""
+        return sum(n < setup.masters for n in self._queues.keys() - {node, *self._failed()}) >= majority(setup)
 
     def settle(self, *, briefly: bool = False) -> None:
         """Let lagging nodes write their queues. Unless ``briefly``, one that makes no progress is evicted."""

@@ -138,3 +138,13 @@ def test_a_healed_node_loses_its_note_though_its_short_queue_has_it_evicted():
 def test_replace_of_a_deleted_image_survives_a_probe_that_fails_just_before_it():
     steps = ("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False))
     assert Program((3, 1, 1023, "network"), steps).failure() is None
+
+
+def test_a_new_mount_does_not_wait_for_a_hung_image():
+    with closing(System(3, 0, 2, "local")) as system:
+        system.change("put", "aa")
+        system.slow_disk(2, 1000, hangs=True)
+        system.start(0, "put", "bb", 700, 30, timeout=0.0003)
+        system.change("put", "aa")
+        assert 1 < system.site.scheduler.now < 2
+        system.finish()
