@@ -108,9 +108,9 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step("protocol-proofs", (*PROVE, "protocol"), 60, Kind.PROVED, "the status of nodes"),
     Step("protocol-deep", _module("protocol.verification", "--deep"), 300, Kind.EXPLORED, needs=LLVM),
     Step("protocol-decisions", _module("protocol.decisions"), 130, Kind.EXPLORED, needs=LLVM),
-    Step("protocol-findings", _module("protocol.ablations", "--again"), 250, Kind.DEFECTS, needs=LLVM),
+    Step("protocol-findings", _module("protocol.ablations", "--again"), 130, Kind.DEFECTS, needs=LLVM),
     Step("needs", _tool("needs", "--check"), 150, Kind.DEFECTS, needs=LLVM),
-    Step("schedules-complete", _module("schedules", "--complete"), 170, Kind.EXPLORED, needs=LLVM),
+    Step("schedules-complete", _module("schedules", "--complete"), 130, Kind.EXPLORED, needs=LLVM),
     Step("schedules-deep", _module("schedules", "--deep", "--seconds", "3"), 180, needs=LLVM),
     Step(
         "state-machine-deep",
@@ -118,7 +118,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         130,
         Kind.EXPLORED,
     ),
-    Step("reach", _module("stateful.reach"), 400),
+    Step("reach", _module("stateful.reach"), 200),
     Step(
         "tested-claims", (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"), 120
     ),
@@ -127,15 +127,15 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step("mutation-deep", (*PROVE, "--mutation"), 90, about="resolve"),
     Step("vote-mutation", _module("vote", "mutate", "--seconds", "40"), 50),
     Step("port-mutation", _tool("mutate_port"), 60),
-    Step("vectors-mutation", (*VECTORS, "--every", "10"), 100),
-    Step("operations-mutation", _tool("mutate_operations", "properties", "--seconds", "30"), 120),
+    Step("vectors-mutation", (*VECTORS, "--every", "10"), 40),
+    Step("operations-mutation", _tool("mutate_operations", "properties", "--seconds", "30"), 480),
     Step("replay-mutation", _tool("mutate_operations", "replay", "--seconds", "15"), 60),
     Step("contracts-mutation", _module("contracts.mutation", "--most", "12", "--seconds", "30"), 50, reusable=False),
     Step("protocol-mutation", (*PROTOCOL_MUTATION, "protocol", "--seconds", "30"), 70, needs=LLVM),
     Step("tree-mutation", (*PROTOCOL_MUTATION, "tree", "--seconds", "20"), 40, needs=LLVM),
     Step("schedules-mutation", _module("schedules.ablation", "--seconds", "1"), 250),
     Step("claims-mutation", _tool("mutate_claims"), 50),
-    Step("failures-mutation", _tool("mutate_store", "--of", "failures", "--seconds", "60"), 300),
+    Step("failures-mutation", _tool("mutate_store", "--of", "failures", "--seconds", "60"), 370),
     Step("survivors", _module("hunt_survivors", "--seconds", "0.5", "--runs", "10", "--total-seconds", "40"), 100),
 )
 NIGHTLY_STEPS: tuple[Step, ...] = ()
