@@ -140,7 +140,7 @@ class FileDevice:
         with suppress(OSError):
             if os.path.samestat(self._stat, self._absolute.stat()):
                 return
-        raise WriteError(f"{self.path}: was deleted or replaced while in use; open it again")
+        raise WriteError(f"{self.path}: was deleted or replaced while in use; open it again, or replace the node")
 
     def close(self) -> None:
         """Close the file and release its lock."""
