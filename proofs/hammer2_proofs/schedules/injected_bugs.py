@@ -62,7 +62,8 @@ def edited(owner: object, name: str, changes: tuple[tuple[str, str], ...]) -> It
         text = text.replace(old, new)
     module = compile(ast.increment_lineno(ast.parse(text), code.co_firstlineno - 1), code.co_filename, "exec")
     function.__code__ = next(it for it in module.co_consts if inspect.iscode(it) and it.co_name == name)
-    setattr(owner, name, function)
+    is_context_manager = inspect.isgeneratorfunction(function) and not inspect.isgeneratorfunction(decorated)
+    setattr(owner, name, contextmanager(function) if is_context_manager else function)
     restart.RESULTS.clear()
     try:
         yield

@@ -11,6 +11,7 @@ from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.healing import Healer
+from hammer2_cluster.api.line import Line
 from hammer2_cluster.api.repair import Repair
 from hammer2_cluster.device.frozen import FrozenView
 from hammer2_cluster.device.queued import QueuedDevice
@@ -121,6 +122,7 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
     "a node answers before it has synced": ((ServedNode, "_perform", "await self._device.sync()", "pass"),),
     "the healer leaves known damage": ((Healer, "_repair_damage", "elif self._repairs.is_due(", "elif False and ("),),
     "a frozen view shows later writes": ((FrozenView, "preserve", "if not self.lost and", "if (start := 0) and"),),
+    "a put is acknowledged although its group was refused": ((Line, "group", "is_done and put in group and ", ""),),
     "a running node cannot replace its deleted image": (
         (ServedNode, "_to_replace", "if version", "if False and version"),
     ),
@@ -174,7 +176,7 @@ def exposes(program: Program, bug: str) -> bool:
     System(*program.setup).close()  # caches the first images before the bug can affect them
     with injected(bug):
         error = program.failure()
-    if isinstance(error, NameError | SyntaxError):
+    if isinstance(error, NameError | SyntaxError | TypeError | AttributeError):
         raise error  # the edit is broken
     return error is not None and program.failure() is None
 
