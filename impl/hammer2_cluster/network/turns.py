@@ -29,6 +29,8 @@ class Turns:
         self._queues: Final = queues
         self.remote: Final = {n: it.below for n, it in queues.items() if isinstance(it.below, RemoteNode)}
         self._asked: Final[set[int]] = set()
+        self._oldest: Final[dict[int, tuple[Future[None], float]]] = {}
+        """For each node, a request for its lock and the time of it. It is kept for as long as it is unanswered."""
         self._ticket = LAST_TICKET
         for node in self.remote.values():
             node.is_client_active = self._is_active
@@ -45,7 +47,18 @@ class Turns:
 
     def _lock(self, n: int, *, unchanged: bool) -> Future[None]:
         self._asked.add(n)
-        return self._queues[n].call(partial(self.remote[n].lock, self._ticket, unchanged=unchanged))
+        lock = self._queues[n].call(partial(self.remote[n].lock, self._ticket, unchanged=unchanged))
+        if n not in self._oldest or self._oldest[n][0].done():
+            self._oldest[n] = lock, host.now()
+        return lock
+
+    def _was_silent(self, n: int, at: float) -> bool:
+        """Return whether a node had used up its time before a moment, and has not answered since.
+
+        Without this, operations with short timeouts would each begin the wait for it anew, and all fail.
+        """
+        lock, asked_at = self._oldest[n]
+        return asked_at + STRAGGLER_SECONDS < at and not lock.done()
 
     def keep(self, voters: Collection[int], needed: int, poll: Callable[[], None]) -> bool:
         """Return whether enough voters are locked and unchanged since this client's last operation.
@@ -108,6 +121,8 @@ class Turns:
             has_most = 2 * (local + len(granted)) > nodes
             most_since = (most_since or now) if has_most else None
             if most_since and now > most_since + (sum(RESEND_SECONDS) if patient else STRAGGLER_SECONDS):
+                break
+            if has_most and not (patient or busy) and all(self._was_silent(n, began) for n in locks.keys() - errors):
                 break
             if busy:
                 if now > began + BUSY_SECONDS:
