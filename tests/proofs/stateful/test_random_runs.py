@@ -5,6 +5,7 @@ from hypothesis import seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster.replication.control import STEPS, Control
+from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs.stateful.machine import ClusterMachine
 
 PARTS, RUNS, LENGTH = {"fuzz": (1, 200, 200), "nightly": (50, 200, 200)}.get(
@@ -31,5 +32,7 @@ def test_nothing_acknowledged_is_lost_and_the_store_recovers(part, run_seed, mon
 
     monkeypatch.setattr(Control, "attempt", recorded)
     machine = seed(f"{run_seed}, part {part}")(type("Part", (ClusterMachine,), {})) if PARTS > 1 else ClusterMachine
-    run_state_machine_as_test(machine, settings=settings(max_examples=RUNS, stateful_step_count=LENGTH))
+    # The default backend draws constants from the loaded modules, so the actions taken would depend on earlier tests.
+    limits = settings(max_examples=RUNS, stateful_step_count=LENGTH, backend=BACKEND)
+    run_state_machine_as_test(machine, settings=limits)
     assert {*STEPS} - RARE - (FAULTS if RUNS < 100 else set()) <= taken
