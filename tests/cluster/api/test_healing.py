@@ -58,9 +58,8 @@ class Store:
         return self.call(client, lambda it: it.put(name, data))
 
     def status(self):
-        return self.site.perform(
-            lambda: h2.status(self.site.directory(self.site.client_count - 1)), self.site.client_count - 1
-        )
+        last = self.site.client_count - 1
+        return self.site.perform(lambda: h2.status(self.site.directory(last)), last)
 
     def away(self, node, is_gone=True):
         self.site.stop_node(node, loses_power=False)
@@ -113,6 +112,17 @@ def test_healing_holds_up_no_put_beside_a_slow_or_hung_image(store, seconds):
     store.site.drive(2).sync_seconds = 0.001
     store.wait(60)
     assert (store.status().healthy, "next" in store.files_on(2)) == (True, True)
+
+
+def test_puts_with_short_timeouts_do_not_each_wait_anew_for_a_stopped_node(store):
+    store.put(0, "first")
+    store.site.nodes[0].pause(100)
+    store.put(1, "other")
+    results = [store.call(0, lambda it: it.put("next", b"x", timeout=0.2)) for _ in range(5)]
+    assert results[-2:] == [None, None]
+    store.site.nodes[0].pause(0)
+    store.wait(60)
+    assert (store.status().healthy, {"first", "other", "next"} <= {*store.files_on(0)}) == (True, True)
 
 
 def test_damage_that_a_read_has_met_is_repaired(store):

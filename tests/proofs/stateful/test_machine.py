@@ -148,13 +148,3 @@ def test_a_new_mount_does_not_wait_for_a_hung_image():
         system.change("put", "aa")
         assert 1 < system.site.scheduler.now < 2
         system.finish()
-
-
-def test_puts_with_short_timeouts_do_not_each_wait_anew_for_a_stopped_node():
-    with closing(System(3, 0, 1, "network")) as system:
-        system.change("put", "aa")
-        system.pause(0, True, 100)
-        system.change("put", "aa", client=1)
-        outcomes = [system._request(0, system._change("put", "bb", 8), 30, 0.2) for _ in range(5)]  # noqa: SLF001 - no rule has a result
-        assert outcomes[-2:] == [[True], [True]]
-        system.finish()
