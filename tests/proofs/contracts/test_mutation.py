@@ -6,11 +6,14 @@ import sys
 import pytest
 
 PROGRAM = """
-import itertools, os
+import itertools, os, signal
 from hammer2_proofs.contracts import mutation
 from hammer2_proofs.contracts.check import Finding, Verdict
 
-mutation.LIMIT_SECONDS, mutation.judged = 1, lambda _: {}
+def cpu_seconds_left():
+    return max(signal.getitimer(timer)[0] for timer in (signal.ITIMER_PROF, signal.ITIMER_VIRTUAL))
+
+mutation.LIMIT_SECONDS, mutation.judged = {}, lambda _: {}
 print(mutation._judge(("function", None)).outcome.name)
 """
 
@@ -27,4 +30,10 @@ print(mutation._judge(("function", None)).outcome.name)
 )
 def test_only_a_refuted_mutant_is_killed(judged, outcome):
     """Use a subprocess, because loading CrossHair disables icontract."""
-    assert subprocess.check_output([sys.executable, "-c", PROGRAM.format(judged)], text=True).strip() == outcome
+    assert subprocess.check_output([sys.executable, "-c", PROGRAM.format(1, judged)], text=True).strip() == outcome
+
+
+@pytest.mark.slow
+def test_a_mutant_gets_the_whole_cpu_limit():
+    program = PROGRAM.format(60, "print(round(cpu_seconds_left()), flush=True) or Finding(Verdict.CONFIRMED, '', 0.1)")
+    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == ["60", "SURVIVED"]
