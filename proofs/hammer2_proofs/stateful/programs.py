@@ -258,7 +258,7 @@ class _Scene:
                 self._add(["replace"], node, self._one, 1e9)
 
     def lost_image(self) -> None:
-        """An image is deleted under a client that has it open, and perhaps in the middle of other work."""
+        """An image is deleted under a client that has it open, just after a call, whose writes may still be queued."""
         self._add(("read", "change", "start"), client=self._other)
         self._add(["delete_image"])
         self._add(["read"], client=self._other)
