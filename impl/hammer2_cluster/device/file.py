@@ -21,6 +21,8 @@ from hammer2_cluster.device.device import (
 )
 
 _NO_ROOM: Final = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG}
+_NOT_ALLOWED: Final = {errno.EPERM, errno.EINVAL, errno.ENOTSUP}
+"""The user lacks the privilege, the id has no meaning in this container, or the filesystem has no owners."""
 
 
 def sync_file(file: int, *, data_only: bool = False) -> None:
@@ -35,6 +37,26 @@ def sync_directory(directory: Path) -> None:
         sync_file(file)
     finally:
         os.close(file)
+
+
+def _status_of_image(image: Path) -> os.stat_result | None:
+    candidates = (image, *sorted(image.parent.glob(f"*{image.suffix}")))
+    return next((path.stat() for path in candidates if path.is_file()), None)
+
+
+def _copy_access(model: os.stat_result, file: int) -> None:
+    """Give a new file the mode of another, and its group and owner as far as this user may. Raises OSError."""
+    for owner, group in ((-1, model.st_gid), (model.st_uid, -1)):
+        try:
+            os.fchown(file, owner, group)
+        except OSError as error:
+            if error.errno not in _NOT_ALLOWED:
+                raise
+    try:
+        os.fchmod(file, stat.S_IMODE(model.st_mode) | stat.S_IWUSR)  # an image that cannot be filled is of no use
+    except OSError as error:
+        if error.errno not in _NOT_ALLOWED:
+            raise
 
 
 class FileDevice:
@@ -74,14 +96,20 @@ class FileDevice:
         return size
 
     @classmethod
-    def make(cls, path: Path, size: int) -> "FileDevice":
-        """Create and open a sparse file of ``size`` bytes. Raises DeviceError if it exists or cannot be created."""
+    def make(cls, path: Path, size: int, *, like: Path | None = None) -> "FileDevice":
+        """Create and open a sparse file of ``size`` bytes. Raises DeviceError if it exists or cannot be created.
+
+        like: an image whose mode and owner the file gets. If it is missing, another image beside it serves.
+        """
         check_size(size)
         try:
-            file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o666)
+            model = None if like is None else _status_of_image(like)
+            file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600 if model else 0o666)
         except OSError as error:
             raise DeviceError(f"{path}: {error.strerror}") from None
         try:
+            if model is not None:
+                _copy_access(model, file)
             os.ftruncate(file, size)
         except OSError as error:
             path.unlink()
