@@ -124,7 +124,7 @@ class Resync:
         control: Control,
         failures: Failures,
         patience: int,
-        checkpoint_every: int = CHECKPOINT_EVERY,
+        checkpoint_every: int | None = None,
     ) -> None:
         """Create an idle task.
 
@@ -136,7 +136,7 @@ class Resync:
             control: the cluster's control state.
             failures: provides the nodes' roots, and receives failures.
             patience: ticks after which a node whose device is inactive is evicted.
-            checkpoint_every: blocks copied between two checkpoints, at least 1.
+            checkpoint_every: blocks copied between two checkpoints, at least 1; by default CHECKPOINT_EVERY.
         """
         self.progress = Progress()
         """The progress of the present or the last run."""
@@ -161,7 +161,7 @@ class Resync:
         self.failures: Final = failures
         self.patience: Final = patience
         on.longest_step = patience
-        self._checkpoint_every: Final = checkpoint_every
+        self._checkpoint_every: Final = checkpoint_every or CHECKPOINT_EVERY
 
     @icontract.require(lambda self: self._begun is None, "one pass at a time")
     @icontract.ensure(lambda self: self._begun is None and not self._has_turn(), "writers no longer wait for it")

@@ -32,6 +32,8 @@ from hammer2_spec.vocabulary import BLOCKREF_BYTES, OFF_MASK_RADIX, SET_COUNT, B
 RESERVED: Final = 255
 """The count of a unit that is reserved or beyond the end of the volume."""
 MOST_REFERENCES: Final = 254
+FIRST_UNIT: Final = 0
+"""After a mount, the search for free space begins at this unit. Any value is correct."""
 _ZONE_KEYBITS: Final = 24
 _NODE_KEYBITS: Final = 30
 _RADIX_OF_UNIT: Final = 10
@@ -107,7 +109,7 @@ class Freemap:
         self._come_free: list[int] = []
         self._kept: list[int] = []
         """Freed extents that a reader's virtual snapshot still contains."""
-        self._rotors = dict.fromkeys(range(MIN_RADIX, MAX_RADIX + 1), 0)
+        self._rotors = dict.fromkeys(range(MIN_RADIX, MAX_RADIX + 1), FIRST_UNIT)
         self._on_medium: Final = bytearray(self.counts)
         self._touched: set[int] = set()
         """Zones in which a count was set, possibly back to its old value."""
