@@ -129,7 +129,7 @@ class Failures:
         self.excluded: Collection[int] = set()
         """Nodes that are never mounted again."""
         self.making_room: Final[list[int]] = []
-        """Nodes that wait to drop a snapshot, one at a time."""
+        """Nodes that wait to do without a snapshot, one at a time."""
         self.evidence = Evidence()
         """Lower bounds on the version to serve."""
         self.resumes_queues = True

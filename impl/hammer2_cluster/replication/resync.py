@@ -19,7 +19,7 @@ from hammer2_cluster.core.objects import Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import DeviceError, DisconnectedError, FullError, ReadError
 from hammer2_cluster.filesystem.catalog import RECORDS, Catalog, Snapshot, read_catalog
-from hammer2_cluster.filesystem.directory import DamagedError, UnavailableError, with_name
+from hammer2_cluster.filesystem.directory import DamagedError, UnavailableError, shown, with_name
 from hammer2_cluster.filesystem.pfs import Root
 from hammer2_cluster.filesystem.replicas import Block, Copies, Replicas, leading, super_root_entry, with_lenders
 from hammer2_cluster.replication import checkpoint, reclaim, tree_diff
@@ -38,6 +38,7 @@ from hammer2_cluster.store.modification import modify
 from hammer2_cluster.store.volume import Volume
 from hammer2_spec.protocol.resynchronization import needs_sync
 from hammer2_spec.protocol.state import Client, Phase, State, majority, syncing
+from hammer2_spec.snapshots import counts_as_holder, may_do_without
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, BrefType, ChainFlag
 
 Result = TypeVar("Result")
@@ -304,6 +305,7 @@ class Resync:
             raise
         finally:
             self._begun = None
+            self._stop_counting()
             for volume in [*begun.volumes.values()]:
                 volume.pins.pop(self, None)
 
@@ -339,32 +341,37 @@ class Resync:
         self.control.attempt("FreeSpace", self.target)
 
     async def _give_up_snapshot(self, volume: Volume) -> None:
-        """Drop the target's oldest dispensable snapshot, if there is one.
+        """Drop the target's oldest dispensable snapshot, if there is one."""
+        try:
+            elsewhere = await self._count_copies()
+            mine = await self._at(self.target, partial(reclaim.snapshots_on, self._chains, volume))
+            if (spare := reclaim.oldest_to_spare(mine, elsewhere)) is not None:
+                await self._at(self.target, partial(reclaim.remove_snapshot, self._chains, volume, spare))
+                self.removed_snapshots.append(spare.inode.name)
+        finally:
+            self._stop_counting()
+
+    async def _count_copies(self) -> list[list[Root]]:
+        """Return the snapshots of each node on which the target may rely. None is dropped until ``_stop_counting``.
 
         Nodes do this one at a time, or two could each rely on the other's copy.
         """
-        waiting = self.failures.making_room
+        waiting, masters = self.failures.making_room, self.control.setup.masters
         waiting.append(self.target)
-        try:
-            await self.on.wait(lambda: waiting[:1] == [self.target], "other nodes to make room")
-            await self._give_up_oldest(volume)
-        finally:
-            waiting.remove(self.target)
+        await self.on.wait(lambda: waiting[:1] == [self.target], "other nodes to make room")
+        nodes = range(len(self._chains.volumes))
+        return [await self._snapshots_on(n) for n in nodes if counts_as_holder(n, self.target, masters)]
+
+    def _stop_counting(self) -> None:
+        if self.target in self.failures.making_room:
+            self.failures.making_room.remove(self.target)
             self.control.changed()
 
-    async def _give_up_oldest(self, volume: Volume) -> None:
-        mine = await self._at(self.target, partial(reclaim.snapshots_on, self._chains, volume))
-        elsewhere = [await self._snapshots_on(n) for n in range(len(self._chains.volumes)) if n != self.target]
-        if (spare := reclaim.oldest_to_spare(mine, elsewhere)) is not None:
-            await self._at(self.target, partial(reclaim.remove_snapshot, self._chains, volume, spare))
-            self.removed_snapshots.append(spare.inode.name)
-
     async def _snapshots_on(self, n: int) -> list[Root]:
-        """Return another node's snapshots, or none if they cannot be read."""
+        """Return another node's durable snapshots, or none if they cannot be read."""
 
         async def look() -> list[Root]:
-            volume = self.failures.root(n).volume  # it may have a new medium by now
-            return await reclaim.snapshots_on(self._chains, volume)
+            return await reclaim.durable_roots(self.failures.root(n).volume)  # it may have a new medium by now
 
         try:
             return await self._at(n, look)
@@ -481,6 +488,9 @@ class Resync:
         copy = SnapshotCopy(replicas, self._root().volume, self._at_target)
         copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if n in copies)
         wanted = [it for it in catalog.snapshots.values() if await self._needs(it, copy)]
+        if wanted and not self._has_room:  # a full node does without those that a majority holds (L1436-1438)
+            elsewhere = await self._count_copies()
+            wanted = [it for it in wanted if n in it.copies or not self._is_spare(it, elsewhere)]
         if wanted:
             flushed = await self._at_target(partial(self._flush_below, leading(live).mirror_tid))
             for entry in (*flushed, *(copies[n] for copies in roots.values() if n in copies)):
@@ -488,18 +498,30 @@ class Resync:
         for snapshot in wanted:
             with suppress(DamagedError):  # the loss stays local: the catalog goes on naming the snapshot
                 await copy.stage(with_lenders(snapshot.copies, live), self._pmp.pfs_types[n])
-        if copy.is_incomplete or not all(it.copies for it in catalog.snapshots.values()):
+        missing = [it for it in catalog.snapshots.values() if not it.copies]
+        if copy.is_incomplete or missing:
             self._must_have_heard_all()
+        if missing and self.control.state.nodes[n].blank and not self._has_heard_a_majority():
+            raise Interrupted(f"no node present has the snapshot {shown(missing[0].label)}; reconnect the masters")
         self.progress.copied += copy.copied
         return copy
 
     async def _needs(self, snapshot: Snapshot, copy: SnapshotCopy) -> bool:
-        """Return whether to copy a snapshot. A full node does without those that a majority holds (L1436-1438)."""
+        """Return whether the target lacks a snapshot that a source has, or holds it damaged."""
         mine = snapshot.copies.get(self.target)
         if mine is not None and mine.mirror_tid == leading(snapshot.copies).mirror_tid:
             return self.target in self.failures.unreadable and not await copy.share(mine)
-        holders = sum(n < self.control.setup.masters for n in snapshot.copies)
-        return bool(snapshot.copies) and (self._has_room or holders < majority(self.control.setup))
+        return bool(snapshot.copies)
+
+    def _is_spare(self, snapshot: Snapshot, elsewhere: list[list[Root]]) -> bool:
+        entry = leading(snapshot.copies)
+        copies = [{(root.key, root.mirror_tid) for root in roots} for roots in elsewhere]
+        return may_do_without(sum((entry.key, entry.mirror_tid) in it for it in copies), self.control.setup.masters)
+
+    def _has_heard_a_majority(self) -> bool:
+        """Return whether the sources include a majority of filled masters. Only damage leaves them without a copy."""
+        setup, nodes = self.control.setup, self.control.state.nodes
+        return sum(n < setup.masters and not nodes[n].blank for n in deref(self._begun).volumes) >= majority(setup)
 
     async def _flush_below(self, tid: int) -> list[Entry]:
         """Write the copied tree except for its root, and return the root's table. Runs at the target."""

@@ -151,6 +151,9 @@ class Session:
             async with volume.promising():  # so that the higher of two promises is written last
                 if i >= control.setup.masters or not (is_asked_for() and control.may("Promise", c, i)):
                     return
+                if not volume.is_settled:  # a later mount could adopt a version that the promise does not report
+                    self._failures.disconnected(i, Cause.WRITE)
+                    return
                 try:
                     await write_promise(volume.device, epoch)
                 except WriteError as error:  # the medium's promise is now unknown

@@ -19,13 +19,13 @@ from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import (
     ANY_TID,
     NOTHING_CONFIRMED,
-    SECOND_COPIES,
     BadVolumeError,
     Generations,
     VolumeHeader,
     check_geometry,
     generations,
 )
+from hammer2_spec import mounting
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Check, PfsType, Resolve
 
 SUPER_ROOT_KEY = 0
@@ -72,25 +72,22 @@ async def format_volume(
 
 
 async def _settle(device: Device, found: Generations, header: VolumeHeader) -> None:
-    """Record on the device which generation is current, before anything else is written. Raises WriteError.
-
-    A rejected generation is erased. So is an unreadable first copy, which could reappear later without its freemap.
-    Invalid second copies are rewritten, because a bad one would make the next generation there look confirmed.
-    """
-    own = header.offsets()
-    seconds = {header_offset(place): header.pack() for place in found.bad if place in SECOND_COPIES}
-    bad_firsts = [header_offset(place) for place in found.bad if place not in SECOND_COPIES]
-    firsts = {offset: header.pack() if offset in own else bytes(HEADER_BYTES) for offset in bad_firsts}
-    first, second = found.newest.offsets()
-    if header is not found.newest:
-        firsts[first] = bytes(HEADER_BYTES)
-    if (header is found.newest) != found.is_confirmed:  # the second copy disagrees with the choice
-        seconds[second] = header.pack()
-    for copies in (seconds, firsts):  # sync in between, so that a crash never tears both copies
-        for offset, block in copies.items():
-            await device.write(offset, block)
-        if copies:
+    """Record on the device which generation is current, before anything else is written. Raises WriteError."""
+    for slot in mounting.settling_order(found.slots):
+        if mounting.must_write(found.slots, header.generation, slot):
+            is_erased = mounting.settled_content(header.generation, slot) == mounting.INVALID
+            await device.write(header_offset(slot), bytes(HEADER_BYTES) if is_erased else header.pack())
             await device.sync()
+
+
+def _unsettled_header(found: Generations, chosen: VolumeHeader) -> VolumeHeader:
+    """Return the header by which to read a volume that cannot be settled. Raises BadVolumeError if it has no vote."""
+    generation = mounting.unsettled_vote(found.slots, chosen.generation)
+    if generation != mounting.NONE:
+        return found.headers[generation]
+    if chosen.nodes == 1:  # the store's only disk is failing, so its remains are the best there is
+        return chosen
+    raise BadVolumeError(found.doubt or "a copy of its newest volume header can be neither read nor written")
 
 
 async def open_volume(
@@ -114,23 +111,25 @@ async def open_volume(
         waiting: the runner's waiting primitives.
         confirmed_tid: the highest tid that any node of the cluster has confirmed.
         latest_tid: the highest tid that this node is known to have. Later generations are rejected.
-        must_settle: False for read-only use. That accepts an unwritable volume, and one whose newest headers may be
-            lost, unless another node has confirmed a later tid. Such a volume must not be written: the headers may
-            reappear, and the blocks of an older generation may have been reused.
+        must_settle: False for read-only use. That accepts an unwritable volume, at a generation that no later mount
+            gives up. Such a volume must not be written.
     """
     found = await generations(device)
     header = found.current(confirmed_tid, latest_tid)
-    if found.doubt and (must_settle or header.mirror_tid < confirmed_tid):
+    if found.doubt and must_settle:
         raise BadVolumeError(found.doubt)
-    volume = Volume(device, header, hmp, name, waiting)
-    volume.is_settled = not found.doubt
+    is_settled = not found.doubt
     try:
-        if not found.doubt:
+        if is_settled:
             await _settle(device, found, header)
     except WriteError:
         if must_settle:
             raise
-        volume.is_settled = False
+        is_settled = False
+    if not is_settled:
+        header = _unsettled_header(found, header)
+    volume = Volume(device, header, hmp, name, waiting)
+    volume.is_settled = is_settled
     volume.unreadable = found.doubt
     volume.highest_tid = found.highest_tid
     await volume.freemap.load(device, header)

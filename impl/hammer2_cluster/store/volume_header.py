@@ -1,20 +1,12 @@
 """The volume header: the root of everything on a volume.
 
-There are four header slots. Generation g uses slots 2g mod 4 and 2g + 1 mod 4. The first copy prepares the generation.
-The second confirms that all nodes have prepared theirs and that its tree is durable. Writing a generation leaves both
-copies of the previous one intact, and a single bad block never hides the newest.
-
-After a crash, the newest generation is current if it was confirmed here or, for the same tid, on another node.
-Otherwise the volume rolls back to the previous one. The choice is recorded before anything else is written, by writing
-the second copy or erasing the first. An invalid second copy was either being written or has gone bad since, so it
-counts as a confirmation.
-
-A crash never damages both copies of a generation. If both are bad anyway, the newest valid header is used, but the
-volume is read-only, because that header may be old and its blocks reused.
+There are four header slots, and each generation is written to two of them. Writing a generation leaves both copies of
+the previous one intact, and a single bad block never hides the newest. ``hammer2_spec.mounting`` decides which counts.
 """
 
 import struct
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -34,6 +26,7 @@ from hammer2_cluster.store.layout import (
     MIN_VOLUME_BYTES,
     header_offset,
 )
+from hammer2_spec import mounting
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, MAXCLUSTER, SET_COUNT, Check
 
 _FIELDS: Final = struct.Struct("<8sIBBBBQQQ16s16s")
@@ -125,8 +118,7 @@ class VolumeHeader:
     )
     def offsets(self) -> tuple[int, int]:
         """Return the offsets of the copies that prepare and confirm this generation."""
-        first = 2 * self.generation % HEADER_COUNT
-        return header_offset(first), header_offset(first + 1)
+        return header_offset(mounting.first_slot(self.generation)), header_offset(mounting.second_slot(self.generation))
 
 
 def check_geometry(size: int, indirect_radix: int, slot: int, nodes: int) -> None:
@@ -146,20 +138,25 @@ class Places(NamedTuple):
     """None for a header that is missing, damaged or unreadable."""
     errors: list[ReadError]
     """The errors of the unreadable ones."""
+    unreadable: tuple[int, ...] = ()
+    """Their slots."""
 
 
 async def read_headers(device: Device) -> Places:
-    """Read the four header slots."""
-    places = Places([], [])
+    """Read the four header slots: at once, or one by one if any is bad, so that it cannot hide the others."""
+    with suppress(ReadError):
+        area = await device.read(header_offset(0), HEADER_COUNT * HEADER_BYTES)
+        headers = [VolumeHeader.unpack(area[at : at + HEADER_BYTES]) for at in range(0, len(area), HEADER_BYTES)]
+        if all(headers):
+            return Places(headers, [])
+    headers, errors = [], {}
     for place in range(HEADER_COUNT):
         try:
-            block = await device.read(header_offset(place), HEADER_BYTES)
+            headers.append(VolumeHeader.unpack(await device.read(header_offset(place), HEADER_BYTES)))
         except ReadError as error:
-            places.headers.append(None)
-            places.errors.append(error)
-        else:
-            places.headers.append(VolumeHeader.unpack(block))
-    return places
+            headers.append(None)
+            errors[place] = error
+    return Places(headers, [*errors.values()], (*errors,))
 
 
 ANY_TID: Final = 2**64
@@ -171,24 +168,31 @@ class Generations:
     """The generations in a volume's header slots. Raises BadVolumeError if none is valid or consistent."""
 
     def __init__(self, places: Places, size: int) -> None:
-        headers, errors = places
+        headers, errors, unreadable = places
         self.bad: Final = [place for place, header in enumerate(headers) if header is None]
         """The slots without a valid header."""
+        self.slots: Final[mounting.Slots] = tuple(
+            header.generation if header else mounting.UNREADABLE if place in unreadable else mounting.INVALID
+            for place, header in enumerate(headers)
+        )
         why = f", {len(errors)} cannot be read: {errors[0]}" if errors else ""
-        valid = sorted({header.generation: header for header in headers if header is not None}.items())
-        if not valid:
+        self.headers: Final[dict[int, VolumeHeader]] = {}
+        """The valid headers by generation."""
+        for place, header in enumerate(headers):
+            if header and (header.generation not in self.headers or header_offset(place) in header.offsets()):
+                self.headers[header.generation] = header
+        if not self.headers:
             if errors and isinstance(errors[0], DisconnectedError):
                 raise BadVolumeError(f"the volume headers cannot be read: {errors[0]}")
             raise BadVolumeError(f"none of the four volume headers is valid{why or ': not a volume, or destroyed'}")
-        self.newest: Final = valid[-1][1]
-        self.before: Final = valid[-2][1] if len(valid) > 1 else None
+        self.newest: Final = self.headers[max(self.slots)]
+        self.before: Final = self.headers.get(mounting.previous(self.slots))
         """The previous generation, if it still exists."""
-        second = headers[(2 * self.newest.generation + 1) % HEADER_COUNT]
-        self.is_confirmed: Final = second is None or second.generation == self.newest.generation
-        lost = {0, 1} <= {*self.bad} or {2, 3} <= {*self.bad}
+        self.is_confirmed: Final = mounting.is_confirmed(self.slots)
+        lost = mounting.is_in_doubt(self.slots)
         self.doubt: Final = f"both copies of a volume header are bad, perhaps of the newest one{why}" if lost else ""
         """Why a newer generation may have been lost; empty if none can have been."""
-        self.highest_tid: Final = max(header.mirror_tid for _, header in valid)
+        self.highest_tid: Final = max(header.mirror_tid for header in self.headers.values())
         if self.newest.size != size:
             raise BadVolumeError(f"the volume has {self.newest.size} bytes, the device {size}: truncated?")
         try:
@@ -198,11 +202,9 @@ class Generations:
 
     def current(self, confirmed_tid: int, latest_tid: int = ANY_TID) -> VolumeHeader:
         """Choose the current header, given the cluster's highest confirmed tid and this node's latest known tid."""
-        if self.newest.mirror_tid > latest_tid and self.before is not None:
-            return self.before
-        if self.is_confirmed or self.newest.mirror_tid <= confirmed_tid or self.before is None:
-            return self.newest
-        return self.before
+        tid = self.newest.mirror_tid
+        wishes = mounting.Wishes(adopt=tid <= confirmed_tid, undo=tid > latest_tid)
+        return self.headers[mounting.current(self.slots, wishes)]
 
 
 NOTHING_CONFIRMED: Final = -1
