@@ -25,6 +25,7 @@ from hammer2_cluster.network.remote import RemoteNode
 from hammer2_cluster.network.turns import Turns
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.images import OLD, retire_image, swap_image, unique_id
+from hammer2_cluster.store.making import make_durable
 from hammer2_cluster.store.members import Members
 from hammer2_cluster.store.volume_header import VolumeHeader
 from hammer2_spec.semantics import Semantics
@@ -113,8 +114,11 @@ def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
             raise
         file = FileDevice(path, writable=False)
     if not observing:
-        with suppress(WriteError):  # an image that cannot be written is still read
-            at_once(file.sync())  # a killed process may have left a version in the page cache only
+        try:
+            at_once(make_durable(file))
+        except WriteError:
+            file.close()
+            raise
     return file
 
 

@@ -72,6 +72,7 @@ class FileDevice:
         self._absolute: Final = path.absolute()
         self._host: Final = host.current()
         self._process: Final = os.getpid()
+        self._is_writable: Final = writable
         try:
             how = os.O_RDWR if writable else os.O_RDONLY
             self._file = self._host.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
@@ -159,6 +160,8 @@ class FileDevice:
         try:
             sync_file(self._file, data_only=True)
         except OSError as error:
+            if error.errno == errno.EINVAL and not self._is_writable:
+                return  # a filesystem that cannot be written, such as squashfs, has no sync
             kind = FullError if error.errno in _NO_ROOM else WriteError
             raise kind(f"{self.path}: sync: {error.strerror}") from None
         self.require_in_place()

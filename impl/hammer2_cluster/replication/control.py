@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.store.promises import EPOCH_BITS
-from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, INVARIANTS, LOSE_MEDIA, SPACE
+from hammer2_spec.protocol.model import INVARIANTS, STORE_ACTIONS
 from hammer2_spec.protocol.ranks import ranked
 from hammer2_spec.protocol.sessions import EPOCHS
 from hammer2_spec.protocol.state import (
@@ -28,9 +28,7 @@ from hammer2_spec.protocol.state import (
 )
 from hammer2_spec.transition_system import replaced, stable_name
 
-STEPS: Final[dict[str, Callable[..., State | None]]] = {
-    action.name: action.step for action in (*ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, *SPACE)
-}
+STEPS: Final[dict[str, Callable[..., State | None]]] = {action.name: action.step for action in STORE_ACTIONS}
 REPLACEMENTS: Final = 1000
 """The most media replacements during one control state. Each takes a bit of the ghost content."""
 ROOM: Final = 3

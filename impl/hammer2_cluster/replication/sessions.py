@@ -288,9 +288,11 @@ class Session:
             if not self._is_safe():  # the nodes' memory may hold an undecided write
                 self.end()
                 await self.open()
-            if not await self._is_on_media(partial(quorum_answers, self._control.setup)):
+            if not await self._take_read():
                 self.end()
                 await self.open()
+                if not await self._take_read():
+                    raise UnavailableError("too few masters have the last version")
 
             def must_last() -> None:
                 if self._writes_begun() != begun:
@@ -303,8 +305,13 @@ class Session:
             must_last()
             if self._on.clock() - began > self._grace:  # its extended grace period was enough, so reset it
                 del self._control.cut_off[self._c]
-            self._control.attempt("Read")
             return found
+
+    async def _take_read(self) -> bool:
+        """Take the protocol's step for a read, once a majority has really synced the version. It is known from then."""
+        control = self._control
+        is_synced = await self._is_on_media(partial(quorum_answers, control.setup))
+        return is_synced and (control.attempt("Read") or control.attempt("ReadAgain"))
 
     def _writes_begun(self) -> int:
         return sum(self._control.taken[action] for action in ("Begin", "BeginAgain", "BeginReplacement"))

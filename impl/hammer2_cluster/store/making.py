@@ -1,5 +1,7 @@
 """Formatting, opening and closing a volume."""
 
+from contextlib import suppress
+
 from hammer2_cluster.core.objects import Blockref, ClusterItem
 from hammer2_cluster.core.waiting import Waiting
 from hammer2_cluster.device.device import MIN_BLOCK_BYTES, Device, DeviceError, WriteError
@@ -14,6 +16,7 @@ from hammer2_cluster.store.layout import (
     RECEIPT_OFFSET,
     header_offset,
 )
+from hammer2_cluster.store.lineage import read_receipt
 from hammer2_cluster.store.lookup import first_entry
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import (
@@ -69,6 +72,24 @@ async def format_volume(
     if volume.failed:
         raise volume.failed
     await device.sync()
+
+
+async def make_durable(device: Device) -> None:
+    """Sync a device before it is mounted: a killed process may have left a version in the page cache only.
+
+    Raises WriteError if that fails twice, unless the device's receipt says that its newest version is committed.
+    """
+    with suppress(WriteError):
+        await device.sync()
+        return
+    try:
+        await device.sync()
+    except WriteError:
+        with suppress(BadVolumeError):
+            newest = (await generations(device)).newest
+            if (receipt := await read_receipt(Volume(device, newest))) and receipt.tid == newest.mirror_tid:
+                return
+        raise
 
 
 async def _settle(device: Device, found: Generations, header: VolumeHeader) -> None:

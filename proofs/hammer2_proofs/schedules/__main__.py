@@ -300,8 +300,8 @@ def _summarize(runs: Sequence[Found], wrong: Sequence[str], wanted: int, skipped
         print(f"wrong: {it}")
     print(
         f"schedules: {sum(found.schedules for found in runs):,} schedules and {sum(found.states for found in runs):,} "
-        f"states in {len(runs)} scenarios, {len(wrong)} problems, {undecided} incomplete"
-        f"{f', {limited} stopped at their time limit' if limited else ''}"
+        f"states in {len(runs)} scenarios, {len(wrong)} problems, {undecided + limited} incomplete"
+        f"{f' ({limited} stopped at their time limit)' if limited else ''}"
         f"{f', {skipped} not compared with the protocol model' if skipped else ''}"
         f"{'; their states are not compared with the protocol model' if deep else ''}; "
         f"{sum(found.seconds for found in runs):.0f} CPU-seconds{_largest([found.scenario for found in runs])}"

@@ -18,11 +18,11 @@ from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_cluster.store.volume import Volume
 from hammer2_proofs.schedules.media import MARKS, STRANGE, WRITES, Medium, after_power_loss, names_at
 from hammer2_proofs.schedules.restart import restarted
-from hammer2_spec.protocol.model import ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, SPACE
+from hammer2_spec.protocol.model import STORE_ACTIONS
 from hammer2_spec.protocol.state import UNLIMITED, Phase, Setup, State, replacement, syncing
 from hammer2_spec.vocabulary import ChainFlag
 
-SPECIFIED: Final = {action.name: action for action in (*ACTIONS, BEGIN_AGAIN, LOSE_MEDIA, *SPACE)}
+SPECIFIED: Final = {action.name: action for action in STORE_ACTIONS}
 """The protocol's actions, taken directly from the specification."""
 
 

@@ -70,7 +70,7 @@ BUGS: Final[dict[str, tuple[Edit, ...]]] = {
         (RemoteNode, "apply", "map(_typed, steps)", "map(_typed, steps[: len(steps) - isinstance(steps[-1], Sync)])"),
     ),
     "a read does not wait until its version is on the media": (
-        (Session, "read", "if not await self._is_on_media(", "if False and not await self._is_on_media("),
+        (Session, "_take_read", "is_synced = await", "is_synced = True or await"),
     ),
     "a restarted node reuses its stamp": ((ServedNode, "__init__", "after_start(_new_id())", "after_start(1)"),),
     "the snapshot copy shares blocks by key and tid alone": (

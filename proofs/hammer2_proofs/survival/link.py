@@ -33,17 +33,15 @@ from hammer2_proofs.survival.shapes import (
 )
 from hammer2_spec import survival as page
 from hammer2_spec.protocol import model
-from hammer2_spec.protocol.reading import has_new_write
+from hammer2_spec.protocol.reading import has_new_write, quorum_answers
 from hammer2_spec.protocol.state import Client, Node, Phase, State, Sync, epoch_of, holds_reply, sequence_of
 from hammer2_spec.transition_system import Action, replaced
 
 MOST_MASTERS: Final = 8
 """HAMMER2's limit."""
-ACTIONS: Final = {
-    action.name: action
-    for action in (*model.ACTIONS, model.BEGIN_AGAIN, model.LOSE_MEDIA, *model.SPACE)
-    if STEPS.get(action.name) is action.step
-}
+ACTIONS: Final = {action.name: action for action in model.STORE_ACTIONS if STEPS.get(action.name) is action.step}
+READS: Final = {"Read": has_new_write, "ReadAgain": quorum_answers}
+"""The hard reads, each with the test for the master whose version it returns."""
 Function = Callable[..., Any]
 
 
@@ -112,7 +110,7 @@ class Link:
 
     def _lemma(self, action: Action[Any, Any]) -> Iterator[Truth]:
         """Yield instances of a proved invariant of the page, whose state is reachable by induction."""
-        if action.name == "Read":
+        if action.name in READS:
             instances = [(0, n, k) for n, k in combinations(range(self.masters), 2)]
         else:
             instances = [(c, n, n) for c in range(self.clients) for n in range(self.masters)] * (len(action.over) == 2)
@@ -158,11 +156,11 @@ class Link:
                     yield PageStep(
                         equal(record_at(after.nodes, i).media_lost, loss), page.lose_disk, (i, WRITES + loss - 1)
                     )
-            case "Read":
+            case "Read" | "ReadAgain":
                 reader = self.clients  # the page has one more client, for hard reads
                 first: Any = 0
                 for n in reversed(range(self.masters)):
-                    first = choose(self._value(has_new_write, self.setup, self.state, n), n, first)
+                    first = choose(self._value(READS[name], self.setup, self.state, n), n, first)
                 yield PageStep(True, page.read, (reader, first))
                 tid = record_at(self.state.nodes, first).durable_tid
                 for n, other in enumerate(self.state.nodes[: self.masters]):

@@ -71,6 +71,7 @@ ACTIONS: tuple[Action[Setup, State], ...] = (
 )
 LOSE_MEDIA: Action[Setup, State] = Action("LoseMedia", failures.lose_media, (MASTERS,), fault=True)
 BEGIN_AGAIN: Action[Setup, State] = Action("BeginAgain", writing.begin_again, (CLIENTS,), fair=False)
+READ_AGAIN: Action[Setup, State] = Action("ReadAgain", reading.read_again, (), fair=False)
 READER: tuple[Action[Setup, State], ...] = (
     Action("ReadStart", reading.read_start, (), fair=False),
     Action("ReadAnswer", reading.read_answer, (MASTERS,), fair_over=MASTERS),
@@ -86,6 +87,8 @@ SPACE: tuple[Action[Setup, State], ...] = (
     Action("NoSpaceForCopy", failures.no_space_for_copy, (NODES,), fault=True),
     Action("FreeSpace", failures.free_space, (NODES,), fair_over=NODES),
 )
+STORE_ACTIONS: tuple[Action[Setup, State], ...] = (*ACTIONS, BEGIN_AGAIN, READ_AGAIN, LOSE_MEDIA, *SPACE)
+"""The actions that the store takes."""
 SOFT_MASTER: tuple[Action[Setup, State], ...] = (
     Action("SoftFollow", soft.soft_follow, (CLIENTS, SOFT), fair=False),
     Action("SoftWrite", soft.soft_write, (SOFT,), fair=False),

@@ -64,6 +64,13 @@ def read(m: Setup, s: State) -> State | None:
     return None
 
 
+def read_again(m: Setup, s: State) -> State | None:
+    """Perform an atomic hard read that returns only known writes. It changes nothing, so the explorer omits it."""
+    if read(m, s) is not None or not any(quorum_answers(m, s, i) for i in range(m.masters)):
+        return None
+    return s
+
+
 def read_start(m: Setup, s: State) -> State | None:
     """Start a read that collects answers one by one."""
     if not m.reader or s.reading:
