@@ -85,3 +85,6 @@ def acknowledged_snapshots_survive(s: State) -> bool:
     flushed = sum(1 for n, node in enumerate(s.nodes) if n < s.masters and node.had_copy)
     lacking = sum(1 for n, node in enumerate(s.nodes) if n < s.masters and not node.blank and not node.has_copy)
     return 2 * flushed <= s.masters or 2 * lacking <= s.masters
+
+
+THEOREM = (acknowledged_snapshots_survive,)

@@ -1,8 +1,9 @@
-"""The verification step ``survival``: the proof of the page, its link to the protocol, and the ablations of both."""
+"""The verification step ``survival``: the proofs of the page, its link to the protocol, mounting and snapshots."""
 
 import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 
 import click
@@ -12,15 +13,27 @@ from hammer2_proofs.mutation.runner import print_result
 from hammer2_proofs.smt import obligations as smt
 from hammer2_proofs.support.progress import Update, progress_display
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_proofs.survival import ablations, link
+from hammer2_proofs.survival import ablations, conformance, copies, headers, link
 from hammer2_proofs.survival.induction import Goal, Induction
 from hammer2_proofs.survival.invariants import INVARIANTS
+from hammer2_proofs.survival.machine import Machine
+from hammer2_proofs.survival.masters import Bounds, Exploration
 from hammer2_proofs.survival.shapes import CLIENTS, LOSSES, SLAVES, WRITES
 from hammer2_spec import survival as page
 from hammer2_spec.protocol.model import ABORT
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 TIMEOUT = 60.0
 """CPU seconds for one query. The hardest takes about one."""
+LINKS = (*((masters, CLIENTS, SLAVES) for masters in range(1, 6)), (3, CLIENTS + 1, SLAVES))
+DEEP_LINKS = (*((masters, CLIENTS, MAXCLUSTER - masters) for masters in (3, 6, 7, 8)),)
+"""The numbers of masters, clients and slaves. The deep step has the clusters of HAMMER2's largest size."""
+EXPLORED = (*(Bounds(masters, 1, bad_headers=False) for masters in range(1, 6)), Bounds(2, 1, bad_headers=True))
+DEEP_EXPLORED = (Bounds(5, 2, bad_headers=False), Bounds(3, 1, bad_headers=True))
+MOST_STATES = 50_000
+"""For the search for a run that breaks a theorem."""
+SMALL_CLUSTER = 4
+"""Nodes in such a run."""
 
 
 class Failed(Exception):
@@ -61,17 +74,79 @@ def prove_page(update: Update) -> str:
     return f"{len(INVARIANTS)} invariants for any size, with lost disks ({len(goals)} obligations, z3 and cvc5)"
 
 
-def prove_link(update: Update, sizes: Iterable[int] = range(1, link.MOST_MASTERS + 1)) -> str:
+def prove_link(update: Update, sizes: Sequence[tuple[int, int, int]] = LINKS) -> str:
     """Prove that the store's actions are steps of the page."""
-    sizes = list(sizes)
-    for masters, clients in (*((size, CLIENTS) for size in sizes), (3, CLIENTS + 1)):
-        for obligation in link.Link(masters, clients).obligations():
+    for size in sizes:
+        for obligation in link.Link(*size).obligations():
             update(text=obligation.name)
             require(obligation)
-    others = (
-        f"{SLAVES} slave, {CLIENTS} clients or {CLIENTS + 1} with 3 masters, {WRITES} distinct writes, {LOSSES} losses"
+    shown = ", ".join("/".join(map(str, size)) for size in sizes)
+    bounds = f"masters/clients/slaves {shown}; {WRITES} distinct writes, {LOSSES} losses"
+    return f"the store's {len(link.ACTIONS)} actions follow the page ({bounds})"
+
+
+def _prove(update: Update, machine: Machine, small: Machine) -> None:
+    """Prove a machine's theorem. A run of the small machine makes a better counterexample, if there is one."""
+    for obligation in machine.obligations():
+        update(text=obligation.name)
+        try:
+            require(obligation)
+        except Failed as failure:
+            failure.detail = small.refuting_run(MOST_STATES) or failure.detail
+            raise
+
+
+def _compared(name: str, cases: Iterable[str]) -> int:
+    """Return the number of cases in which the store was compared with a model. Raises Failed at a difference."""
+    differences = list(cases)
+    if difference := next(filter(None, differences), ""):
+        raise Failed(f"refuted: the store follows the rules for {name}", difference)
+    return len(differences)
+
+
+def explore_mounting(update: Update, bounds: Sequence[Bounds] = EXPLORED) -> str:
+    """Explore the disks of several masters."""
+    states = 0
+    for size in bounds:
+        update(text=f"mounting on {size.masters} masters")
+        exploration = Exploration(size)
+        if run := exploration.refuting_run():
+            raise Failed("refuted: no version that was acknowledged or read is rolled back", run)
+        states += len(exploration.reached)
+    masters, writes = max(it.masters for it in bounds), max(it.writes for it in bounds)
+    with_bad_headers = max(it.masters for it in bounds if it.bad_headers)
+    return (
+        f"{states:,} states of up to {masters} masters and {writes} write{'s' * (writes > 1)}, "
+        f"with decaying and unreadable headers on {with_bad_headers}"
     )
-    return f"the store's {len(link.ACTIONS)} actions follow the page ({sizes[0]} to {sizes[-1]} masters, {others})"
+
+
+def prove_mounting(update: Update) -> str:
+    """Prove that no mount gives up a vote, explore that on several masters, and compare the store's mounts."""
+    _prove(update, headers.MACHINE, headers.MACHINE)
+    explored, cases = explore_mounting(update), _compared("mounting", conformance.mounts())
+    return f"no mount gives up a vote (z3; {explored}; the store agrees in {cases:,} cases)"
+
+
+def prove_snapshots(update: Update) -> str:
+    """Prove that snapshots survive, and compare the store's decisions to drop one."""
+    _prove(update, copies.machine(MAXCLUSTER), copies.machine(SMALL_CLUSTER))
+    cases = _compared("snapshots", conformance.drops())
+    return f"snapshots survive on up to {MAXCLUSTER} nodes (z3; the store agrees in {cases} cases)"
+
+
+def _ablate_rules(update: Update) -> int:
+    """Find a run that breaks its theorem without each rule for mounting and snapshots, and return their number."""
+    for machine, edits in ((headers.MACHINE, ablations.MOUNTING), (copies.machine(SMALL_CLUSTER), ablations.SNAPSHOTS)):
+        for function, fault, old, new in edits:
+            update(text=fault)
+            variant = ablations.edited(function, old, new)
+            with ablations.in_place(function, variant):
+                actions = [variant if action is function else action for action in machine.actions]
+                if not replace(machine, actions=actions).refuting_run(MOST_STATES):
+                    raise Failed(f"no run breaks the theorem if {fault}")
+            print_result(machine.name, fault)
+    return len(ablations.MOUNTING) + len(ablations.SNAPSHOTS)
 
 
 def check_ablations(update: Update) -> str:
@@ -93,25 +168,37 @@ def check_ablations(update: Update) -> str:
         if smt.discharge(obligation, "z3", TIMEOUT).status is not smt.Status.REFUTED:
             raise Failed(f"{name} is not refuted without {mechanism}")
         print_result("the link", f"{name} without {mechanism}")
-    return f"{len(variants) + len(ablations.MECHANISMS)} ablations are refuted"
+    return f"{len(variants) + len(ablations.MECHANISMS) + _ablate_rules(update)} ablations are refuted"
 
 
-PARTS: dict[str, Callable[[Update], str]] = {"page": prove_page, "link": prove_link, "ablations": check_ablations}
+PARTS: dict[str, Callable[[Update], str]] = {
+    "mounting": prove_mounting,
+    "snapshots": prove_snapshots,
+    "page": prove_page,
+    "link": prove_link,
+    "ablations": check_ablations,
+}
+DEEP_PARTS: dict[str, Callable[[Update], str]] = {
+    "mounting": partial(explore_mounting, bounds=DEEP_EXPLORED),
+    "link": partial(prove_link, sizes=DEEP_LINKS),
+}
 
 
 @click.command()
 @click.argument("parts", type=click.Choice(list(PARTS)), nargs=-1)
-def main(parts: tuple[str, ...]) -> None:
-    """Prove that acknowledged writes survive, or run the named parts of that proof."""
+@click.option("--deep", is_flag=True, help="Use the larger bounds of the parts that have them.")
+def main(parts: tuple[str, ...], deep: bool) -> None:
+    """Prove that acknowledged writes and snapshots survive, or run the named parts of that proof."""
+    checks, step = (PARTS | DEEP_PARTS, "survival-deep") if deep else (PARTS, "survival")
     summaries = []
     try:
         with progress_display("proving") as update:
-            for part in parts or PARTS:
+            for part in parts or (DEEP_PARTS if deep else PARTS):
                 began = time.process_time()
-                summaries.append(PARTS[part](update))
+                summaries.append(checks[part](update))
                 print(f"{part}: holds, {time.process_time() - began:.0f} CPU-s", flush=True)
     except Failed as failure:
-        print(f"{failure}\n{failure.detail}\nReproduce with: {pasted('verify', '--verbose', 'survival')}\n{failure}")
+        print(f"{failure}\n{failure.detail}\nReproduce with: {pasted('verify', '--verbose', step)}\n{failure}")
         sys.exit(failure.status)
     except KeyboardInterrupt:
         print("interrupted")

@@ -3,9 +3,12 @@
 import ast
 import copy
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from typing import Any, Final
+from unittest.mock import patch
 
 from hammer2_proofs.smt.source import load, source_of
+from hammer2_spec import mounting, mounting_model, snapshots
 from hammer2_spec import survival as page
 from hammer2_spec.survival import Tid
 
@@ -44,6 +47,40 @@ MECHANISMS: Final[Mapping[str, str]] = {
 }
 """The protocol's safety mechanisms, each with an action that the page does not match without it."""
 
+MOUNTING: Final = (
+    (mounting.unsettled_vote, "an unsettled choice votes", "min(chosen, current(slots, Wishes()))", "chosen"),
+    (mounting.unsettled_vote, "a disk in doubt votes", "is_in_doubt(slots) or ", ""),
+    (mounting.unsettled_vote, "an unreadable second slot votes", "== UNREADABLE", "< UNREADABLE"),
+    (mounting.is_confirmed, "a bad second slot confirms nothing", "second < 0 or ", ""),
+    (mounting.must_write, "a bad slot is left alone", "held < 0 or ", ""),
+    (mounting.must_write, "a rejected header is left alone", "held > chosen or ", ""),
+    (mounting.must_write, "an adopted generation is not confirmed", "held != chosen", "False"),
+    (
+        mounting.settling_order,
+        "the other second slot leads",
+        "second_slot(newest), second_slot(newest + 1)",
+        "second_slot(newest + 1), second_slot(newest)",
+    ),
+)
+SNAPSHOTS: Final = (
+    (snapshots.counts_as_holder, "a slave counts as a holder", "n < masters and ", ""),
+    (snapshots.counts_as_holder, "the full node counts its own copy", " and n != full_node", ""),
+    (snapshots.may_do_without, "one other holder is enough", "2 * holders > masters", "holders > 0"),
+    (snapshots.do_without, "nodes make room at the same time", "n != s.turn or ", ""),
+    (snapshots.refill_earlier, "a blank disk is filled without its snapshot", "s.nodes[n].had_copy", "False"),
+)
+"""The rules for mounting and for snapshots, in the form of EDITS."""
+
+
+@contextmanager
+def in_place(function: Function, variant: Function) -> Iterator[None]:
+    """Let the models of mounting and of snapshots call a variant of one of their functions."""
+    with ExitStack() as stack:
+        for module in (mounting, mounting_model, snapshots):
+            if getattr(module, function.__name__, None) is function:
+                stack.enter_context(patch.object(module, function.__name__, variant))
+        yield
+
 
 def edited(function: Function, old: str, new: str) -> Function:
     """Return a dialect function with a change to its source, as ``ast.unparse`` writes that."""
@@ -55,7 +92,7 @@ def edited(function: Function, old: str, new: str) -> Function:
 
 def _loaded(function: Function, text: str, change: str) -> Function:
     used = {node.id for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Name)} & function.__globals__.keys()
-    imports = f"from {function.__module__} import {', '.join(sorted(used))}\n"
+    imports = f"from {function.__module__} import {', '.join(sorted(used))}\n" if used else ""
     variant: Any = load(imports + text, f"<{function.__name__}: {change}>")[function.__name__]
     return variant  # type: ignore[no-any-return]  # the function that the text defines
 

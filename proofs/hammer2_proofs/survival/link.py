@@ -18,6 +18,7 @@ from hammer2_proofs.smt.lift import Lifter
 from hammer2_proofs.smt.obligations import NotReproduced, Obligation, Read
 from hammer2_proofs.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation
 from hammer2_proofs.survival.invariants import equal_tids_have_equal_writes
+from hammer2_proofs.survival.mismatch import described, differences
 from hammer2_proofs.survival.relation import RELATION, writes_in
 from hammer2_proofs.survival.shapes import (
     CLIENTS,
@@ -34,15 +35,43 @@ from hammer2_proofs.survival.shapes import (
 from hammer2_spec import survival as page
 from hammer2_spec.protocol import model
 from hammer2_spec.protocol.reading import has_new_write, quorum_answers
-from hammer2_spec.protocol.state import Client, Node, Phase, State, Sync, epoch_of, holds_reply, sequence_of
+from hammer2_spec.protocol.state import (
+    Client,
+    Node,
+    Phase,
+    Setup,
+    State,
+    epoch_of,
+    holds_reply,
+    losses_so_far,
+    sequence_of,
+)
 from hammer2_spec.transition_system import Action, replaced
 
-MOST_MASTERS: Final = 8
-"""HAMMER2's limit."""
 ACTIONS: Final = {action.name: action for action in model.STORE_ACTIONS if STEPS.get(action.name) is action.step}
 READS: Final = {"Read": has_new_write, "ReadAgain": quorum_answers}
 """The hard reads, each with the test for the master whose version it returns."""
 Function = Callable[..., Any]
+
+
+def _nothing(_m: Setup, _s: State) -> int:
+    return 0
+
+
+def _next_write(_m: Setup, s: State) -> int:
+    return 1 << s.begun
+
+
+def _all_records(m: Setup, s: State) -> int:
+    return ~(~0 << losses_so_far(s)) << m.writes
+
+
+def _counts_its_write(before: State, after: State, begins_one: bool) -> bool:
+    return after.begun == (before.begun + 1 if begins_one else before.begun)
+
+
+_NEW_WRITES: Final = {"Win": _nothing, "Begin": _next_write, "BeginAgain": _nothing, "BeginReplacement": _all_records}
+"""The writes that each proposal must add. They are not taken from its result, which could have dropped them."""
 
 
 class PageStep(NamedTuple):
@@ -53,35 +82,23 @@ class PageStep(NamedTuple):
     arguments: tuple[Any, ...]
 
 
-def _brief(state: State) -> Iterator[str]:
-    """Yield the fields of a state that differ from their defaults."""
-    groups: dict[str, tuple[Any, ...]] = {"node": state.nodes, "client": state.clients}
-    for name, records in groups.items():
-        for k, record in enumerate(records):
-            fields = {field: x for field, x in record._asdict().items() if x != record._field_defaults[field]}
-            named = {"phase": lambda x: Phase(x).name, "sync": lambda x: Sync(x).name}
-            parts = (f"{field} {named.get(field, str)(x)}" for field, x in fields.items())
-            yield f"    {name} {k}: {', '.join(parts) or 'defaults'}"
-    yield f"    known {state.known}"
-
-
 class Link:
-    """The obligations for one number of masters and of clients."""
+    """The obligations for one number of masters, of clients and of slaves."""
 
-    def __init__(self, masters: int, clients: int = CLIENTS) -> None:
+    def __init__(self, masters: int, clients: int = CLIENTS, slaves: int = SLAVES) -> None:
         """Use the setup and the initial state of the store itself."""
-        self.clients = clients
-        control = Control([0] * (masters + SLAVES), masters, self.clients, writes=WRITES, replacements=LOSSES)
+        self.clients, self.slaves = clients, slaves
+        control = Control([0] * (masters + slaves), masters, self.clients, writes=WRITES, replacements=LOSSES)
         self.masters, self.setup = masters, control.setup
         self._first = control.state, page.State((page.Master(),) * masters, (page.Client(),) * (self.clients + 1))
         self._lifter = Lifter({replaced: unbounded.replaced})
         self.state: Any = State(
-            tuple(any_record(f"node{i}", Node, clients) for i in range(masters + SLAVES)),
+            tuple(any_record(f"node{i}", Node, clients) for i in range(masters + slaves)),
             tuple(any_record(f"client{c}", Client, clients) for c in range(self.clients)),
         )._replace(known=any_bits("known", (1 << WRITES + LOSSES) - 1), begun=any_bits("begun", WRITES))  # type: ignore[arg-type]  # symbolic
         self.page: Any = any_like("page", self._first[1], masters)
-        self._sizes = {model.CLIENTS: self.clients, model.NODES: masters + SLAVES, model.MASTERS: masters}
-        self._c, self._i = any_bits("c", self.clients - 1), any_bits("i", masters + SLAVES - 1)
+        self._sizes = {model.CLIENTS: self.clients, model.NODES: masters + slaves, model.MASTERS: masters}
+        self._c, self._i = any_bits("c", self.clients - 1), any_bits("i", masters + slaves - 1)
 
     def without(self, mechanism: str) -> "Link":
         """Return the link of a protocol that lacks a mechanism."""
@@ -120,11 +137,10 @@ class Link:
         """Yield the page's steps for an action. Those that are not listed change nothing on the page."""
         c, i, is_master = self._c, self._i, self._is_below(self._i, self.masters)
         client, node = record_at(self.state.clients, c), record_at(self.state.nodes, i)
-        if name in ("Win", "Begin", "BeginAgain", "BeginReplacement"):
+        if name in _NEW_WRITES:
             then = record_at(after.clients, c)
             tid = page.Tid(self._value(epoch_of, then.tid), self._value(sequence_of, then.tid))
-            new = values.bit_and(then.content, values.bit_not(client.content, _defined), _defined)
-            writes = self._value(writes_in, self.setup, new)
+            writes = self._value(writes_in, self.setup, self._value(_NEW_WRITES[name], self.setup, self.state))
             yield PageStep(True, page.win, (c, tid)) if name == "Win" else PageStep(True, page.begin, (c, tid, writes))
         match name:
             case "Elect" | "Preempt":
@@ -183,6 +199,7 @@ class Link:
             required.append(disjunction(negation(when), conjunction(raises_nothing, negation(taken.none))))
             other = choose(when, taken.value or other, other)
         other = fitted(other, self.page, required)
+        required.append(self._value(_counts_its_write, self.state, after, action.name == "Begin"))
         goal = conjunction(is_defined, disjunction(result.none, conjunction(*required, self._related(after, other))))
 
         def reproduce(read: Read) -> str:
@@ -217,7 +234,7 @@ class Link:
     ) -> str:
         """Run a counterexample in CPython, and describe it. Raises NotReproduced."""
         call = f"{action.name}({', '.join(map(str, indices))})"
-        lines = ["  in this state (defaults omitted; a tid is 16 * epoch + sequence)", *_brief(state)]
+        lines = ["  in this state (defaults omitted)", *described(self.setup, state)]
         try:
             after = action.step(self.setup, state, *indices)
         except (ArithmeticError, LookupError, ValueError) as error:
@@ -225,21 +242,27 @@ class Link:
         if after is None:
             raise NotReproduced(f"{call} is not enabled in {state}")
         before = set(lines)
-        lines += [f"  the step {call} gives", *(line for line in _brief(after) if line not in before)]
+        lines += [f"  the step {call} gives", *(line for line in described(self.setup, after) if line not in before)]
         for step, arguments in steps:
             if (other := step(other, *arguments)) is None:
                 return "\n".join([*lines, f"  but the page does not allow {step.__name__}"])
         broken = [part.__name__.replace("_", " ") for part in RELATION if not part(self.setup, after, other)]
+        if not _counts_its_write(state, after, action.name == "Begin"):
+            broken.append("begun counts the writes")
         fits: list[Truth] = []
         fitted(after, self.state, fits)
         if not broken and all(fits):
             raise NotReproduced(f"the page matches {call} in {state}")
-        return "\n".join([*lines, f"  which breaks: {', '.join(broken) or 'every field is within its range'}"])
+        lines.append(f"  which breaks: {', '.join(broken) or 'every field is within its range'}")
+        return "\n".join([*lines, *differences(self.setup, after, other)])
 
     @property
     def _size(self) -> str:
-        return f"{self.masters} master{'s' * (self.masters > 1)}" + f", {self.clients} clients" * (
-            self.clients != CLIENTS
+        size = f"{self.masters} master{'s' * (self.masters > 1)}"
+        return (
+            size
+            + f", {self.clients} clients" * (self.clients != CLIENTS)
+            + f", {self.slaves} slaves" * (self.slaves != SLAVES)
         )
 
     def obligations(self) -> Iterator[Obligation]:

@@ -9,7 +9,7 @@ from hammer2_proofs.smt.values import Bits, Members, Truth, choose, disjunction,
 from hammer2_spec import survival as page
 from hammer2_spec.protocol.state import Phase, Sync
 
-SLAVES, CLIENTS, WRITES, LOSSES = 1, 2, 2, 3
+SLAVES, CLIENTS, WRITES, LOSSES = 2, 2, 2, 3
 """The sizes of the link, besides the masters. Tids, epochs and writes that are not told apart are unlimited."""
 
 

@@ -1,5 +1,6 @@
 """The link fails if a guard of the protocol is weakened, or if the page allows less than the protocol does."""
 
+import re
 import sys
 from dataclasses import replace
 
@@ -20,6 +21,11 @@ BUGS = [
     ("Restamp", sessions.restamp, "node.volatile_tid != client.prior_tid or ", ""),
     ("Ready", sessions.ready, " or replies(m, s, c) < needed(m, s, c)", ""),
     ("Begin", writing.can_begin, "SEQUENCES - 2", "SEQUENCES"),
+    ("Begin", writing._begin, "client.content | write", "client.content"),  # noqa: SLF001 - adds the write
+    ("Begin", writing.begin, "s.begun + 1", "s.begun"),
+    ("BeginReplacement", writing.begin_replacement, "c, unrecorded)", "c, 0)"),
+    ("Ready", state.replies, "i < m.masters", "i != m.masters"),
+    ("ReadAgain", reading.quorum_needed, "return majority(m)", "return majority(m) - 1"),
     ("Deliver", writing.deliverable, "node.promised <= client.epoch", "True"),
     ("Flush", writing._waits_for, "client.tid == s.nodes[i].volatile_tid", "True"),  # noqa: SLF001 - holds the guard
     ("Acknowledge", state.replies, "i < m.masters and ", ""),
@@ -34,11 +40,14 @@ BUGS = [
 @pytest.mark.parametrize(("name", "function", "old", "new"), BUGS, ids=[f"{it[0]}-{it[1].__name__}" for it in BUGS])
 def test_bug_is_refuted_and_replayed(monkeypatch, name, function, old, new):
     variant, action = edited(function, old, new), ACTIONS[name]
-    module = writing if function is state.replies else sys.modules[function.__module__]
-    monkeypatch.setattr(module, function.__name__, variant)
+    monkeypatch.setattr(
+        sys.modules[(action.step if function is state.replies else function).__module__], function.__name__, variant
+    )
     result = discharge(Link(3).of_action(replace(action, step=variant) if action.step is function else action))
     assert result.status is Status.REFUTED
     assert f"the step {name}(" in result.detail
+    if old == "client.content | write":
+        assert re.search(r"client \d: version is \d+\.\d+ \{.*\}, but \d+\.\d+ \{.+\} on the page", result.detail)
 
 
 def test_link_holds_for_one_master():
