@@ -115,12 +115,12 @@ ACTIONS = (mount, settle, vote, prepare, confirm, stop, decay)
 
 
 def votes_never_go_back(d: Disk) -> bool:
-    """No mount offers a generation below one with which the node has voted."""
+    """No mount offers a generation below one with which the node has voted (C97)."""
     return offered(d) == NONE or offered(d) >= d.voted
 
 
 def settled_disks_hide_no_generation(d: Disk) -> bool:
-    """A settled disk has no later header that could appear after a promise."""
+    """A settled disk has no later header that could appear after a promise (C97)."""
     return d.phase != Phase.SETTLED or max(d.slots) <= d.chosen
 
 

@@ -81,7 +81,7 @@ ACTIONS = (store, take_turn, count, do_without, lose_disk, refill_earlier)
 
 
 def acknowledged_snapshots_survive(s: State) -> bool:
-    """Once a majority of the masters has flushed a snapshot, every majority of filled masters has a copy."""
+    """Once a majority of the masters has flushed a snapshot, every majority of filled masters has a copy (C94)."""
     flushed = sum(1 for n, node in enumerate(s.nodes) if n < s.masters and node.had_copy)
     lacking = sum(1 for n, node in enumerate(s.nodes) if n < s.masters and not node.blank and not node.has_copy)
     return 2 * flushed <= s.masters or 2 * lacking <= s.masters

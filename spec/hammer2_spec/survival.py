@@ -3,6 +3,7 @@
 An action returns the next state, or None if it is not enabled. Any enabled action may happen next, with any arguments,
 and a client or master may stop at any time. ``c`` is a client and ``n`` a master. `hammer2-cluster verify survival`
 proves the theorem at the end for any number of each, and that ``hammer2_spec.protocol`` takes only these steps.
+Ghost fields are in no machine's memory. Only ``voters`` uses two of them, and says how a client does without.
 """
 
 from enum import IntEnum
@@ -43,7 +44,7 @@ class Master(NamedTuple):
     incoming: Version = EMPTY  # sent to it, and arbitrarily delayed
     blank: bool = False  # its disk is new, and not yet filled
     record: frozenset[Write] = frozenset()  # the record that admits its present disk
-    records: frozenset[Write] = frozenset()  # those of all its replacements
+    records: frozenset[Write] = frozenset()  # ghost: those of all its replacements
 
 
 class Phase(IntEnum):
@@ -60,7 +61,7 @@ class Client(NamedTuple):
     version: Version = EMPTY  # the version that it writes or reads
     prior: Version = EMPTY  # the one before; in an election, the newest that was reported
     votes: frozenset[MasterId] = frozenset()  # the masters that promised its epoch, or confirmed its version
-    later: frozenset[Write] = frozenset()  # the records of disks that succeeded one that voted
+    later: frozenset[Write] = frozenset()  # ghost: the records of disks that succeeded one that voted
     due: frozenset[Write] = frozenset()  # ghost: the writes that were known when its read began
 
 
@@ -105,7 +106,10 @@ def promise(s: State, c: ClientId, n: MasterId) -> State | None:
 
 
 def voters(s: State, client: Client) -> set[int]:
-    """Return the masters whose promises count. One is void if the newest version records a later disk of its master."""
+    """Return the masters whose promises count. One is void if the newest version records a later disk of its master.
+
+    A client sees that without the ghosts: the version names each master's latest disk, and a promise names its own.
+    """
     recorded = client.later & client.prior.writes
     return {n for n, master in enumerate(s.masters) if n in client.votes and not master.records & recorded}
 
@@ -146,7 +150,7 @@ def accept(s: State, n: MasterId) -> State | None:
 
 
 def flush(s: State, n: MasterId) -> State | None:
-    """A master writes its memory to its disk, atomically."""
+    """A master writes its memory to its disk, atomically. ``hammer2_spec.mounting_model`` proves that of the store."""
     return _master(s, n, s.masters[n]._replace(disk=s.masters[n].memory))
 
 
@@ -213,7 +217,10 @@ ACTIONS = (elect, promise, win, begin, send, accept, flush, read, confirm, commi
 
 
 def known_writes_survive(s: State, majority: Majority, n: MasterId) -> bool:
-    """On any majority of filled disks, the newest version has every write that was acknowledged or read (C97)."""
+    """On any majority of filled disks, the newest version has every write that was acknowledged or read (C97).
+
+    While half of the disks or more are blank, as after any loss among one or two masters, this promises nothing.
+    """
     newest = s.masters[n].disk
     is_newest = n in majority and all(not s.masters[k].blank and s.masters[k].disk.tid <= newest.tid for k in majority)
     return not is_newest or s.known <= newest.writes

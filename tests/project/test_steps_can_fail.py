@@ -137,7 +137,9 @@ BUGS = {
         "spec/hammer2_spec/protocol/sessions.py",
         "node.promised >= client.epoch:",
         "node.promised > client.epoch:",
-        narrowed("hammer2_proofs.survival.__main__", "m.PARTS = {'link': lambda update: m.prove_link(update, [1])}"),
+        narrowed(
+            "hammer2_proofs.survival.__main__", "m.PARTS = {'link': lambda update: m.prove_link(update, [(1, 2, 1)])}"
+        ),
         "refuted: 1 master: Promise",
     ),
     "calibration": Bug(

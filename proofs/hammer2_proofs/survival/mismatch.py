@@ -1,11 +1,13 @@
 """Describe a state of ``hammer2_spec.protocol`` in the words of the page, and the fields in which the two differ."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from hammer2_proofs.survival.relation import writes_in
 from hammer2_proofs.survival.small import shown
 from hammer2_spec import survival as page
 from hammer2_spec.protocol.state import (
+    Client,
+    Node,
     Phase,
     Setup,
     State,
@@ -40,7 +42,8 @@ def _shown_field(m: Setup, field: str, x: int) -> str:
 
 def described(m: Setup, s: State) -> Iterator[str]:
     """Yield the fields of a state that differ from their defaults."""
-    for name, records in (("node", s.nodes), ("client", s.clients)):
+    groups: dict[str, Sequence[Node | Client]] = {"node": s.nodes, "client": s.clients}
+    for name, records in groups.items():
         for k, record in enumerate(records):
             fields = {field: x for field, x in record._asdict().items() if x != record._field_defaults[field]}
             parts = (f"{field} {_shown_field(m, field, x)}" for field, x in fields.items())

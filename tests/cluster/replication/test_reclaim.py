@@ -1,20 +1,23 @@
-"""A full node drops its oldest snapshots that a majority holds elsewhere (C94)."""
+"""A full node drops its oldest snapshots that a majority of the masters holds elsewhere (C94)."""
 
 from collections.abc import Sequence
+from contextlib import closing
 
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.device.faults import Fault, Kind
+from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.filesystem.pfs import make_root
 from hammer2_cluster.local import Store
 from hammer2_cluster.replication.failures import Cause
-from hammer2_cluster.replication.reclaim import oldest_to_spare, remove_snapshot, snapshots_on
+from hammer2_cluster.replication.reclaim import durable_roots, oldest_to_spare, remove_snapshot, snapshots_on
 from hammer2_cluster.replication.resync import CHECKPOINT_EVERY
 from hammer2_cluster.replication.resync_worker import ATTEMPTS
 from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.making import open_volume
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import by_seed
 from tests.support.store_kit import make, memory, problems, put, read, reopen, tree_of
@@ -181,6 +184,35 @@ def test_node_replaced_during_the_snapshot_query_counts_as_having_none() -> None
     mount_1()
     sim.settle()
     assert cluster.watchers[2].removed_snapshots == [], "node 0 has the only other copies"
+
+
+@pytest.mark.claims("C94")
+def test_copy_that_is_not_synced_does_not_count() -> None:
+    below = FaultyDevice(with_snapshots()[0])
+    with closing(QueuedDevice(below, "node 0")) as queue:
+        volume = at_once(open_volume(queue))
+        assert len(at_once(durable_roots(volume))) == 1 + len(OLD)
+        below.faults.append(Fault(Kind.WRITE_ERROR))
+        at_once(queue.sync())
+        assert at_once(durable_roots(volume)) == []
+
+
+@pytest.mark.claims("C94")
+def test_blank_master_is_not_filled_while_the_only_holder_of_a_snapshot_is_away() -> None:
+    cluster = Cluster(memories=with_snapshots(lost_on={1: [b"first"]}, large=3, small=0))
+    cluster.replace_medium(2)
+    cluster.mount_again(2)
+    cluster.sim.run(0, cluster.sessions[0].record_replacements())
+    cluster.sim.settle()
+    cluster.failures.disconnected(0)
+    cluster.watch(2)
+    cluster.sim.settle()
+    assert cluster.control.state.nodes[2].blank
+    cluster.failures.returned(0)
+    cluster.mount_again(0)
+    cluster.sim.settle()
+    assert not cluster.control.state.nodes[2].blank
+    assert labels_on(reopen([device.below for device in cluster.devices]), 2) == [b"first", b"second"]
 
 
 @pytest.mark.claims("C93", "C94")

@@ -24,7 +24,7 @@ from hammer2_oracle.selfcheck.claims.marked_tests import (
     marked_tests,
 )
 from hammer2_proofs.support import paths
-from hammer2_spec import cluster_rules, survival
+from hammer2_spec import cluster_rules, mounting_model, snapshots, survival
 from hammer2_spec.claims import CLAIMS, GAPS
 from hammer2_spec.decision.properties import PROPERTIES, sentence_of
 from hammer2_spec.findings import FINDINGS
@@ -169,7 +169,7 @@ def _protocol_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 
 def _survival_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
-    for function in survival.THEOREM:
+    for function in (*survival.THEOREM, *mounting_model.THEOREM, *snapshots.THEOREM):
         yield _claims_cited_by(function), Check(Means.PROOF, function.__name__, _statement_of(function), "survival")
 
 

@@ -1,0 +1,46 @@
+"""The step ``survival`` refutes a store or a specification that lacks a rule for mounting or snapshots."""
+
+from click.testing import CliRunner
+
+from hammer2_cluster.replication import resync
+from hammer2_cluster.store import making
+from hammer2_proofs.survival import __main__ as step
+from hammer2_proofs.survival import ablations
+from hammer2_proofs.survival.masters import Bounds, Exploration
+
+
+def refutation(part):
+    result = CliRunner().invoke(step.main, [part])
+    assert result.exit_code == 1, result.output
+    return result.output
+
+
+def without(edits):
+    function, _, old, new = edits[0]
+    return ablations.in_place(function, ablations.edited(function, old, new))
+
+
+def test_unsettled_choice_that_votes_is_refuted_by_a_run():
+    with without(ablations.MOUNTING):
+        output = refutation("mounting")
+        assert "lets a majority vote for a generation before 2" in Exploration(Bounds(3, 1, False)).refuting_run()
+    for line in ("prepare(): slots [2 0 1 1]", "mount(adopt)", "vote()", "breaks: votes never go back"):
+        assert line in output
+
+
+def test_slave_that_counts_as_a_holder_is_refuted_by_a_run():
+    with without(ablations.SNAPSHOTS):
+        output = refutation("snapshots")
+    assert "do_without(n = 0): masters [none], slaves [copy (counted)" in output
+    assert "breaks: acknowledged snapshots survive" in output
+
+
+def test_store_that_votes_with_an_unsettled_choice_is_refuted(monkeypatch):
+    monkeypatch.setattr(step, "_prove", lambda *_: None)
+    monkeypatch.setattr(making, "_unsettled_header", lambda _found, chosen: chosen)
+    assert "the store votes with generation" in refutation("mounting")
+
+
+def test_store_that_counts_slaves_is_refuted(monkeypatch):
+    monkeypatch.setattr(resync, "counts_as_holder", lambda n, full_node, _masters: n != full_node)
+    assert "drops its copy, which the model keeps" in refutation("snapshots")
