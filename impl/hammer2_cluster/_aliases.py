@@ -17,4 +17,15 @@ MOVED = moves({
     "store": "journal=write_digest lock_order promises",
 })  # fmt: skip
 
-RENAMED = {"api.notes": "kept=injected_failures"}
+RENAMED = {
+    "api.directory": "+api.store_files",
+    "api.health": "+core.timing",
+    "api.line": "+api.fair_lock",
+    "api.notes": "kept=injected_failures",
+    "api.timed_device": "+core.timing",
+    "device.queued": "+core.timing",
+    "network.messages": "+core.timing",
+    "network.node": "+core.timing",
+    "network.remote": "+core.timing",
+    "network.turns": "+core.timing",
+}

@@ -8,18 +8,18 @@ from typing import Final
 import msgspec
 
 from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, Timeouts
-from hammer2_cluster.core import host
-from hammer2_cluster.device.device import DeviceError
-from hammer2_cluster.device.file import FileDevice, sync_directory, sync_file
+from hammer2_cluster.api.timed_device import Timeouts
+from hammer2_cluster.core import host, timing
+from hammer2_cluster.device.device import DeviceError, ShortageError
+from hammer2_cluster.device.file import FileDevice, read_small_file, sync_directory, sync_file
 from hammer2_cluster.network.address import Address, key_files, load_keys
-from hammer2_cluster.network.remote import RESEND_SECONDS, Link, RemoteNode
+from hammer2_cluster.network.remote import Link, RemoteNode
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 
 NODE_FILE: Final = re.compile(r"([0-7])\.node")
 _MAX_FILE_BYTES: Final = 1 << 14
-_DEFAULT: Final = Timeouts(ANSWER_SECONDS, SYNC_SECONDS)
+_DEFAULT: Final = Timeouts()
 _OBSERVER_SHARE: Final = 0.2
 """An observer waits for this part of the timeout."""
 
@@ -34,20 +34,23 @@ class _Entry(msgspec.Struct, forbid_unknown_fields=True):
 
 def _read(path: Path) -> _Entry:
     try:
-        with path.open("rb") as file:
-            return msgspec.json.decode(file.read(_MAX_FILE_BYTES).decode("utf-8-sig"), type=_Entry)
+        return msgspec.json.decode(read_small_file(path, _MAX_FILE_BYTES).decode("utf-8-sig"), type=_Entry)
     except (OSError, ValueError, msgspec.DecodeError) as error:
         raise DeviceError(f"{path}: {getattr(error, 'strerror', error)}; attach the node again") from None
 
 
 def settings_of(path: Path) -> tuple[object, ...]:
-    """Return all that a connection to the node of an N.node file depends on: the file, and its keys."""
+    """Return all that a connection to the node of an N.node file depends on: the file, and its keys.
+
+    Raises ShortageError.
+    """
     try:
         entry = _read(path)
         keys = [] if entry.keys is None else key_files(path.parent / entry.keys, "client")
-        return msgspec.structs.astuple(entry), *(
-            (it.st_ino, it.st_mtime_ns, it.st_ctime_ns) for it in map(Path.stat, keys)
-        )
+        versions = [(status.st_ino, status.st_mtime_ns, status.st_ctime_ns) for status in map(Path.stat, keys)]
+        return msgspec.structs.astuple(entry), *versions
+    except ShortageError:
+        raise
     except (DeviceError, OSError, ValueError):
         return ()
 
@@ -56,7 +59,8 @@ def _waits(seconds: float) -> list[float]:
     """Return the waits for a reply, which add up to so many seconds."""
     waits: list[float] = []
     while (left := seconds - sum(waits)) > 1e-9:
-        waits.append(min(left, RESEND_SECONDS[len(waits)] if len(waits) < len(RESEND_SECONDS) else sum(waits)))
+        usual = timing.RESEND_SECONDS[len(waits)] if len(waits) < len(timing.RESEND_SECONDS) else sum(waits)
+        waits.append(min(left, usual))
     return waits
 
 
@@ -89,8 +93,8 @@ def remote_node(path: Path, *, observing: bool, timeouts: Timeouts = _DEFAULT) -
     return node
 
 
-def _cluster_of(directory: Path, other_than: Path) -> str:
-    """Return the cluster id of a store's other nodes, or the empty string."""
+def cluster_of(directory: Path, other_than: Path | None = None) -> str:
+    """Return the cluster id of a store's nodes in hexadecimal, or the empty string."""
     for path in sorted(directory.glob("[0-7].node")):
         if path != other_than:
             with suppress(DeviceError):
@@ -104,7 +108,7 @@ def _cluster_of(directory: Path, other_than: Path) -> str:
 def attach(directory: Path, node: int, address: str, keys: Path | None) -> None:
     """Record that a node is served at an address, after checking that it is. Raises StoreError."""
     path = directory / f"{node}.node"
-    entry = _Entry(address, _cluster_of(directory, path), None if keys is None else str(keys.absolute()))
+    entry = _Entry(address, cluster_of(directory, path), None if keys is None else str(keys.absolute()))
     try:
         with closing(_connect(entry, directory, None, True, _DEFAULT)) as remote:
             state = remote.hello()
@@ -112,8 +116,9 @@ def attach(directory: Path, node: int, address: str, keys: Path | None) -> None:
             raise StoreError(f"{address} serves node {state.node}, not node {node}")
         entry.cluster = state.cluster.hex()
         directory.mkdir(parents=True, exist_ok=True)
-        with path.with_suffix(".part").open("wb", buffering=0) as file:
+        with path.with_suffix(".part").open("wb") as file:
             file.write(msgspec.json.encode(entry) + b"\n")
+            file.flush()
             sync_file(file.fileno())
         path.with_suffix(".part").replace(path)
         sync_directory(directory)

@@ -1,41 +1,37 @@
 """A replicated store of named files."""
 
 import math
-import weakref
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
-from hammer2_cluster.api.connection import Change, Connection
-from hammer2_cluster.api.content import Content, measured
-from hammer2_cluster.api.errors import ClusterError, DamagedError, NoSpaceError, NotFoundError, TimedOutError
-from hammer2_cluster.api.gate import Gate, Limit
+from hammer2_cluster.api import fair_lock
+from hammer2_cluster.api.changes import commit_group, commit_planned, plan_removal
+from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.content import Content, File, measured
+from hammer2_cluster.api.download import Download
+from hammer2_cluster.api.dropped import close_when_dropped
+from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.api.healing import Healer
-from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
-from hammer2_cluster.api.line import GROUP_FILE_BYTES, Put
-from hammer2_cluster.api.pacing import (
-    SECONDS_PER_STEP,
-    STEPS_AT_CLOSE,
-    STEPS_PER_BLOCK,
-    STEPS_PER_WRITE,
-    Pacer,
-    save_progress,
-)
+from hammer2_cluster.api.health import Status, observed
+from hammer2_cluster.api.nodes import Mode
+from hammer2_cluster.api.operation import Operation, SharedConnection
+from hammer2_cluster.api.pacing import AutoResync
 from hammer2_cluster.api.reader import Name, Reader, encoded
 from hammer2_cluster.api.repair import NodeReport, Repair
 from hammer2_cluster.api.timed_device import check_timeout
-from hammer2_cluster.core import host
-from hammer2_cluster.filesystem.directory import check_name
-from hammer2_cluster.filesystem.file_data import BLOCK_BYTES, must_fit
-from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.filesystem.replicas import leading
-from hammer2_cluster.filesystem.view import View, copy_file
-from hammer2_spec.protocol.state import majority
+from hammer2_cluster.core import host, timing
+from hammer2_cluster.core.deadline import Deadline, check_deadline
+from hammer2_cluster.filesystem.directory import check_name, shown
+from hammer2_cluster.filesystem.file_data import BLOCK_BYTES
+from hammer2_cluster.filesystem.view import View
 
-SMALL_FILE_BYTES: Final = 1 << 17
-"""A file up to this size is read in one turn. A larger one is read from frozen views."""
+Result = TypeVar("Result")
 Progress = Callable[[list[NodeReport]], None]
+
+MOST_FILES: Final = 1000
+"""The limit of ``put_many``. Other writers wait for the whole commit."""
 
 
 class Cluster(Reader):
@@ -48,83 +44,69 @@ class Cluster(Reader):
     def __init__(self, connection: Connection, *, timeout: float | None = None, auto_resync: bool = True) -> None:
         """Take over a connection. With ``auto_resync``, nodes catch up after each write, and in the background."""
         self._connection: Final = connection
-        self._timeout: Final = timeout
-        self._auto_resync: Final = auto_resync
-        self._gate: Final = Gate(connection)
-        self._pacer: Final = Pacer()
+        self._timeout: Final = math.inf if timeout is None else timeout
+        self._shared: Final = SharedConnection(connection)
+        self._auto_resync: Final = AutoResync(connection) if auto_resync else None
         self._closing: Final = host.current().event()
-        if auto_resync and connection.may_need_healing:
-            gate = self._gate  # the thread must not keep an unclosed cluster alive
-            healer = Healer(connection.media, lambda: nullcontext(gate), self._closing)
-            host.current().start_thread(healer.run, "resync")
-            weakref.finalize(self, self._gate.unless_inherited, self._closing.set)
+        # Neither the finalizer nor the healer may refer to the cluster, or a dropped one would never be collected.
+        close = partial(_close, self._shared, self._closing)
+        self._cancel_finalizer: Final = close_when_dropped(self, close) if connection.media.is_shared else None
+        try:
+            if auto_resync and _may_need_healing(connection):
+                Healer(connection.media, partial(nullcontext, self._shared), self._closing).start()
+        except BaseException:
+            self.close()
+            raise
 
     def close(self) -> None:
         """Wait for running operations and for nodes that make progress, and release the images.
 
         A node that is left behind appears in ``warnings``. In a forked child, this does not affect the parent.
         """
-        self._gate.unless_inherited(self._closing.set)
-        self._gate.close(self._finish_copies)
+        _close(self._shared, self._closing, self._finish_copies)
+        if self._cancel_finalizer is not None:
+            self._cancel_finalizer()
 
     def _finish_copies(self) -> None:
-        if self._pacer.has_deferred_work:
-            causes = {}
-            with suppress(ClusterError), self._gate.busy(self._limit(None)):
-                self._connection.open_session()  # another client may have ended the last one
-                self._catch_up(STEPS_AT_CLOSE)
-                if self._pacer.has_deferred_work:
-                    save_progress(engine := self._connection.engine, STEPS_PER_WRITE)
-                    causes = {n: engine.why(n) for n, worker in enumerate(engine.watchers) if worker.is_at_work}
-            self._connection.left_behind(causes)
+        if self._auto_resync is not None:
+            with suppress(ClusterError):
+                self._deadline(None).run(self._auto_resync.finish)
 
     @property
     def warnings(self) -> dict[int, str]:
         """For each node that the last operation had to do without: the reason."""
         return dict(sorted(self._connection.warnings.copy().items()))
 
-    def _limit(self, timeout: float | None) -> Limit:
+    def _deadline(self, timeout: float | None) -> Deadline:
         check_timeout(timeout)
-        self._gate.require_own()
-        return Limit.of(float(next(it for it in (timeout, self._timeout, math.inf) if it is not None)))
+        self._shared.require_own()
+        return Deadline.after(float(self._timeout if timeout is None else timeout))
 
-    @contextmanager
-    def _view(self, timeout: float | None) -> Iterator[View]:
-        with self._gate.operation(self._limit(timeout), writes=False) as connection:
-            yield connection.view()
+    # ---- reading
+
+    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+        return self._deadline(timeout).run(
+            lambda: Operation(self._shared).read(lambda _: look(self._connection.view()))
+        )
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
-        pieces: list[bytes] = []
-        with self._gate.long_operation(self._limit(timeout), writes=False) as sharing:
-            view = self._connection.view()
-            if view.size_of(file := view.find(name, label)) <= SMALL_FILE_BYTES:
-                copy_file(view.replicas, file, pieces.append)
-            else:
-                sharing.download(file, view.tid, write)
-        for piece in pieces:  # after the turn, because the consumer may be slow
-            write(piece)
+        def copy() -> None:
+            for piece in Operation(self._shared).read(Download(name, label, write).run):
+                write(piece)
 
-    def _write(self, plan: Callable[[View], Change]) -> None:
-        """Commit the change that ``plan`` derives from a version, deriving it again if it is to build on another."""
-        connection = self._connection
-        view = connection.view()
-        planned = plan(view)
+        self._deadline(timeout).run(copy)
 
-        async def change(files: Filesystem) -> None:
-            tid = connection.base()
-            await (planned if tid == view.tid else plan(View(connection.volumes(tid), tid, connection.poll)))(files)
+    def status(self) -> Status:
+        """Return the health of the store, without waiting for other operations."""
+        self._shared.require_own()
+        is_busy = self._shared.lock.holder is not None
+        if not is_busy:
+            self._connection.nodes.drain()
+        may_commit = is_busy or self._connection.nodes.has_remote_nodes
+        with observed(self._connection.media, pause=timing.COMMIT_SECONDS if may_commit else 0) as (_, status):
+            return status
 
-        connection.write(change)
-
-    def _catch_up(self, steps: int = STEPS_PER_WRITE) -> None:
-        if self._auto_resync and not self._connection.engine.waits_for_copies:  # otherwise another thread copies
-            try:
-                engine, is_remote = self._connection.engine, self._connection.has_other_clients
-                self._pacer.catch_up(engine, steps, steps * SECONDS_PER_STEP if is_remote else math.inf)
-                if self._pacer.has_deferred_work and is_remote:
-                    save_progress(engine, STEPS_PER_WRITE)
-            except TimedOutError:  # the write is acknowledged; the next one resumes the copy from its checkpoint
-                self._connection.reset()
+    # ---- writing
 
     def put(
         self, name: Name, data: Content, *, timeout: float | None = None, progress: Callable[[int], None] | None = None
@@ -133,104 +115,104 @@ class Cluster(Reader):
 
         progress: called with the length of each piece written.
         """
-        check_name(key := encoded(name))
-        limit = self._limit(timeout)
-        with measured(data, progress) as (size, pieces):
-            limit.poll()  # the source may have been slow
-            put = Put(key, size, pieces, isinstance(data, bytes) and size <= GROUP_FILE_BYTES and progress is None)
-            with self._gate.line.turn(limit.seconds, put) as is_my_turn:
-                if is_my_turn:
-                    with self._gate.busy(limit):
-                        with self._gate.line.group(put) as group:
-                            self._put_group(group)
-                        blocks = sum(1 + it.size // BLOCK_BYTES for it in group)
-                        self._catch_up(STEPS_PER_WRITE + STEPS_PER_BLOCK * blocks)
+        self._deadline(timeout).run(lambda: self._put({encoded(name): data}, progress))
 
-    def _put_group(self, group: list[Put]) -> None:
-        """Commit puts as one version. If one of them is refused, leave the others to their own turns."""
-        try:
-            self._write(partial(self._plan_puts, group))
-        except (NoSpaceError, DamagedError):
-            if len(group) == 1:
-                raise
-            del group[1:]
-            self._connection.reset()
-            self._write(partial(self._plan_puts, group))
+    def put_many(
+        self,
+        files: Mapping[Name, Content],
+        *,
+        timeout: float | None = None,
+        progress: Callable[[int], None] | None = None,
+    ) -> None:
+        """Store up to 1,000 files in one commit: all of them, or none. Each is given as for ``put``.
 
-    def _plan_puts(self, group: list[Put], view: View) -> Change:
-        damaged = []
-        for put in group:
-            with suppress(NotFoundError):
-                if not view.is_intact(old := view.find(put.name)):
-                    damaged.append(leading(old).key)
-        self._check_room(sum(put.size for put in group))
+        Raises ValueError if there are more, or if two keys are the same name.
+        """
+        if not isinstance(files, Mapping):
+            raise TypeError(f"the files are a mapping from names to contents, not {type(files).__name__}")
+        if len(files) > MOST_FILES:
+            raise ValueError(f"put_many stores at most {MOST_FILES} files, not {len(files)}")
+        contents: dict[bytes, Content] = {}
+        for name, data in files.items():
+            if encoded(name) in contents:
+                raise ValueError(f"the name {shown(encoded(name))} is given twice")
+            contents[encoded(name)] = data
+        if contents:
+            self._deadline(timeout).run(lambda: self._put(contents, progress))
+        else:
+            self._run(timeout, lambda _: None)
 
-        async def change(files: Filesystem) -> None:
-            for key in damaged:  # a put would have to read the inode to find it
-                await files.replace_entry(key)
-            for put in group:
-                await files.put(put.name, put.pieces(), put.size)
+    def _put(self, contents: Mapping[bytes, Content], progress: Callable[[int], None] | None) -> None:
+        for name in contents:
+            check_name(name)
+        with ExitStack() as stack:
+            files = [File(name, *stack.enter_context(measured(data, progress))) for name, data in contents.items()]
+            check_deadline()  # a source may have been slow
+            runs_no_callback = progress is None and all(isinstance(data, bytes) for data in contents.values())
+            is_small = sum(file.size for file in files) <= fair_lock.GROUP_FILE_BYTES
+            Operation(self._shared, files=files, may_join=runs_no_callback and is_small).put(self._commit_puts)
 
-        return change
+    def _commit_puts(self, operation: Operation) -> None:
+        files = commit_group(self._connection, self._shared.lock, operation.ticket)
+        self._catch_up(blocks=sum(1 + file.size // BLOCK_BYTES for file in files))
 
-    def _check_room(self, size: int) -> None:
-        """Refuse a file that is too large before any image is written."""
-        engine = self._connection.engine
-        setup, refusals = engine.control.setup, []
-        for volume in filter(None, engine.chains.volumes[: setup.masters]):
-            try:
-                must_fit(volume, size)
-            except NoSpaceError as error:
-                refusals.append(error)
-        if setup.masters - len(refusals) < majority(setup):
-            raise refusals[0]
+    def _catch_up(self, blocks: int = 0) -> None:
+        if self._auto_resync is not None and not self._shared.is_copying:
+            self._auto_resync.after_write(blocks)
+
+    def _run(self, timeout: float | None, work: Callable[[Operation], Result], mode: Mode = Mode.USUAL) -> Result:
+        return self._deadline(timeout).run(lambda: Operation(self._shared, mode).write(work))
+
+    def _change(self, timeout: float | None, commit: Callable[[Connection], None]) -> None:
+        def work(_: Operation) -> None:
+            commit(self._connection)
+            self._catch_up()
+
+        self._run(timeout, work)
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
         """Remove a file, even a damaged one."""
-
-        def plan(view: View) -> Change:
-            if (lost := view.lost_range(encoded(name))) is not None:
-                return lambda files: files.remove_lost_table(*lost)
-            key = leading(view.find(encoded(name))).key
-            return lambda files: files.replace_entry(key)
-
-        with self._gate.operation(self._limit(timeout)):
-            self._write(plan)
-            self._catch_up()
-
-    def _commit(self, change: Change, timeout: float | None) -> None:
-        with self._gate.operation(self._limit(timeout)) as connection:
-            connection.write(change)
-            self._catch_up()
+        plan = partial(plan_removal, encoded(name))
+        self._change(timeout, lambda connection: commit_planned(connection, plan))
 
     def snapshot(self, label: Name, *, timeout: float | None = None) -> None:
         """Freeze the present files under a label. Raises ExistsError if the label is taken."""
-        check_name(encoded(label))
-        self._commit(lambda files: files.snapshot(encoded(label)), timeout)
+        check_name(name := encoded(label))
+        self._change(timeout, lambda connection: connection.write(lambda files: files.snapshot(name)))
 
     def delete_snapshot(self, label: Name, *, timeout: float | None = None) -> None:
         """Delete a snapshot."""
-        self._commit(lambda files: files.remove_snapshot(encoded(label)), timeout)
+        name = encoded(label)
+        self._change(timeout, lambda connection: connection.write(lambda files: files.remove_snapshot(name)))
 
-    def status(self) -> Status:
-        """Return the health of the store, without waiting for other operations."""
-        self._gate.require_own()
-        if not self._gate.is_busy:
-            self._connection.settle(briefly=True)
-        may_commit = self._gate.is_busy or self._connection.has_other_clients
-        with observed(self._connection.media, pause=COMMIT_SECONDS * may_commit) as (_, status):
-            return status
+    # ---- repairing
 
     def resync(self, *, timeout: float | None = None, progress: Progress | None = None) -> list[NodeReport]:
         """Bring every node present up to date, check every block, and repair damage."""
-        with self._gate.long_operation(self._limit(timeout), repairs=True) as sharing:
-            return Repair(self._connection, progress, sharing=sharing).resync()
+        return self._run(timeout, lambda turn: Repair(self._connection, progress, turn=turn).resync(), Mode.PATIENT)
 
     def replace(
         self, node: int, *, size: int | None = None, timeout: float | None = None, progress: Progress | None = None
     ) -> list[NodeReport]:
         """Give a node a new image and fill it. The old image is kept until the new one is complete."""
-        with self._gate.long_operation(self._limit(timeout), repairs=True) as sharing:
-            repair = Repair(self._connection, progress, sharing=sharing)
+
+        def work(turn: Operation) -> list[NodeReport]:
+            repair = Repair(self._connection, progress, turn=turn)
             repair.swap(node, size)
             return repair.resync()
+
+        return self._run(timeout, work, Mode.PATIENT)
+
+
+def _may_need_healing(connection: Connection) -> bool:
+    """Return whether a node can fall behind and return while a connection can write. One node cannot (C08)."""
+    found = [] if connection.nodes.has_remote_nodes else connection.nodes.members().found
+    is_alone = len(found) == 1 and found[0] is not None  # only its header tells that no image is missing
+    return connection.media.is_shared and not connection.read_only and not is_alone
+
+
+def _close(shared: SharedConnection, closing: host.Event, last_work: Callable[[], None] = lambda: None) -> None:
+    if shared.is_inherited:
+        shared.connection.media.disown()
+    else:
+        shared.close(closing.set, last_work)

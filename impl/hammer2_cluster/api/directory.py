@@ -1,109 +1,44 @@
-"""A store in a directory: for each node N, an image N.img or an address in N.node."""
+"""The media of a store in a directory: local images, and the addresses of served nodes."""
 
 import os
-import re
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager, suppress
+from enum import Enum, auto
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.api import notes
-from hammer2_cluster.api.addresses import NODE_FILE, remote_node, settings_of
-from hammer2_cluster.api.errors import StoreError
+from hammer2_cluster.api.addresses import NODE_FILE, cluster_of, remote_node, settings_of
+from hammer2_cluster.api.errors import StoreError, TimedOutError
 from hammer2_cluster.api.media import Media, Opened
-from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, TimedDevice, Timeouts, is_seconds
-from hammer2_cluster.core import host
-from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.device.device import BusyError, Device, DeviceError, DisconnectedError, WriteError
-from hammer2_cluster.device.file import FileDevice, sync_directory
-from hammer2_cluster.device.queued import SLICE_SECONDS, QueuedDevice
-from hammer2_cluster.filesystem.directory import FilesystemError
-from hammer2_cluster.local import Store
-from hammer2_cluster.network.remote import RemoteNode
+from hammer2_cluster.api.store_files import IMAGE, images
+from hammer2_cluster.api.timed_device import TimedDevice, Timeouts, is_seconds
+from hammer2_cluster.core import timing
+from hammer2_cluster.core.deadline import always
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.device.device import BusyError, Device, DeviceError, DisconnectedError, ShortageError, WriteError
+from hammer2_cluster.device.file import FileDevice
+from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.network.remote import Faults, RemoteNode
 from hammer2_cluster.network.turns import Turns
-from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.images import OLD, retire_image, swap_image, unique_id
+from hammer2_cluster.store.images import OLD, retire_image, swap_image
 from hammer2_cluster.store.making import make_durable
 from hammer2_cluster.store.members import Members
 from hammer2_cluster.store.volume_header import VolumeHeader
-from hammer2_spec.semantics import Semantics
-from hammer2_spec.vocabulary import MAXCLUSTER
 
-IMAGE: Final = re.compile(r"([0-7])\.img")
 MAX_TIMEOUT_SECONDS: Final = 86_400
-UNFINISHED: Final = ".unfinished"
-"""The suffix of an image that init has not finished."""
 
 
-def images(directory: Path) -> list[Path | None]:
-    """Return each node's N.node file, else its image, else None. Raises StoreError if there is none."""
-    try:
-        paths = list(directory.iterdir())
-    except OSError as error:
-        raise StoreError(f"{directory}: {error.strerror}") from None
-    if _is_unfinished({path.name for path in paths}):
-        raise StoreError(f"{directory}: init was interrupted here, or is still running; run it again")
-    found = {
-        int(match[1]): path for kind in (IMAGE, NODE_FILE) for path in paths if (match := kind.fullmatch(path.name))
-    }
-    if not found:
-        raise StoreError(f"{directory}: no images, expected 0.img, 1.img, ...")
-    return [found.get(slot) for slot in range(max(found) + 1)]
+class _Use(Enum):
+    """How nodes are opened."""
 
-
-@contextmanager
-def _opened(
-    directory: Path, timeouts: Timeouts, *, must_write: bool, observing: bool, queued: bool
-) -> Iterator[Opened]:
-    paths = images(directory)
-    try:
-        failing = notes.injected_failures(directory)
-    except ValueError as error:
-        raise StoreError(str(error)) from None
-
-    def device_at(path: Path) -> Device:
-        if NODE_FILE.fullmatch(path.name):
-            remote = remote_node(path, observing=observing, timeouts=timeouts)
-            return remote if observing else QueuedDevice(remote, remote.name)
-        make = partial(_file, path, must_write, observing)
-        if len(paths) == 1:
-            return make()  # no thread (C08)
-        timed = TimedDevice(make, str(path), answer_seconds=timeouts.answer, sync_seconds=timeouts.sync)
-        if not queued:
-            return timed
-        return QueuedDevice(timed.unwrap(), str(path), answer_seconds=timeouts.answer, sync_seconds=timeouts.sync)
-
-    with ExitStack() as stack:
-        opened = Opened([None] * len(paths), [notes.ABSENT.get(failing.get(n), "") for n in range(len(paths))])
-        for n, path in enumerate(paths):
-            try:
-                if path is not None and not opened.trouble[n]:  # a hung process may keep its image locked
-                    opened.devices[n] = notes.struck(stack.enter_context(closing(device_at(path))), failing.get(n))
-            except BusyError as error:
-                raise StoreError(str(error)) from None
-            except DeviceError as error:
-                opened.trouble[n] = str(error)
-        yield opened
-
-
-@contextmanager
-def members_in(directory: Path, *, must_write: bool, observing: bool = False) -> Iterator[Members]:
-    """Open the images of a store, and lock them unless ``observing``. Raises StoreError if one is in use.
-
-    must_write: False admits images that can only be read.
-    """
-    timeouts = Timeouts(ANSWER_SECONDS, SYNC_SECONDS)
-    with _opened(directory, timeouts, must_write=must_write, observing=observing, queued=False) as opened:
-        queues = opened.queues()
-        for queue in queues.values():
-            queue.writes_through = True
-        try:
-            Turns(queues).take(len(opened.devices), opened.present() - len(queues), lambda: None, patient=True)
-        except FilesystemError as error:
-            raise StoreError(str(error)) from None
-        yield opened.members()
+    OBSERVED = auto()
+    """Read-only, and without a lock."""
+    LOCKED = auto()
+    QUEUED = auto()
+    """Locked, and each image behind a queue."""
 
 
 def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
@@ -128,83 +63,20 @@ def _innermost(device: object) -> object:
     return device
 
 
-def _settings(path: Path | None) -> Hashable:
-    if path is None or NODE_FILE.fullmatch(path.name):
-        return path and settings_of(path)
-    with suppress(OSError):
+def _settings_of(path: Path | None) -> Hashable:
+    if path is None:
+        return None
+    if NODE_FILE.fullmatch(path.name):
+        return settings_of(path)
+    try:
         status = path.stat()
-        return status.st_mode, status.st_size
-    return None
+    except OSError:
+        return None
+    return status.st_mode, status.st_size
 
 
 def _is_read_only(path: Path) -> bool:
     return bool(IMAGE.fullmatch(path.name)) and not os.access(path, os.W_OK)
-
-
-def initialize(
-    directory: Path, types: Sequence[int], size: int, semantics: Semantics, warn: Callable[[str], None] = lambda _: None
-) -> None:
-    """Create a store with an image of ``size`` bytes for each type. Raises StoreError with nothing created.
-
-    The images get their names only when all are complete. The remains of an interrupted run are replaced.
-    """
-    if not 1 <= len(types) <= MAXCLUSTER:
-        raise StoreError(f"a cluster has 1 to {MAXCLUSTER} nodes, not {len(types)}")
-    made_directory = not directory.exists()
-    new_parents = [parent for parent in directory.resolve().parents if not parent.exists()]
-    made: list[FileDevice] = []
-    try:
-        directory.mkdir(parents=True, exist_ok=True)
-        _make_room(directory, warn)
-        made.extend(FileDevice.make(directory / f"{slot}.img{UNFINISHED}", size) for slot in range(len(types)))
-        Store.make(made, types, unique_id, semantics=semantics).close()
-        for device in reversed(made):  # 0.img appears last, and marks the store as complete
-            device.path.replace(device.path.with_suffix(""))
-        sync_directory(directory)
-        for new in (directory.resolve(), *new_parents):
-            with suppress(PermissionError):  # a directory that cannot be read cannot be synced
-                sync_directory(new.parent)
-    except BaseException as error:
-        for device in made:
-            device.close()
-            device.path.unlink(missing_ok=True)
-            device.path.with_suffix("").unlink(missing_ok=True)
-        if made_directory and directory.is_dir() and not any(directory.iterdir()):
-            directory.rmdir()
-        if isinstance(error, OSError):
-            raise StoreError(f"{error.filename or directory}: {error.strerror}") from None
-        if isinstance(error, (ValueError, DeviceError, FilesystemError, Fatal)):
-            raise StoreError(in_words(error)) from None
-        raise
-
-
-def _is_unfinished(names: set[str]) -> bool:
-    return "0.img" not in names and f"0.img{UNFINISHED}" in names
-
-
-def _make_room(directory: Path, warn: Callable[[str], None]) -> None:
-    """Remove the remains of a killed init. Raises StoreError if there is a store, or an init is running."""
-    names = {path.name for path in directory.iterdir()}
-    there = sorted(name for name in names if IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name))
-    unfinished = sorted(name for name in names if IMAGE.fullmatch(name.removesuffix(UNFINISHED)) and name not in there)
-    if there and not _is_unfinished(names):
-        raise StoreError(f"{directory / there[0]}: exists already")
-    for name in unfinished:
-        try:
-            FileDevice(directory / name).close()
-        except BusyError as error:
-            raise StoreError(str(error)) from None
-        except DeviceError:
-            pass  # truncated, so no process has it open
-    if unfinished:
-        warn(f"{directory}: replacing the remains of an interrupted init")
-    for name in (*there, *reversed(unfinished)):  # 0.img.unfinished goes last: it marks the others as remains
-        (directory / name).unlink()
-
-
-def in_words(error: Exception) -> str:
-    """Describe an error, and say so if it is a panic or crash of the original."""
-    return f"the original would crash here: {error}" if isinstance(error, Fatal) else str(error)
 
 
 def _limit(seconds: float | None, default: float) -> float:
@@ -219,10 +91,21 @@ def _is_away(queue: QueuedDevice) -> bool:
     return isinstance(queue.problem, DisconnectedError | BusyError)
 
 
-def _ended(call: Future[object]) -> Future[object]:
-    while not call.done():
-        host.current().wait([call], SLICE_SECONDS)
+def _awaited(queue: QueuedDevice, call: Future[None]) -> Future[None]:
+    wait_for_queues(call.done, [queue])
     return call
+
+
+def _close_node(opened: Opened, n: int) -> None:
+    if (device := opened.devices[n]) is not None:
+        device.close()
+        opened.devices[n] = None
+
+
+def _close_all(opened: Opened) -> None:
+    with ExitStack() as stack:
+        for n in range(len(opened.devices)):
+            stack.callback(_close_node, opened, n)
 
 
 class Directory(Media):
@@ -241,74 +124,189 @@ class Directory(Media):
         """Use the store at a path. Unless ``must_write``, read-only images take part. Raises ValueError."""
         self._path: Final = path
         self._must_write: Final = must_write
-        self.timeouts = Timeouts(_limit(answer_timeout, ANSWER_SECONDS), _limit(sync_timeout, SYNC_SECONDS))
-        self._devices: list[Device | None] = []
-        self._queues: dict[int, QueuedDevice] = {}
-        self._reported: dict[int, tuple[str, str]] = {}
+        self.timeouts = Timeouts(
+            _limit(answer_timeout, timing.ANSWER_SECONDS), _limit(sync_timeout, timing.SYNC_SECONDS)
+        )
+        self._opened = Opened([], [])
+        self._inode: tuple[int, int] | None = None
+        """That of the directory in which the store was last seen."""
+        self._failures: dict[int, notes.How] = {}
+        """The injected failures, as of the last time that their file could be read."""
+        self._postponed: Final[set[int]] = set()
+        self._reported: dict[int, Faults] = {}
         """The faults of the nodes that keep their own, as of the last ``observe``."""
+
+    def _own_path(self) -> Path:
+        """Return the directory. Raises StoreError if another store's has taken its place."""
+        try:
+            status = self._path.stat()
+        except OSError as error:
+            raise StoreError(f"{self._path}: {error.strerror}") from None
+        if (status.st_dev, status.st_ino) != self._inode:
+            if self.cluster_id is not None and cluster_of(self._path) != self.cluster_id.hex():
+                raise StoreError(f"{self._path}: no longer holds the store that was opened; open it again")
+            self._inode = status.st_dev, status.st_ino
+        return self._path
+
+    def _injected(self) -> dict[int, notes.How]:
+        with suppress(ValueError, ShortageError):  # opening the store reports it
+            self._failures = notes.injected_failures(self._path)
+        return self._failures
+
+    # ---- opening
 
     @contextmanager
     def open(self) -> Iterator[Opened]:
         """See ``Media``."""
-        with _opened(self._path, self.timeouts, must_write=self._must_write, observing=False, queued=True) as opened:
-            self._devices, self._queues = opened.devices, opened.queues()
+        with self._all_nodes(_Use.QUEUED) as opened:
+            self._opened = opened
+            nodes = [queue.below for queue in opened.queues().values()]
+            clusters = {node.cluster for node in nodes if isinstance(node, RemoteNode)}
+            if self.cluster_id is None and len(clusters) == 1:
+                self.cluster_id = clusters.pop()
             yield opened
 
     @contextmanager
     def observe(self) -> Iterator[Members]:
         """See ``Media``."""
-        with _opened(self._path, self.timeouts, must_write=False, observing=True, queued=False) as opened:
+        with self._all_nodes(_Use.OBSERVED) as opened:
             nodes = enumerate(map(_innermost, opened.devices))
-            self._reported = {n: it.faults for n, it in nodes if isinstance(it, RemoteNode) and it.faults}
-            yield opened.members()
+            self._reported = {n: node.faults for n, node in nodes if isinstance(node, RemoteNode) and node.faults}
+            members = opened.members()
+            self.require_same_store(members)
+            yield members
 
-    def fingerprint(self) -> Hashable:
-        """See ``Media``: the images, the addresses, the keys and the injected failures."""
-        with suppress(StoreError):  # opening reports it
-            return *map(_settings, images(self._path)), *self._injected().items()
-        return None
-
-    def has_replaced_device(self) -> bool:
-        """See ``Media``."""
+    @contextmanager
+    def _all_nodes(self, use: _Use) -> Iterator[Opened]:
+        """Open every node. Raises StoreError if an image is in use, or if the process is short of a resource."""
+        paths = images(self._own_path())
+        opened = Opened([None] * len(paths), [""] * len(paths))
         try:
-            for file in self._files():
-                file.require_in_place()
-        except WriteError:
-            return True
-        return False
+            try:
+                if self.cluster_id is None:  # later, an invalid file must not stop the open cluster
+                    notes.injected_failures(self._path)
+                for n in range(len(paths)):
+                    self._open_node(opened, n, paths, use)
+            except (ValueError, BusyError, ShortageError) as error:
+                raise StoreError(str(error)) from None
+            yield opened
+        finally:
+            always(lambda: _close_all(opened), lambda: _close_all(opened))
 
-    def _files(self) -> list[FileDevice]:
-        return [it for it in map(_innermost, self._devices) if isinstance(it, FileDevice)]
+    def reopen(self, nodes: Collection[int]) -> bool:
+        """See ``Media``. Raises StoreError."""
+        opened = self._opened
+        paths = images(self._own_path())
+        paths += [None] * (len(opened.devices) - len(paths))
+        if len(opened.devices) == 1:  # it has no queue, which it needs once there are more nodes
+            return False
+        for _ in paths[len(opened.devices) :]:
+            opened.trouble.append("")
+            opened.devices.append(None)
+        for n in sorted({*nodes} & {*range(len(paths))}):
+            self._postponed.add(n)
+            _close_node(opened, n)
+            try:
+                self._open_node(opened, n, paths, _Use.QUEUED)
+                self._postponed.remove(n)
+            except (BusyError, ShortageError) as error:
+                opened.trouble[n] = str(error)
+        return True
+
+    def _open_node(self, opened: Opened, n: int, paths: list[Path | None], use: _Use) -> None:
+        """Give a node its device, or its trouble. Raises BusyError, ShortageError."""
+        failure = self._injected().get(n)
+        opened.trouble[n] = notes.ABSENT.get(failure, "")
+        if (path := paths[n]) is None or opened.trouble[n]:  # a hung process may keep its image locked
+            return
+        try:
+            for device in self._layers(path, use, is_alone=len(paths) == 1):
+                opened.devices[n] = device  # at once, so that it is closed after an interruption
+            opened.devices[n] = notes.struck(device, failure)
+        except DeviceError as error:
+            _close_node(opened, n)
+            if isinstance(error, BusyError | ShortageError):
+                raise
+            opened.trouble[n] = str(error)
+
+    def _layers(self, path: Path, use: _Use, *, is_alone: bool) -> Iterator[Device]:
+        """Open a node step by step. Each device takes over the one before it."""
+        is_observed = use is _Use.OBSERVED
+        if NODE_FILE.fullmatch(path.name):
+            yield (remote := remote_node(path, observing=is_observed, timeouts=self.timeouts))
+            if self.cluster_id not in (None, remote.cluster):
+                raise DeviceError(f"{path}: it names a node of another store")
+            if not is_observed:
+                yield QueuedDevice(remote, remote.name)
+        elif is_alone:
+            yield _file(path, self._must_write, is_observed)  # no thread (C08)
+        else:
+            limits = {"answer_seconds": self.timeouts.answer, "sync_seconds": self.timeouts.sync}
+            yield (timed := TimedDevice(partial(_file, path, self._must_write, is_observed), str(path), **limits))
+            if use is _Use.QUEUED:
+                yield (file := timed.unwrap())
+                yield QueuedDevice(file, str(path), **limits)
+
+    def settings(self) -> dict[int, Hashable] | None:
+        """See ``Media``: the images, the addresses, the keys and the injected failures."""
+        try:
+            paths = images(self._own_path())
+            failures = self._injected()
+            return {n: (_settings_of(path), failures.get(n)) for n, path in enumerate(paths) if path is not None}
+        except (StoreError, ShortageError):
+            return None
+
+    def postponed(self) -> set[int]:
+        """See ``Media``: their images were in use, or the process was short of a resource."""
+        return self._postponed.copy()
+
+    def replaced(self) -> set[int]:
+        """See ``Media``."""
+        replaced = set()
+        for n, file in self._files().items():
+            try:
+                file.require_in_place()
+            except WriteError:
+                replaced.add(n)
+        return replaced
+
+    def _files(self) -> dict[int, FileDevice]:
+        devices = enumerate(map(_innermost, self._opened.devices))
+        return {n: device for n, device in devices if isinstance(device, FileDevice)}
 
     def disown(self) -> None:
         """See ``Media``."""
-        for file in self._files():
+        for file in self._files().values():
             file.close()
 
+    # ---- replacing
+
     def _is_remote(self, node: int) -> bool:
-        return (self._path / f"{node}.node").exists()
+        return (self._own_path() / f"{node}.node").exists()
 
     def _at_remote(self, node: int, request: Callable[[RemoteNode], None]) -> None:
-        queue = self._queues.get(node)
+        queue = self._opened.queues().get(node)
         problem = queue.problem if queue else None
         otherwise = "or detach it to replace it with a local image"
         if queue is None or not isinstance(queue.below, RemoteNode) or _is_away(queue):
             raise DeviceError(f"node {node} is unreachable{f' ({problem})' if problem else ''}; start it, {otherwise}")
-        answer = _ended(queue.call(partial(request, queue.below)))
+        answer = _awaited(queue, queue.call(partial(request, queue.below)))
         if problem and answer.exception():
             raise DeviceError(f"node {node} cannot switch its image ({problem}); restart it, {otherwise}")
         answer.result()
 
     def swap(self, node: int, size: int, peer: VolumeHeader) -> None:
-        """See ``Media``. Raises StoreError."""
+        """See ``Media``. Raises StoreError, TimedOutError."""
         try:
             if self._is_remote(node):
-                if (queue := self._queues.get(node)) and not _is_away(queue):
-                    _ended(queue.call(bool))  # an earlier call that fails would drop the request
+                if (queue := self._opened.queues().get(node)) and not _is_away(queue):
+                    _awaited(queue, queue.barrier())  # an earlier call that fails would drop the request
                 self._at_remote(node, lambda remote: remote.replace(size))
             else:
                 swap_image(self._path / f"{node}.img", node, size, peer)
             notes.change(self._path, node, None)
+        except TimedOutError:
+            raise
         except (OSError, ValueError, DeviceError) as error:
             raise StoreError(str(error)) from None
 
@@ -325,37 +323,60 @@ class Directory(Media):
         """See ``Media``."""
         with ExitStack() as stack:
             devices: list[Device] = []
-            for path in sorted(self._path.glob(f"?.img{OLD}")):
+            for path in sorted(self._own_path().glob(f"?.img{OLD}")):
                 with suppress(DeviceError):
                     devices.append(
                         stack.enter_context(closing(TimedDevice(partial(_file, path, False, True), str(path))))
                     )
             yield devices
 
-    def _injected(self) -> dict[int, str]:
-        with suppress(ValueError):  # opening reports it
-            return {n: f"told to fail: {how.value}" for n, how in notes.injected_failures(self._path).items()}
-        return {}
+    # ---- notes
 
     def notes(self, topic: str) -> dict[int, str]:
-        """See ``Media``. Injected failures and missing permissions make a node unwritable, too."""
-        noted = notes.remembered(self._path, topic)
-        if topic != notes.CAUSES:
-            noted |= {n: faults[topic == notes.UNREADABLE] for n, faults in self._reported.items()}
-            noted = {n: why for n, why in noted.items() if why}
-        if topic != notes.UNWRITABLE:
-            return noted
-        denied = [n for n, path in enumerate(images(self._path)) if path and _is_read_only(path)]
-        return noted | dict.fromkeys(denied, "its image is read-only") | self._injected()
+        """See ``Media``. Injected failures and missing permissions make a node unwritable, too. Raises StoreError."""
+        try:
+            noted = notes.remembered(self._own_path(), topic)
+        except ShortageError as error:
+            raise StoreError(str(error)) from None
+        if topic == notes.UNREADABLE:
+            noted |= {n: faults.unreadable for n, faults in self._reported.items()}
+        elif topic == notes.UNWRITABLE:
+            noted |= {n: faults.unwritable for n, faults in self._reported.items()}
+            paths = enumerate(images(self._path))
+            noted |= {n: "its image is read-only" for n, path in paths if path and _is_read_only(path)}
+            noted |= {n: f"told to fail: {how.value}" for n, how in self._injected().items()}
+        return {n: why for n, why in noted.items() if why}
 
     def note(self, topic: str, news: dict[int, str], cleared: Iterable[int] = ()) -> None:
-        """See ``Media``. An injected failure is no fault of the medium."""
+        """See ``Media``. It never fails, and hardly waits."""
         cleared = {*cleared}
-        if news and topic != notes.CAUSES:
-            news = {n: news[n] for n in news.keys() - self._injected().keys()}
-        for n, queue in self._queues.items():
-            if topic != notes.CAUSES and isinstance(node := queue.below, RemoteNode) and (faults := node.faults):
-                if topic == notes.UNREADABLE and (n in news or n in cleared) and (n in news) != bool(faults[1]):
-                    queue.call(partial(node.note_damage, news.get(n, "")))
-                news = {m: why for m, why in news.items() if m != n}  # the node keeps its own faults
-        notes.remember(self._path, topic, news, cleared)
+        if not news and not cleared:
+            return
+        if topic != notes.CAUSES:
+            injected = self._injected() if news else {}  # an injected failure is no fault of the medium
+            news = {n: why for n, why in news.items() if n not in injected}
+            for n, queue in self._opened.queues().items():
+                if isinstance(node := queue.below, RemoteNode) and (faults := node.faults):  # it keeps its own faults
+                    why = news.pop(n, "")
+                    if topic == notes.UNREADABLE and (why or n in cleared) and bool(why) != bool(faults.unreadable):
+                        queue.call(partial(node.note_damage, why))
+        with suppress(StoreError):
+            notes.remember(self._own_path(), topic, news, cleared)
+
+
+@contextmanager
+def members_in(directory: Path, *, must_write: bool, observing: bool = False) -> Iterator[Members]:
+    """Open the images of a store, and lock them unless ``observing``. Raises StoreError if one is in use.
+
+    must_write: False admits images that can only be read.
+    """
+    media = Directory(directory, must_write=must_write)
+    with media._all_nodes(_Use.OBSERVED if observing else _Use.LOCKED) as opened:  # noqa: SLF001 - of this module
+        queues = opened.queues()
+        for queue in queues.values():
+            queue.writes_through = True
+        try:
+            Turns(queues).take(len(opened.devices), opened.present() - len(queues), lambda: None, patient=True)
+        except TimedOutError as error:
+            raise StoreError(str(error)) from None
+        yield opened.members()

@@ -1,6 +1,6 @@
 """The errors of the API. After any of them except UnknownOutcomeError, the change will never take effect."""
 
-from hammer2_cluster.filesystem.directory import (
+from hammer2_cluster.core.errors import (
     DamagedError,
     DivergedError,
     ExistsError,
@@ -9,7 +9,7 @@ from hammer2_cluster.filesystem.directory import (
     NotFoundError,
     TimedOutError,
 )
-from hammer2_cluster.filesystem.directory import FilesystemError as ClusterError
+from hammer2_cluster.core.errors import FilesystemError as ClusterError
 from hammer2_cluster.replication.sessions import Unwritten
 
 __all__ = [

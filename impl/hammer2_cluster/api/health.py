@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, DivergedError
 from hammer2_cluster.api.media import Media
-from hammer2_cluster.core import host
+from hammer2_cluster.core.deadline import never, wait_for
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.file_data import room_on
@@ -23,8 +23,6 @@ from hammer2_spec.decision.resolve import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import PfsType
 
-COMMIT_SECONDS: Final = 0.05
-"""How long to wait for a sign that another command is committing."""
 _ATTEMPTS: Final = 20
 """Looks at a store whose headers keep changing."""
 
@@ -128,7 +126,7 @@ def observed(
             except BadVolumeError:
                 status = Status(False, False, [NodeHealth(n, None, 0, why) for n, why in enumerate(members.trouble)])
             if left and not status.healthy:
-                host.current().sleep(pause)
+                wait_for(never, seconds=pause)
                 if _generations(at_once(members_of(members.devices))) != _generations(members):
                     continue
             yield store, status

@@ -1,11 +1,12 @@
 """Where a cluster keeps its nodes."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Final, NamedTuple
 
-from hammer2_cluster.api.timed_device import ANSWER_SECONDS, SYNC_SECONDS, Timeouts
+from hammer2_cluster.api.errors import StoreError
+from hammer2_cluster.api.timed_device import Timeouts
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
@@ -44,14 +45,31 @@ class Media(ABC):
 
     is_shared = False
     """Whether other processes can reach the devices, so that nodes may fail and return."""
-    timeouts = Timeouts(ANSWER_SECONDS, SYNC_SECONDS)
+    timeouts = Timeouts()
+    cluster_id: bytes | None = None
+    """That of the store that was first seen here."""
 
-    def fingerprint(self) -> Hashable:
-        """Return a value that changes when ``open`` would lead to other devices."""
+    def require_same_store(self, members: Members) -> None:
+        """Raise StoreError if these nodes belong to another store than the first ones did."""
+        for found in filter(None, members.found):
+            self.cluster_id = self.cluster_id or found.newest.clid
+            if found.newest.clid != self.cluster_id:
+                raise StoreError("another store has taken the place of the one that was opened; open it again")
+
+    def settings(self) -> dict[int, Hashable] | None:
+        """Return for each node a value that changes when opening it would lead to another device; None if unknown."""
         return None
 
-    def has_replaced_device(self) -> bool:
-        """Return whether an open device was exchanged. Only a repair switches to the new one."""
+    def replaced(self) -> set[int]:
+        """Return the nodes whose open device was exchanged. Only a repair switches to the new one."""
+        return set()
+
+    def postponed(self) -> set[int]:
+        """Return the nodes that ``reopen`` could not open, for a reason that passes."""
+        return set()
+
+    def reopen(self, nodes: Collection[int]) -> bool:  # noqa: ARG002 - for subclasses
+        """Open some nodes again, in the result of ``open``. Return False if all must be closed and opened instead."""
         return False
 
     def disown(self) -> None:
@@ -110,9 +128,9 @@ class Devices(Media):
         """See ``Media``."""
         yield at_once(members_of([device and _read_only(device) for device in self.devices]))
 
-    def fingerprint(self) -> Hashable:
+    def settings(self) -> dict[int, Hashable]:
         """See ``Media``."""
-        return tuple(map(id, self.devices))
+        return {n: id(device) for n, device in enumerate(self.devices)}
 
     def new_device(self, size: int) -> Device:
         """Return an empty device for a replacement."""

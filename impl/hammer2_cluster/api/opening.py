@@ -1,6 +1,6 @@
 """Create, open, inspect and rescue stores."""
 
-import threading
+import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from os import PathLike
@@ -9,13 +9,17 @@ from pathlib import Path
 from hammer2_cluster.api import addresses
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.directory import Directory, initialize
-from hammer2_cluster.api.gate import Gate, Limit
+from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.healing import Healer
-from hammer2_cluster.api.health import COMMIT_SECONDS, Status, observed
+from hammer2_cluster.api.health import Status, observed
+from hammer2_cluster.api.long_work import frozen
 from hammer2_cluster.api.media import Devices, Media
+from hammer2_cluster.api.nodes import Mode
+from hammer2_cluster.api.operation import SharedConnection, Turn
 from hammer2_cluster.api.reader import Rescue
+from hammer2_cluster.api.store_files import initialize
 from hammer2_cluster.api.timed_device import check_timeout
+from hammer2_cluster.core import host, timing
 from hammer2_cluster.device.device import check_size
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.local import Store
@@ -64,6 +68,8 @@ def open(  # noqa: A001 - like gzip.open
 ) -> Cluster:
     """Open the store in a directory, and lock its local images against other processes. Raises StoreError.
 
+    The cluster keeps this store, even if the path later leads to another.
+
     timeout: the default for each operation in seconds, or None for no limit.
     read_only: refuse changes, and accept images that cannot be written.
     auto_resync: bring lagging and damaged nodes up to date, after each write and in the background.
@@ -72,31 +78,36 @@ def open(  # noqa: A001 - like gzip.open
     """
     check_timeout(timeout)
     media = Directory(
-        Path(path).absolute(), must_write=not read_only, answer_timeout=answer_timeout, sync_timeout=sync_timeout
+        Path(os.path.realpath(path)), must_write=not read_only, answer_timeout=answer_timeout, sync_timeout=sync_timeout
     )
     return Cluster(Connection(media, read_only=read_only), timeout=timeout, auto_resync=auto_resync)
 
 
-def watch(media: Media, stop: threading.Event) -> None:
+def watch(media: Media, stop: host.Event) -> None:
     """Heal a store until ``stop`` is set. It is open only during a repair, so other processes can use its images."""
-    Healer(media, lambda: closing(Gate(Connection(media))), stop).run(first_pause=0)
+    Healer(media, lambda: closing(SharedConnection(Connection(media))), stop).run(first_pause=0)
+
+
+class _OnlyTurn(Turn):
+    """The one turn of a connection that no other thread uses."""
+
+    def leave(self) -> None:
+        self.connection.nodes.unlock()
 
 
 @contextmanager
 def inspected(media: Media) -> Iterator[Members]:
     """Yield the nodes as they were at one moment, for reading every block. Raises ClusterError."""
-    with (
-        closing(Gate(Connection(media, read_only=True))) as gate,
-        gate.long_operation(Limit.of(), writes=False, repairs=True) as sharing,
-    ):
-        members = gate.connection.members()
-        with sharing.frozen(returns=False) as devices:
+    with closing(Connection(media, read_only=True)) as connection:
+        connection.begin(Mode.PATIENT)
+        members = connection.nodes.members()
+        with frozen(_OnlyTurn(connection), returns=False) as devices:
             yield members._replace(devices=devices)
 
 
 def status(path: str | PathLike[str]) -> Status:
     """Return the health of a store, even while another process has it open. Raises StoreError."""
-    with observed(Directory(Path(path)), pause=COMMIT_SECONDS) as (_, found):
+    with observed(Directory(Path(path)), pause=timing.COMMIT_SECONDS) as (_, found):
         return found
 
 

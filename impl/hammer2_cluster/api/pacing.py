@@ -7,17 +7,20 @@ import math
 from itertools import islice
 from typing import Final
 
-from hammer2_cluster.core import host
+from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.errors import TimedOutError
+from hammer2_cluster.api.nodes import Mode
+from hammer2_cluster.core import host, timing
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
 
 STEPS_PER_WRITE: Final = 200
 STEPS_PER_BLOCK: Final = 20
 """More than copying a block takes, so that slaves keep up with large files."""
-SECONDS_PER_STEP: Final = 0.001
 STEPS_AT_CLOSE: Final = 20_000
 _SKIPS_PER_STEP: Final = 10
 """A pass compares every entry of the directory, which is cheaper than a step."""
+_DONE: Final = object()
 
 
 def save_progress(engine: Engine[Inline], steps: int | None = None) -> None:
@@ -45,10 +48,50 @@ class Pacer:
         def skipped() -> int:
             return sum(worker.progress.skipped for worker in engine.watchers)
 
-        left, self.has_deferred_work = steps - self._debt, True
-        rounds, before = engine.runner.rounds(), skipped()
+        left = steps - self._debt
         end = host.now() + seconds
+        rounds = engine.runner.rounds()
+        self.has_deferred_work = True
         while left > 0 and self.has_deferred_work and host.now() < end:
-            self.has_deferred_work = next(rounds, True) is None
-            left, before = left - 1 - max(0, skipped() - before) / _SKIPS_PER_STEP, skipped()
+            before = skipped()
+            self.has_deferred_work = next(rounds, _DONE) is not _DONE
+            left -= 1 + max(0, skipped() - before) / _SKIPS_PER_STEP
         self._debt = max(0, -left)
+
+
+class AutoResync:
+    """The copying that a client does in its own turns: a little after each write, and more when it closes."""
+
+    def __init__(self, connection: Connection) -> None:
+        """Start with nothing to copy."""
+        self._connection: Final = connection
+        self._pacer: Final = Pacer()
+
+    def after_write(self, blocks: int) -> None:
+        """Copy a little more than a write of so many blocks has added."""
+        self._catch_up(STEPS_PER_WRITE + STEPS_PER_BLOCK * blocks)
+
+    def _catch_up(self, steps: int) -> None:
+        is_remote = self._connection.nodes.has_remote_nodes
+        try:
+            engine = self._connection.engine
+            self._pacer.catch_up(engine, steps, steps * timing.COPY_STEP_SECONDS if is_remote else math.inf)
+            if self._pacer.has_deferred_work and is_remote:
+                save_progress(engine, STEPS_PER_WRITE)
+        except TimedOutError:  # the write is acknowledged; the next one resumes the copy from its checkpoint
+            self._connection.nodes.unmount()
+
+    def finish(self) -> None:
+        """Before closing, go on with an unfinished copy, and warn if it stays unfinished. Raises ClusterError."""
+        if not self._pacer.has_deferred_work or not self._connection.nodes.is_open:
+            return
+        connection = self._connection
+        connection.begin(Mode.USUAL)  # closing ends it
+        connection.open_session()  # another client may have ended the last one
+        self._catch_up(STEPS_AT_CLOSE)
+        connection.diagnosis.take_notes()
+        if self._pacer.has_deferred_work:
+            engine = connection.engine
+            save_progress(engine, STEPS_PER_WRITE)
+            behind = [n for n, worker in enumerate(engine.watchers) if worker.is_at_work]
+            connection.diagnosis.left_behind({n: engine.why(n) for n in behind})

@@ -1,21 +1,25 @@
 """The read operations, shared by a cluster and by the rescue of one image."""
 
 import io
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
-from typing import IO, Final, Self
+from typing import Final, Self, TypeVar
 
 from hammer2_cluster.api.addresses import NODE_FILE, remote_node
 from hammer2_cluster.api.connection import peek
+from hammer2_cluster.api.dropped import close_when_dropped
 from hammer2_cluster.api.errors import DamagedError, StoreError
 from hammer2_cluster.api.timed_device import check_timeout
+from hammer2_cluster.core.deadline import Deadline, check_deadline
+from hammer2_cluster.core.streams import Target, write_all
 from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.filesystem.view import Listing, View
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED, BadVolumeError
 
+Result = TypeVar("Result")
 Name = str | bytes
 """1 to 255 bytes without a zero byte. Text is stored as UTF-8."""
 
@@ -39,8 +43,8 @@ class Reader(ABC):
     """Files and snapshots. Reads raise NotFoundError or DamagedError, and never return damaged data."""
 
     @abstractmethod
-    def _view(self, timeout: float | None) -> AbstractContextManager[View]:
-        """Hold the version to read."""
+    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+        """Call a function with the version to read."""
 
     @abstractmethod
     def close(self) -> None:
@@ -60,34 +64,34 @@ class Reader(ABC):
     def download(
         self,
         name: Name,
-        target: IO[bytes],
+        target: Target,
         *,
         snapshot: Name | None = None,
         timeout: float | None = None,
         progress: Callable[[int], None] | None = None,
     ) -> None:
-        """Stream a file to a buffered binary file. ``progress`` is called with the length of each piece."""
+        """Stream a file to any object with a binary ``write``, which may be unbuffered or non-blocking.
+
+        progress: called with the length of each piece.
+        """
 
         def write(piece: bytes) -> None:
-            target.write(piece)
+            write_all(target, piece)
             if progress is not None:
                 progress(len(piece))
 
         self._copy(encoded(name), write, _label(snapshot), timeout)
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
-        with self._view(timeout) as view:
-            view.copy(name, write, label)
+        self._read(timeout, lambda view: view.copy(name, write, label))
 
     def size(self, name: Name, *, snapshot: Name | None = None, timeout: float | None = None) -> int:
         """Return the size of a file in bytes."""
-        with self._view(timeout) as view:
-            return view.size(encoded(name), _label(snapshot))
+        return self._read(timeout, lambda view: view.size(encoded(name), _label(snapshot)))
 
     def listing(self, *, snapshot: Name | None = None, timeout: float | None = None) -> Listing:
         """Return the sizes of the files, and the names of those whose inode is lost. Names are bytes here."""
-        with self._view(timeout) as view:
-            return view.listing(_label(snapshot))
+        return self._read(timeout, lambda view: view.listing(_label(snapshot)))
 
     def names(self, *, snapshot: Name | None = None, timeout: float | None = None) -> list[str]:
         """Return the sorted names of all files, including the damaged entries of ``listing``."""
@@ -96,8 +100,7 @@ class Reader(ABC):
 
     def snapshots(self, *, timeout: float | None = None) -> list[str]:
         """Return the sorted labels of the snapshots."""
-        with self._view(timeout) as view:
-            return [*map(_decoded, view.labels())]
+        return [_decoded(label) for label in self._read(timeout, View.labels)]
 
 
 class Rescue(Reader):
@@ -112,17 +115,21 @@ class Rescue(Reader):
             )
         except DeviceError as error:
             raise StoreError(str(error)) from None
+        self._cancel_finalizer: Final = close_when_dropped(self, self._device.close)
         try:
-            self._version: Final = View({0: peek(self._device, NOTHING_CONFIRMED)})
-        except (BadVolumeError, DamagedError) as error:
+            self._version: Final = View({0: peek(self._device, NOTHING_CONFIRMED)}, poll=check_deadline)
+        except BaseException as error:
             self.close()
-            raise StoreError(f"{image}: {error}") from None
+            if isinstance(error, BadVolumeError | DamagedError):
+                raise StoreError(f"{image}: {error}") from None
+            raise
         self.tid: Final = self._version.tid
 
-    def _view(self, timeout: float | None) -> AbstractContextManager[View]:
-        check_timeout(timeout)  # and no more: it waits for no other node
-        return nullcontext(self._version)
+    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+        check_timeout(timeout)
+        return Deadline.after(math.inf if timeout is None else float(timeout)).run(lambda: look(self._version))
 
     def close(self) -> None:
         """Release the image."""
         self._device.close()
+        self._cancel_finalizer()

@@ -1,8 +1,7 @@
 """Resync and replacement: run the resync workers, then verify the media before reporting success."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import astuple
 from typing import Final, NamedTuple
 
 import icontract
@@ -11,7 +10,10 @@ from hammer2_cluster.api import notes
 from hammer2_cluster.api.connection import Connection, peek
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, StoreError
 from hammer2_cluster.api.health import missing_snapshots
-from hammer2_cluster.api.sharing import Sharing, is_lost, volumes_on
+from hammer2_cluster.api.long_work import catch_up, copy_in_slices, frozen, is_lost, volumes_on
+from hammer2_cluster.api.nodes import Mode
+from hammer2_cluster.api.operation import Turn
+from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DeviceError
@@ -22,7 +24,7 @@ from hammer2_cluster.replication.comparison import differences, files_on
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failures import ROOT, Cause
 from hammer2_cluster.replication.resync import is_out_of_sync
-from hammer2_cluster.replication.scrub import is_damaged, recount
+from hammer2_cluster.replication.scrub import Verified, is_damaged, recount
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.layout import MAX_VOLUME_BYTES
@@ -58,12 +60,16 @@ class Repair:
         connection: Connection,
         progress: Callable[[list[NodeReport]], None] | None = None,
         *,
-        sharing: Sharing | None = None,
+        turn: Turn | None = None,
+        nodes: Collection[int] | None = None,
     ) -> None:
-        """Try all nodes again. ``progress`` is called now and then while blocks are copied."""
-        connection.remount()
+        """Try the failed nodes again: ``nodes``, or all. ``progress`` is called now and then during a copy."""
+        connection.diagnosis.forget_write_errors()
+        connection.nodes.retry(nodes)
         self._connection: Final = connection
-        self._sharing: Final = sharing or Sharing(connection, connection.poll)
+        self._turn: Final = turn or Turn(connection)
+        self._is_healing: Final = connection.nodes.mode is Mode.HEALING
+        """Whether it runs in the background, and must hold up no other operation."""
         self._progress: Final = progress
         self._reports = [NodeReport(n, False, "", 0, 0, 0, 0, []) for n in range(len(connection.devices))]
         self._counting: Engine[Inline] | None = None
@@ -84,10 +90,11 @@ class Repair:
         """Return the reports with the work of an engine added."""
         totals = []
         for before, worker in zip(self._reports, engine.watchers, strict=True):
-            counts = (a + b for a, b in zip(before[3:7], astuple(worker.progress), strict=True))
-            passes, copied, removed, skipped = counts
+            done = worker.progress
+            counts = before.passes + done.passes, before.copied + done.copied
+            elements = before.removed + done.removed, before.skipped + done.skipped
             dropped = [*before.removed_snapshots, *map(printable, worker.removed_snapshots)]
-            totals.append(NodeReport(before.node, False, "", passes, copied, removed, skipped, dropped))
+            totals.append(NodeReport(before.node, False, "", *counts, *elements, dropped))
         return totals
 
     def _totals(self) -> list[NodeReport]:
@@ -111,43 +118,63 @@ class Repair:
     def _catch_up(self, damaged: int | None = None) -> None:
         """Copy the last version to every node that lacks it, and recheck every block of a ``damaged`` one."""
         connection = self._connection
-        connection.reset()
-        self._sharing.catch_up(self._worked)
-        engine = connection.engine
-        connection.settle()  # between two slices, other threads may have left writes in the queues
-        engine.failures.evict_failed_queues()
+        connection.nodes.unmount()
+        catch_up(self._turn, self._worked)
+        if not self._is_healing:
+            connection.nodes.settle()  # between two slices, other threads may have left writes in the queues
+        connection.engine.failures.evict_failed_queues()
         if damaged is not None and {*self._in_sync()} > {damaged}:
-            engine.failures.cannot_be_read(damaged, ROOT)
-            engine.failures.disconnected(damaged, Cause.READ)
-            for _ in engine.runner.rounds():  # in one turn: no checkpoint records which blocks were rechecked
+            self._recheck(damaged)
+        self._reports = self._totals()
+        self._counting = None
+
+    def _recheck(self, node: int) -> None:
+        """Copy again what a node cannot read. No checkpoint records this, so another client's write ends it early."""
+        engine = self._connection.engine
+        may_leave = self._is_healing and engine.can_do_without(node)
+        engine.failures.cannot_be_read(node, ROOT)
+        engine.failures.disconnected(node, Cause.READ)
+        if not may_leave:
+            for _ in engine.runner.rounds():
                 self._worked(engine)
-            engine.run(0, engine.clients[0].session.leave_receipts, FAIL)
-        self._reports, self._counting = self._totals(), None
+        elif not copy_in_slices(self._turn, self._worked):
+            self._connection.open_session()
+            return
+        engine.run(0, engine.clients[0].session.leave_receipts, FAIL)
+
+    def _on_media(self, work: Callable[[], object]) -> None:
+        """Write past the engine, and see the result of each write."""
+        self._connection.nodes.unmount()
+        self._connection.in_mode(Mode.REWRITING if self._is_healing else Mode.PATIENT, work)
 
     def _scrub(self) -> None:
         """Rewrite damaged blocks. The search for them does not keep other clients out."""
-        self._connection.reset()
-        confirmed, has_damage = self._connection.confirmed_tid(), False
-        with self._sharing.frozen() as devices:
-            for device in filter(None, devices):
+        self._connection.nodes.unmount()
+        confirmed = self._connection.confirmed_tid()
+        volume_ids = self._volume_ids()
+        verified: dict[int, Verified] = {n: {} for n in volume_ids}
+        has_damage = False
+        with frozen(self._turn) as devices:
+            for n, device in enumerate(devices):
                 with suppress(BadVolumeError):
-                    volume = peek(device, confirmed)
-                    has_damage = has_damage or (at_once(is_damaged(volume, self._sharing.poll)) and not is_lost(device))
+                    if device and at_once(is_damaged(peek(device, confirmed), check_deadline, verified.get(n))):
+                        has_damage = has_damage or not is_lost(device)
         if has_damage:
-            self._connection.scrub(self._count_rewritten)
+            same = {n: verified[n] for n, _ in volume_ids.items() & self._volume_ids().items()}
+            self._on_media(lambda: self._connection.scrub(self._count_rewritten, same))
 
     def _count_rewritten(self, node: int) -> None:
         self._reports = [it._replace(copied=it.copied + (it.node == node)) for it in self._reports]
 
     async def _first_problem(self, device: Device, confirmed: int) -> str:
         async for progress in fsck(device, confirmed):
-            self._sharing.poll()
+            check_deadline()
             if progress.problems:
                 return str(progress.problems[0])
         return ""
 
     def _volume_ids(self) -> dict[int, bytes]:
-        return {n: it.newest.volume_id for n, it in enumerate(self._connection.members().found) if it is not None}
+        return {n: it.newest.volume_id for n, it in enumerate(self._connection.nodes.members().found) if it is not None}
 
     def _audit(self) -> dict[int, str]:
         """Read every block of the nodes present, and return a problem for each faulty one."""
@@ -155,7 +182,7 @@ class Repair:
         confirmed, files = connection.confirmed_tid(), {}
         problems = missing_snapshots(View(connection.volumes(confirmed)))
         ids = self._volume_ids()
-        with self._sharing.frozen() as devices:
+        with frozen(self._turn) as devices:
             for n, device in ((n, it) for n, it in enumerate(devices) if it is not None):
                 try:
                     if problem := at_once(self._first_problem(device, confirmed)):
@@ -171,14 +198,16 @@ class Repair:
 
     def _fix(self) -> None:
         """Rewrite damaged blocks in place, recopy what remains damaged, and free leaked blocks."""
-        connection = self._connection
         self._scrub()
         self._catch_up()
         faulty = sorted(self._audit().keys() & self._audited.keys() & {it.node for it in self._reports if it.in_step})
         for n in faulty:
             self._catch_up(damaged=n)
-        connection.reset()
-        for device in filter(None, (connection.devices[n] for n in faulty)):
+        self._on_media(lambda: self._recount(faulty))
+
+    def _recount(self, nodes: list[int]) -> None:
+        connection = self._connection
+        for device in filter(None, (connection.devices[n] for n in nodes)):
             with suppress(BadVolumeError, DeviceError):  # the final audit reports it
                 at_once(recount(at_once(open_volume(device, confirmed_tid=connection.confirmed_tid()))))
 
@@ -196,7 +225,7 @@ class Repair:
         ]
         same = {n for n, _ in self._audited.items() & self._volume_ids().items()}  # another client may replace a node
         media, sound = self._connection.media, [it.node for it in reports if it.in_step and it.node in same]
-        self._connection.reset()
+        self._connection.nodes.unmount()
         self._connection.warnings.clear()  # those of earlier turns; the reports replace them
         media.note(notes.UNREADABLE, {n: problems[n] for n in problems.keys() & same}, sound)
         for topic in (notes.CAUSES, notes.UNWRITABLE):
@@ -212,10 +241,10 @@ class Repair:
             return "no quorum without it"
         tid = connection.view().tid
         flushed = volumes_on(connection.devices, connection.volumes(tid))
-        with self._sharing.frozen() as devices:
+        with frozen(self._turn) as devices:
             volumes = volumes_on(devices, flushed)
-            kept = View({n: it for n, it in volumes.items() if n in others}, tid, self._sharing.poll).readable()
-            readable = View(volumes, tid, self._sharing.poll).readable()
+            kept = View({n: it for n, it in volumes.items() if n in others}, tid, check_deadline).readable()
+            readable = View(volumes, tid, check_deadline).readable()
         for (label, name), is_whole in readable.items():
             if is_whole and not kept.get((label, name)):
                 return f"it has the only good copy of {shown(label + b'/' + name)}"
@@ -230,7 +259,7 @@ class Repair:
 
     def _require_own_medium(self, node: int) -> None:
         """Refuse to empty a medium that belongs to another node, unless it is only a copy."""
-        devices, found, _ = self._connection.members()
+        devices, found, _ = self._connection.nodes.members()
         if found[node] is None and (device := devices[node]) is not None:
             with suppress(BadVolumeError, DeviceError):
                 header = at_once(generations(device)).newest
@@ -261,10 +290,11 @@ class Repair:
         if node in in_sync:
             connection.media.retire(node)  # of an earlier replacement
         peers = [connection.engine.failures.root(n).volume.header for n in in_sync if n != node]
-        connection.reset()
+        connection.nodes.unmount()
         connection.media.swap(node, peers[0].size if size is None else size, peers[0])
         connection.media.note(notes.UNREADABLE, {}, [node])
-        connection.reopen()
+        connection.nodes.reopen([node])
+        connection.nodes.retry()
 
     def _check_size(self, size: int | None) -> None:
         view = self._connection.view()

@@ -8,13 +8,45 @@ import fcntl
 import os
 import threading
 import time
-from collections.abc import Callable, Collection
-from concurrent import futures
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
-from queue import SimpleQueue
-from typing import Any, Final, TypeVar
+from typing import Final, Protocol, TypeVar
 
 Link = TypeVar("Link")
+
+
+class Event(Protocol):
+    """A flag that one thread waits for, and that any thread may set."""
+
+    def set(self) -> None:
+        """Set the flag."""
+
+    def is_set(self) -> bool:
+        """Return whether it is set."""
+
+    def wait(self, timeout: float, /) -> bool:
+        """Return whether it is set within so many seconds."""
+
+
+class _Event:
+    """Unlike ``threading.Event``, it has no lock that Ctrl-C could leave held."""
+
+    def __init__(self) -> None:
+        self._is_set = False
+        self._gate: Final = threading.Lock()
+        self._gate.acquire()
+
+    def set(self) -> None:
+        self._is_set = True
+        with suppress(RuntimeError):  # it was set before
+            self._gate.release()
+
+    def is_set(self) -> bool:
+        return self._is_set
+
+    def wait(self, timeout: float, /) -> bool:
+        return self._is_set or self._gate.acquire(timeout=min(max(0, timeout), threading.TIMEOUT_MAX))
 
 
 class Host:
@@ -37,7 +69,7 @@ class Host:
         return os.urandom(count)
 
     def start_thread(self, function: Callable[[], None], name: str) -> None:
-        """Call a function in a daemon thread."""
+        """Call a function in a daemon thread. Raises RuntimeError if the process may have no more threads."""
         threading.Thread(target=function, name=name, daemon=True).start()
 
     def thread_id(self) -> int:
@@ -48,21 +80,9 @@ class Host:
         """Return a reentrant lock."""
         return threading.RLock()
 
-    def condition(self, lock: "threading.RLock | None" = None) -> threading.Condition:
-        """Return a condition variable."""
-        return threading.Condition(lock)
-
-    def event(self) -> threading.Event:
+    def event(self) -> Event:
         """Return an event that is not set."""
-        return threading.Event()
-
-    def queue(self) -> "SimpleQueue[Any]":
-        """Return an empty, unbounded queue."""
-        return SimpleQueue()
-
-    def wait(self, pending: "Collection[futures.Future[Any]]", seconds: float) -> None:
-        """Return once one of the futures is done, or after so many seconds."""
-        futures.wait(pending, seconds, futures.FIRST_COMPLETED)
+        return _Event()
 
     def open(self, path: Path, flags: int) -> int:
         """Open an image. Raises OSError, as the other calls on images do."""

@@ -30,6 +30,10 @@ class BusyError(DeviceError):
     """Another process has the device open."""
 
 
+class ShortageError(DeviceError):
+    """This process has run out of descriptors, threads or memory. That says nothing about the device."""
+
+
 class OutOfBoundsError(ValueError):
     """The caller asked for a block that is not on the device."""
 

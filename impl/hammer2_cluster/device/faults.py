@@ -195,6 +195,10 @@ class FaultyDevice:
         self.count.syncs += 1
         await self.below.sync()
 
+    def fence(self) -> None:
+        """Refuse all further writes."""
+        self.faults.append(Fault(Kind.WRITE_ERROR))
+
     def close(self) -> None:
         """Close the underlying device."""
         self.below.close()

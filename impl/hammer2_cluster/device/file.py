@@ -15,14 +15,32 @@ from hammer2_cluster.device.device import (
     DeviceError,
     FullError,
     ReadError,
+    ShortageError,
     WriteError,
     check_block,
     check_size,
 )
 
 _NO_ROOM: Final = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG}
+_SHORTAGES: Final = {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.ENOLCK}
 _NOT_ALLOWED: Final = {errno.EPERM, errno.EINVAL, errno.ENOTSUP}
 """The user lacks the privilege, the id has no meaning in this container, or the filesystem has no owners."""
+
+
+def is_shortage(error: BaseException) -> bool:
+    """Return whether an error only says that the process has run out of a resource."""
+    return isinstance(error, OSError) and error.errno in _SHORTAGES
+
+
+def read_small_file(path: Path, limit: int) -> bytes:
+    """Return the first bytes of a file, without waiting for a FIFO in its place. Raises OSError, ShortageError."""
+    try:
+        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
+            return file.read(limit) or b""
+    except OSError as error:
+        if is_shortage(error):
+            raise ShortageError(f"{path}: {error.strerror}") from None
+        raise
 
 
 def sync_file(file: int, *, data_only: bool = False) -> None:
@@ -77,7 +95,8 @@ class FileDevice:
             how = os.O_RDWR if writable else os.O_RDONLY
             self._file = self._host.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
         except OSError as error:
-            raise DeviceError(f"{path}: {error.strerror}") from None
+            kind = ShortageError if is_shortage(error) else DeviceError
+            raise kind(f"{path}: {error.strerror}") from None
         try:
             if locked:
                 self._lock()
@@ -124,7 +143,8 @@ class FileDevice:
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
             if error.errno != errno.EWOULDBLOCK:
-                raise DeviceError(f"{self.path}: cannot be locked: {error.strerror}") from None
+                kind = ShortageError if is_shortage(error) else DeviceError
+                raise kind(f"{self.path}: cannot be locked: {error.strerror}") from None
             raise BusyError(f"{self.path}: in use by another process") from None
 
     @property

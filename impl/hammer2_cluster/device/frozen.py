@@ -43,7 +43,7 @@ class FrozenView:
                 content = await self._device.read(start, MAX_BLOCK_BYTES)
                 self._places[start] = self._kept.seek(len(self._places) * MAX_BLOCK_BYTES)
                 self._kept.write(content)
-            except (ReadError, OSError) as error:
+            except (ReadError, OSError, MemoryError) as error:
                 self.lost = f"the version being read could not be kept: {error}"
 
     async def read(self, offset: int, length: int) -> bytes:

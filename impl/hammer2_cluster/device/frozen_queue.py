@@ -3,10 +3,11 @@
 from collections.abc import Callable
 from typing import Final
 
-from hammer2_cluster.core import host
+from hammer2_cluster.core import host, timing
+from hammer2_cluster.core.deadline import never
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import DeviceError, DisconnectedError, WriteError
-from hammer2_cluster.device.queued import LATE_SECONDS, SLICE_SECONDS, QueuedDevice
+from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
 
 _ATTEMPTS: Final = 10
 """A failure of another user's call empties the queue, which says nothing about this view."""
@@ -15,15 +16,14 @@ _ATTEMPTS: Final = 10
 class FrozenDevice:
     """A read-only device with the content that a queue's device has after the writes queued so far."""
 
-    def __init__(self, queue: QueuedDevice, poll: Callable[[], None]) -> None:
-        """Freeze a queue's device. ``poll`` is called while a read waits, and raises to end the wait."""
+    def __init__(self, queue: QueuedDevice) -> None:
+        """Freeze a queue's device."""
         self._queue: Final = queue
-        self._poll: Final = poll
         self._view: Final = queue.freeze()
         self.size: Final = queue.size
         self.lost: DisconnectedError | None = None
         """Why all reads fail."""
-        self.is_spare: Callable[[], bool] = bool
+        self.is_spare: Callable[[], bool] = never
         """Whether the reader can do without this device if it is slow."""
 
     def _read(self, offset: int, length: int) -> bytes | DeviceError:
@@ -34,15 +34,16 @@ class FrozenDevice:
             return error if self._view.exception() is None else DisconnectedError(str(error))
 
     def _answer(self, offset: int, length: int) -> bytes | DeviceError:
-        late = host.now() + LATE_SECONDS
+        late = host.now() + timing.LATE_SECONDS
+
+        def has_ended() -> bool:
+            return answer.done() or (host.now() > late and self.is_spare())
+
         for _ in range(_ATTEMPTS):
             answer = self._queue.call(lambda: self._read(offset, length))
-            while not answer.done():
-                self._poll()
-                if host.now() > late and self.is_spare():
-                    return DisconnectedError(f"{self._queue.name}: it is too slow")
-                host.current().wait([answer], SLICE_SECONDS)
-                self._queue.send(needed=True)
+            wait_for_queues(has_ended, [self._queue])
+            if not answer.done():
+                return DisconnectedError(f"{self._queue.name}: it is too slow")
             if (error := answer.exception()) is None or not isinstance(error, DeviceError):
                 return answer.result()
         return DisconnectedError(str(self._queue.problem))

@@ -6,13 +6,14 @@ sent, like a node that was disconnected at that point. A session counts a node o
 
 import math
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar, runtime_checkable
 
-from hammer2_cluster.core import host
+from hammer2_cluster.core import host, timing
+from hammer2_cluster.core.deadline import NO_DEADLINE, Answer, Signal, never, wait_for
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.cache import BlockCache
 from hammer2_cluster.device.crash import Sync, Write
@@ -22,9 +23,11 @@ from hammer2_cluster.device.device import (
     DeviceError,
     DisconnectedError,
     ReadError,
+    ShortageError,
     check_block,
 )
 from hammer2_cluster.device.frozen import Frozen, FrozenView
+from hammer2_cluster.device.node_state import Backoff, Condition, Event, NodeState
 
 Result = TypeVar("Result")
 
@@ -34,13 +37,6 @@ CACHE_BYTES: Final = 8 << 20
 BATCH_BYTES: Final = 1 << 20
 ITEM_BYTES: Final = 512
 """The cost of a queue entry apart from its data."""
-LATE_SECONDS: Final = 1.0
-"""A node that needs longer for a read is evicted if the others form a quorum."""
-SLICE_SECONDS: Final = 0.02
-"""The longest that writes are held back to form a batch, and the interval at which a waiting caller is polled."""
-IDLE_SECONDS: Final = 0.25
-RETRY_SECONDS: Final = (0.05, 5.0)
-"""The shortest and the longest pause before a failed device is tried again."""
 
 
 @runtime_checkable
@@ -60,7 +56,10 @@ class Served(Batching, Protocol):
 
     batch_bytes: int
     """How much to send in one call."""
-    can_freeze: bool
+
+    @property
+    def can_freeze(self) -> bool:
+        """Whether ``freeze`` works."""
 
     def freeze(self) -> Frozen:
         """Return a view of the present content. Raises DeviceError."""
@@ -79,7 +78,7 @@ class _Item:
 
 
 def _finished() -> Future[None]:
-    done: Future[None] = Future()
+    done = Answer[None]()
     done.set_result(None)
     return done
 
@@ -90,41 +89,114 @@ class QueuedDevice:
     def __init__(
         self, below: Device, name: str, *, answer_seconds: float = math.inf, sync_seconds: float = math.inf
     ) -> None:
-        """Start the worker. The device counts as hung if a block or a sync takes longer than these limits."""
+        """Start the worker, or raise ShortageError. The device hangs if a block or a sync exceeds these limits."""
         self.below: Final = below
         self.name: Final = name
         self.limit = QUEUE_BYTES
         self.backlog = 0
         """Bytes queued or in progress."""
-        self.problem: DeviceError | None = None
-        """Why all calls fail until ``resume``."""
-        self.has_lost_writes = False
         self.last_sync = _finished()
+        self.changed: Final = Signal()
+        """Notified when a call, a read or a watched sync has ended, and when the queue fails, has room or is empty."""
+
+        # Set by the owner of the queue.
         self.writes_through = False
         """Bypass the cache, and wait for every call. Repair needs to see the medium itself."""
-        self.is_spare: Callable[[], bool] = lambda: False
-        """Whether the other nodes form a quorum that keeps up."""
-        self.poll: Callable[[], None] = lambda: None
-        """Called while a caller waits. It raises to end the wait."""
+        self.is_spare: Callable[[], bool] = never
+        """Asked when the node is late: whether to evict it."""
         self.progressed: Callable[[], None] = lambda: None
-        """Called by the worker after a watched sync, a failure, or the last item."""
-        self._limits: Final = answer_seconds, sync_seconds
+        """Called by the worker whenever it notifies ``changed``."""
+
+        self._answer_seconds: Final = answer_seconds
+        self._sync_seconds: Final = sync_seconds
         self._batching: Final = below if isinstance(below, Batching) else None
         self._served: Final = below if isinstance(below, Served) else None
+        self._backoff: Final = Backoff()
         self._views: list[FrozenView] = []
+        """Only the worker uses them."""
+        self._work: Final = Signal()
+        """Wakes the worker."""
+
+        self._mutex: Final = host.current().lock()
+        """Guards the changes to ``backlog``, ``last_sync`` and the following fields."""
+        self._condition = Condition()
         self._cache: Final = BlockCache(CACHE_BYTES)
         self._items: Final[deque[_Item]] = deque()
         self._running: list[_Item] = []
-        self._watched: Final[set[Future[None]]] = set()
         self._began = 0.0
         """When the worker took the running items."""
         self._writes = 0
-        self._retry_at, self._pause = -math.inf, 0.0
-        self._owes_sync = self._is_urgent = self._is_hung = self._is_stopped = self._closes_below = False
-        mutex = host.current().lock()
-        self._work: Final = host.current().condition(mutex)
-        self._changed: Final = host.current().condition(mutex)
+        """Counts the writes, so that a read can tell whether its result is still current."""
+        self._watched: Final[set[Future[None]]] = set()
+        self._is_urgent = False
+        """Whether a caller waits for the items, so that the worker must not gather more."""
+        self._owes_sync = False
+        """Whether the last sync of a local device has failed."""
+        self._closes_below = False
+        """Whether ``close`` has left the device to the worker."""
         self._start()
+
+    # ---- the node's state
+
+    @property
+    def state(self) -> NodeState:
+        """The state of the node."""
+        return self._condition.state
+
+    @property
+    def problem(self) -> DeviceError | None:
+        """Why reads and writes fail until ``resume``."""
+        return self._condition.problem
+
+    @property
+    def has_lost_writes(self) -> bool:
+        """Whether queued writes were dropped."""
+        return self._condition.has_lost_writes
+
+    @property
+    def silent_seconds(self) -> float:
+        """For how long the device's present call has been running."""
+        return host.now() - self._began if self._running else 0
+
+    def evict(self, why: str) -> None:
+        """Refuse further reads and writes. The queued writes still reach the device."""
+        with self._mutex:
+            self._condition = self._condition.after(Event.EVICT, DisconnectedError(f"{self.name}: {why}"))
+
+    def may_resume(self) -> bool:
+        """Return whether to try a failed device again. The pause between attempts doubles while failures recur."""
+        return self.problem is not None and not self.backlog and self._backoff.take_attempt()
+
+    def resume(self) -> None:
+        """Accept reads and writes again, unless the device still hangs. The caller must mount the volume anew."""
+        with self._mutex:
+            self._cache.clear()
+            if self.state is NodeState.FAILED:
+                if self._owes_sync:  # reads show what the failed sync has left in the device's cache
+                    self._queue_sync()
+                else:
+                    self.last_sync = _finished()
+            if self.state is not NodeState.UP:
+                self._condition = self._condition.after(Event.RESUME)
+
+    def stop(self) -> None:
+        """Drop what is queued, and end the worker."""
+        with self._mutex:
+            self._fail(Event.CLOSE, DisconnectedError(f"{self.name}: closed"))
+        self._work.notify()
+
+    def _fail(self, event: Event, error: DeviceError) -> None:
+        self._condition = self._condition.after(event, error)
+        for item in (*self._running, *self._items):
+            if item.done is not None and not item.done.done():
+                item.done.set_exception(DisconnectedError(str(error)) if item.is_awaited else error)
+        self._items.clear()
+        self.backlog = sum(item.cost for item in self._running)
+        self.changed.notify()
+
+    def _require_usable(self) -> None:
+        if (problem := self._condition.problem) is not None:
+            raise DisconnectedError(str(problem)) from problem
 
     # ---- Device
 
@@ -135,66 +207,73 @@ class QueuedDevice:
 
     async def read(self, offset: int, length: int) -> bytes:
         """Return a block as it will be after the queued writes."""
-        if self._is_stopped and not self._running:
+        if self._condition.state is NodeState.CLOSED and not self._running:
             return await self.below.read(offset, length)
-        with self._changed:
-            self._require_usable()
-            if not self.writes_through and (cached := self._cache.get(offset, length)) is not None:
+        if (cached := self._cached(offset, length)) is not None:
+            return cached
+        if not self.writes_through and self._cache.is_scanning(offset, length):
+            with suppress(ReadError):  # a bad neighbour must not hide this block
+                self._fetch(offset - offset % MAX_BLOCK_BYTES, MAX_BLOCK_BYTES, length)
+            if (cached := self._cached(offset, length)) is not None:
                 return cached
-            if not self.writes_through and self._cache.is_scanning(offset, length):
-                with suppress(ReadError):  # a bad neighbour must not hide this block
-                    self._fetch(offset - offset % MAX_BLOCK_BYTES, MAX_BLOCK_BYTES, length)
-                if (cached := self._cache.get(offset, length)) is not None:
-                    return cached
-            return self._fetch(offset, length, length)
+        return self._fetch(offset, length, length)
+
+    def _cached(self, offset: int, length: int) -> bytes | None:
+        with self._mutex:
+            self._require_usable()
+            return None if self.writes_through else self._cache.get(offset, length)
 
     def _fetch(self, offset: int, length: int, piece: int) -> bytes:
         """Read a range from the device, apply the queued writes, and cache it in blocks of ``piece`` bytes."""
-        self._require_usable()
-        pending = [it.step for it in (*self._running, *self._items) if isinstance(it.step, Write)]
-        writes, answer = self._writes, self._overtake(lambda: at_once(self.below.read(offset, length)))
-        late = (self._began if self._running else host.now()) + LATE_SECONDS
-        self._wait(answer.done, lambda: host.now() > late, "it is too slow")
+        with self._mutex:
+            self._require_usable()
+            pending = [item.step for item in (*self._running, *self._items) if isinstance(item.step, Write)]
+            writes = self._writes
+            answer = self._overtake(lambda: at_once(self.below.read(offset, length)))
+        self._wait(answer.done, timing.LATE_SECONDS - self.silent_seconds, "it is too slow")
         block = bytearray(answer.result())
         for start, data in pending:
-            first, end = max(start, offset), min(start + len(data), offset + length)
+            first = max(start, offset)
+            end = min(start + len(data), offset + length)
             if first < end:
                 block[first - offset : end - offset] = data[first - start : end - start]
-        if writes == self._writes and not self.writes_through:
-            for at in range(0, length, piece):
-                self._cache.put(offset + at, bytes(block[at : at + piece]))
+        with self._mutex:
+            if writes == self._writes and not self.writes_through:
+                for at in range(0, length, piece):
+                    self._cache.put(offset + at, bytes(block[at : at + piece]))
         return bytes(block)
 
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """Queue a write."""
-        with self._changed:
+        self._require_usable()
+        check_block(self.size, offset, len(data))
+        step = Write(offset, bytes(data))
+        if self.writes_through:
+            self._perform_now(step)
+            return
+        if self.backlog >= self.limit:
+            self._wait(lambda: self.backlog < self.limit, 0, "it lags behind the other nodes")
+        with self._mutex:
+            # The wait also ends when a failure empties the queue. A write after lost ones would corrupt the node.
             self._require_usable()
-            check_block(self.size, offset, len(data))
-            self._wait(lambda: self.backlog < self.limit, lambda: True, "it lags behind the other nodes")
-            self._require_usable()  # a failure makes room too, and no write may follow the lost ones
-            block = bytes(data)
             self._writes += 1
-            if self.writes_through:
-                self._perform_now(Write(offset, block))
-            else:
-                self._cache.put(offset, block)
-                self._append(_Item(Write(offset, block)))
+            self._cache.put(offset, step.data)
+            self._append(_Item(step))
 
     async def sync(self) -> None:
         """Queue a sync, whose result ``last_sync`` will hold."""
-        with self._changed:
+        if self.writes_through:
+            self._perform_now(Sync())
+            return
+        with self._mutex:
             self._require_usable()
-            if self.writes_through:
-                self._perform_now(Sync())
-            else:
-                self.last_sync = Future()
-                self._append(_Item(Sync(), self.last_sync))
+            self._queue_sync()
 
     def close(self) -> None:
         """Stop the worker, and close the device. A hung device is closed when its call returns."""
         self.stop()
-        with self._changed:
-            self._closes_below = bool(self._running)
+        with self._mutex:
+            self._closes_below = self._closes_below or bool(self._running)
         if not self._closes_below:
             self.below.close()
 
@@ -202,14 +281,18 @@ class QueuedDevice:
 
     def call(self, function: Callable[[], Result]) -> "Future[Result]":
         """Let the worker call a function after all that is queued. A DeviceError from it fails the queue."""
-        done: Future[Result] = Future()
-        with self._changed:
-            if self._is_stopped:
+        done: Future[Result] = Answer()
+        with self._mutex:
+            if self.state is NodeState.CLOSED:
                 done.set_exception(DisconnectedError(f"{self.name}: closed"))
             else:
                 self._append(_Item(function, done))
                 self.send()
         return done
+
+    def barrier(self) -> Future[None]:
+        """Return a future that ends once all that is queued has been performed, or dropped."""
+        return self.call(lambda: None)
 
     @property
     def can_freeze(self) -> bool:
@@ -220,13 +303,9 @@ class QueuedDevice:
         """Return a view of the content after all that is queued. Only the worker may use it."""
         return self.call(self._served.freeze if self._served else self._new_view)
 
-    def _new_view(self) -> Frozen:
-        self._views.append(view := FrozenView(self.below))
-        return view
-
     def watch_last_sync(self) -> Future[None]:
         """Send the queue, and return its last sync. Waking the caller for every sync would slow the worker down."""
-        with self._changed:
+        with self._mutex:
             sync = self.last_sync
             if not sync.done():
                 self._watched.add(sync)
@@ -235,180 +314,168 @@ class QueuedDevice:
 
     def send(self, *, needed: bool = False) -> None:  # noqa: ARG002 - a simulated queue may lag until it is needed
         """Stop holding back writes, and notice a hung device."""
-        with self._changed:
+        with self._mutex:
             if self._items:
                 self._is_urgent = True
                 self._work.notify()
             if self._running:
-                seconds = self._limits[isinstance(self._running[0].step, Sync)]
-                if host.now() > self._began + seconds:
-                    self._is_hung = True
-                    self._fail(DisconnectedError(f"{self.name}: did not answer within {seconds:g} s"))
+                seconds = self._sync_seconds if isinstance(self._running[0].step, Sync) else self._answer_seconds
+                if self.silent_seconds > seconds and (self.state is not NodeState.HUNG or self._items):
+                    self._fail(Event.HANG, DisconnectedError(f"{self.name}: did not answer within {seconds:g} s"))
 
-    def drain(self, seconds: float = LATE_SECONDS) -> bool:
-        """Wait for the queue to empty, and return False if one call to the device takes longer than ``seconds``."""
-        with self._changed:
-            while self.backlog:
-                self.send(needed=True)
-                left = seconds + (self._began - host.now() if self._running else 0)
-                if self.backlog and (self.has_lost_writes or left <= 0):
-                    return False
-                if self.backlog:
-                    self._changed.wait(min(left, IDLE_SECONDS))
-            return True
-
-    def may_resume(self) -> bool:
-        """Return whether to try a failed device again. The pause between attempts doubles while failures recur."""
-        now = host.now()
-        if self.problem is None or self.backlog or now < self._retry_at:
-            return False
-        recurs = now < self._retry_at + RETRY_SECONDS[1]
-        self._pause = min(2 * self._pause, RETRY_SECONDS[1]) if recurs else RETRY_SECONDS[0]
-        self._retry_at = now + self._pause
-        return True
-
-    def resume(self) -> None:
-        """Accept calls again, unless the device still hangs. The caller must mount the volume anew."""
-        with self._changed:
-            self._cache.clear()
-            if not (self._is_stopped or (self.has_lost_writes and self._is_hung)):
-                if self.has_lost_writes:
-                    self.last_sync = _finished()
-                self.has_lost_writes, self.problem = False, None
-                if self._owes_sync:  # reads show what the failed sync has left in the device's cache
-                    self._owes_sync, self.last_sync = False, Future()
-                    self._append(_Item(Sync(), self.last_sync))
+    def drain(self, seconds: float | None = None) -> bool:
+        """Wait for the queue to empty. Return False if one call takes longer than ``seconds``, or than LATE_SECONDS."""
+        limit = timing.LATE_SECONDS if seconds is None else seconds
+        wait_for_queues(lambda: not self.backlog or self.has_lost_writes or self.silent_seconds > limit, [self])
+        return not self.backlog
 
     def drop_cache(self) -> None:
         """Let the next reads see the medium."""
-        with self._changed:
+        with self._mutex:
             self._cache.clear()
-
-    def evict(self, why: str) -> None:
-        """Refuse further calls. The queued writes still reach the device."""
-        with self._changed:
-            self.problem = self.problem or DisconnectedError(f"{self.name}: {why}")
-
-    def stop(self) -> None:
-        """Drop what is queued, and end the worker."""
-        with self._changed:
-            self._is_stopped = True
-            self._fail(DisconnectedError(f"{self.name}: closed"))
-            self._work.notify()
 
     # ---- callers
 
-    def _require_usable(self) -> None:
-        if self.problem is not None:
-            raise DisconnectedError(str(self.problem)) from self.problem
-
     def _append(self, item: _Item) -> None:
+        cost = item.cost
         self._items.append(item)
-        self.backlog += item.cost
+        self.backlog += cost
         if self.backlog >= BATCH_BYTES:
             self.send()
         elif len(self._items) == 1:
             self._work.notify()
 
-    def _perform_now(self, step: Write | Sync) -> None:
-        self._cache.clear()
-        self._wait(lambda: not self.backlog)
-        self._require_usable()
-        self._append(_Item(step, done := Future[None](), is_awaited=True))
-        self._wait(done.done)
-        done.result()
+    def _queue_sync(self) -> None:
+        done: Future[None] = Answer()
+        self._append(_Item(Sync(), done))
+        self.last_sync = done
 
     def _overtake(self, read: Callable[[], bytes]) -> "Future[bytes]":
         """Queue a read ahead of the writes, but behind any call, which may take the node's lock."""
-        item = _Item(read, done := Future[bytes](), is_awaited=True)
-        self._items.insert(max((i + 1 for i, it in enumerate(self._items) if callable(it.step)), default=0), item)
-        self.backlog += item.cost
+        done: Future[bytes] = Answer()
+        place = max((i + 1 for i, item in enumerate(self._items) if callable(item.step)), default=0)
+        self._items.insert(place, _Item(read, done, is_awaited=True))
+        self.backlog += ITEM_BYTES
         return done
 
-    def _wait(self, ready: Callable[[], bool], is_late: Callable[[], bool] = bool, why: str = "") -> None:
-        while not ready():
-            if is_late() and not self.writes_through and self.is_spare():
+    def _perform_now(self, step: Write | Sync) -> None:
+        self._wait(lambda: not self.backlog, timing.LATE_SECONDS, "it is too slow")
+        done: Future[None] = Answer()
+        with self._mutex:
+            self._require_usable()
+            self._writes += 1
+            self._cache.clear()
+            self._append(_Item(step, done, is_awaited=True))
+        self._wait(done.done, timing.LATE_SECONDS, "it is too slow")
+        done.result()
+
+    def _wait(self, ready: Callable[[], bool], late_after: float, why: str) -> None:
+        """Wait for the device. Raises DisconnectedError if it fails, or if it is late and the owner can spare it."""
+        late = host.now() + late_after
+
+        def has_ended() -> bool:
+            if ready():
+                return True
+            if host.now() >= late and self.is_spare():
                 self.evict(why)
             self._require_usable()
             self.send(needed=True)
-            if not ready() and not self._changed.wait(SLICE_SECONDS):
-                self.poll()
+            return ready()
 
-    def _fail(self, error: DeviceError) -> None:
-        self.problem = self.problem if self.has_lost_writes else error
-        self.has_lost_writes = True
-        for item in (*self._running, *self._items):
-            if item.done is not None and not item.done.done():
-                item.done.set_exception(DisconnectedError(str(error)) if item.is_awaited else error)
-        self.backlog -= sum(item.cost for item in self._items)
-        self._items.clear()
-        self._changed.notify_all()
+        wait_for(has_ended, self.changed)
 
     # ---- the worker
 
     def _start(self) -> None:
-        host.current().start_thread(self._serve, self.name)
+        try:
+            host.current().start_thread(lambda: NO_DEADLINE.run(self._serve), self.name)
+        except (RuntimeError, MemoryError) as error:
+            raise ShortageError(f"{self.name}: {str(error) or 'out of memory'}") from None
 
     def _serve(self) -> None:
         try:
-            self._work_until_stopped()
+            while self.state is not NodeState.CLOSED:
+                try:
+                    self._work_once()
+                except (MemoryError, RuntimeError):  # the second if no lock can be allocated
+                    host.current().sleep(timing.POLL_SECONDS)
         finally:
             for view in self._views:
                 view.close()
+        with self._mutex:
+            self._running = []
         if self._closes_below:
             self.below.close()
 
-    def _work_until_stopped(self) -> None:
-        while not self._is_stopped:
-            with self._work:
-                has_work = self._work.wait_for(
-                    lambda: self._items or self._is_stopped, IDLE_SECONDS if self._batching else None
-                )
-                if has_work:
-                    self._work.wait_for(lambda: self._is_urgent or self._is_stopped, SLICE_SECONDS)
-                elif self._batching is not None:
-                    self._append(_Item(self._batching.idle))
-            while self.advance():
-                pass
+    def _work_once(self) -> None:
+        if self._running:  # a shortage has cut the last round short
+            self._finish(None, DisconnectedError(f"{self.name}: the client ran out of memory"))
+        if self._await_work(lambda: self._items, timing.IDLE_SECONDS if self._batching else math.inf):
+            self._await_work(lambda: self._is_urgent, timing.GATHER_SECONDS)
+        elif self._batching is not None:
+            self.call(self._batching.idle)
+        while self.advance():
+            pass
+
+    def _await_work(self, ready: Callable[[], object], seconds: float) -> bool:
+        return wait_for(lambda: ready() or self.state is NodeState.CLOSED, self._work, seconds=seconds, every=math.inf)
 
     def advance(self) -> bool:
         """Perform the next call on the device, and return False if there is none. Only the worker calls this."""
-        with self._changed:
-            if not (batch := self._take()):
+        with self._mutex:
+            if not self._items:
                 self._is_urgent = False
                 return False
-        result, failure = None, None
+            self._take_batch()
         try:
-            result = self._perform([item.step for item in batch])
+            result = self._perform([item.step for item in self._running])
         except Exception as error:  # noqa: BLE001 - it goes to the caller, and must not end the worker
-            failure = error
-        with self._changed:
-            if failure is not None and (isinstance(failure, DisconnectedError) or not batch[0].is_awaited):
-                self._fail(failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}"))
-            if isinstance(batch[0].step, Sync) and self._batching is None:
-                self._owes_sync = failure is not None
-            self._running, self._is_hung = [], False
-            self.backlog -= sum(item.cost for item in batch)
-            for done in (it.done for it in batch if it.done is not None and not it.done.done()):
-                if failure is None:
-                    done.set_result(result)
-                else:
-                    done.set_exception(failure)
-            ended = [sync for sync in self._watched if sync.done()]
-            self._watched.difference_update(ended)
-            is_news = failure is not None or bool(ended) or not self._items
-            self._changed.notify_all()
-        if is_news:
-            self.progressed()
+            self._finish(None, error)
+        else:
+            self._finish(result, None)
         return True
 
-    def _take(self) -> list[_Item]:
-        items, size, self._began = self._items, 0, host.now()
-        most = self._served.batch_bytes if self._served else BATCH_BYTES
-        while items and (not self._running or (self._batching and not callable(items[0].step) and size < most)):
-            self._running.append(item := items.popleft())
-            size += most if callable(item.step) else item.cost
-        return self._running
+    def _take_batch(self) -> None:
+        """Take the first item, and for a batching device the writes and syncs that fit into one message with it."""
+        self._began = host.now()
+        self._running = batch = [self._items[0]]
+        self._items.popleft()
+        if self._batching is not None and not callable(batch[0].step):
+            room = (self._served.batch_bytes if self._served else BATCH_BYTES) - batch[0].cost
+            while room > 0 and self._items and not callable(self._items[0].step):
+                batch.append(self._items.popleft())
+                room -= batch[-1].cost
+
+    def _finish(self, result: object, failure: Exception | None) -> None:
+        """Pass on the outcome of the running items."""
+        with self._mutex:
+            batch = self._running
+            if failure is not None and (isinstance(failure, DisconnectedError) or not batch[0].is_awaited):
+                error = failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}")
+                self._fail(Event.FAIL, error)
+            if self.state is NodeState.HUNG:
+                self._condition = self._condition.after(Event.RETURN)
+            if isinstance(batch[0].step, Sync) and self._batching is None:
+                self._owes_sync = failure is not None
+            is_news = failure is not None or batch[0].is_awaited or callable(batch[0].step)
+            is_news |= self.backlog >= self.limit or not self._items
+            backlog = self.backlog
+            for item in batch:
+                backlog -= item.cost
+                if item.done is not None:
+                    is_news |= item.done in self._watched
+                    self._watched.discard(item.done)
+                    _conclude(item.done, result, failure)
+            self._running = []
+            self.backlog = max(backlog, ITEM_BYTES) if self._items else 0  # Ctrl-C may have left an item uncounted
+        if is_news:
+            self.changed.notify()
+            self.progressed()
+
+    def _new_view(self) -> Frozen:
+        view = FrozenView(self.below)
+        self._views.append(view)
+        return view
 
     def _perform(self, steps: list[Write | Sync | Callable[[], object]]) -> object:
         if callable(first := steps[0]):
@@ -425,8 +492,35 @@ class QueuedDevice:
         return at_once(self.below.write(*first))
 
 
+def _conclude(done: "Future[Any]", result: object, failure: Exception | None) -> None:
+    if done.done():  # the queue has failed meanwhile
+        return
+    if failure is None:
+        done.set_result(result)
+    else:
+        done.set_exception(failure)
+
+
+def wait_for_queues(ready: Callable[[], object], queues: Collection[QueuedDevice], seconds: float = math.inf) -> bool:
+    """Like ``wait_for``, for a condition that depends on queues. Meanwhile they work, and notice hung devices."""
+
+    def has_ended() -> object:
+        if ready():
+            return True
+        for queue in queues:
+            queue.send(needed=True)
+        return ready()
+
+    return wait_for(has_ended, *(queue.changed for queue in queues), seconds=seconds)
+
+
 def queue_of(device: object) -> QueuedDevice | None:
     """Return the queue in a stack of devices, if there is one."""
     while device is not None and not isinstance(device, QueuedDevice):
         device = getattr(device, "below", None)
     return device
+
+
+# Released names.
+SLICE_SECONDS: Final = timing.GATHER_SECONDS
+RETRY_SECONDS: Final = timing.FIRST_PROBE_SECONDS, timing.LAST_PROBE_SECONDS

@@ -1,5 +1,14 @@
 """Directory entries by name, in a PFS root or in one node's super-root."""
 
+from hammer2_cluster.core.errors import DamagedError as DamagedError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import DivergedError as DivergedError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import ExistsError as ExistsError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import FilesystemError as FilesystemError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import NoQuorumError as NoQuorumError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import NoSpaceError as NoSpaceError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import NotFoundError as NotFoundError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import TimedOutError as TimedOutError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import UnavailableError as UnavailableError  # noqa: PLC0414 - released from here
 from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
@@ -12,42 +21,6 @@ from hammer2_cluster.store.chains import dirhash, own
 from hammer2_cluster.store.inode_data import NAME_MAX, TABLE_AT, InodeData
 from hammer2_cluster.store.insertion import NO_SPACE
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, INODE_BYTES, BrefType, Error, Lookup
-
-
-class FilesystemError(Exception):
-    """An operation failed without changing anything. The message gives the cause."""
-
-
-class NotFoundError(FilesystemError):
-    """There is no such name."""
-
-
-class ExistsError(FilesystemError):
-    """The name is taken."""
-
-
-class NoSpaceError(FilesystemError):
-    """A node does not have enough free space."""
-
-
-class UnavailableError(FilesystemError):
-    """There is no quorum or no readable copy. The message names the nodes and blocks."""
-
-
-class NoQuorumError(UnavailableError):
-    """Too few masters are usable. Nothing was changed."""
-
-
-class TimedOutError(UnavailableError, TimeoutError):
-    """The operation did not finish within its timeout. Nothing was changed."""
-
-
-class DamagedError(UnavailableError):
-    """No node present has a good copy of a block."""
-
-
-class DivergedError(UnavailableError):
-    """An image was restored from a backup, and going on would lose acknowledged changes."""
 
 
 def check_name(name: bytes) -> None:

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
-from hammer2_cluster.device.file import sync_directory, sync_file
+from hammer2_cluster.device.file import read_small_file, sync_directory, sync_file
 
 Role = Literal["node", "client"]
 _ADDRESS: Final = re.compile(r"(?:\[([0-9A-Fa-f:.]+)\]:|([A-Za-z0-9_][A-Za-z0-9._-]{0,252}):|:?)([0-9]{1,5})")
@@ -70,14 +70,15 @@ def make_keys(directory: Path) -> None:
     if taken := [path for path in keys if os.path.lexists(path)]:
         raise FileExistsError(0, "exists already; choose another directory", str(taken[0]))
     for path, key in keys.items():
-        with open(path, "xb", buffering=0, opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        with open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
             file.write(key + b"\n")
+            file.flush()
             sync_file(file.fileno())
     sync_directory(directory)
 
 
 def load_keys(directory: Path | None, role: Role, address: Address) -> Keys | None:
-    """Return the keys of one side, or None for loopback without keys. Raises ValueError."""
+    """Return the keys of one side, or None for loopback without keys. Raises ValueError, ShortageError."""
     if directory is None:
         if not address.is_loopback:
             raise ValueError(
@@ -110,8 +111,7 @@ def _is_key(text: bytes) -> bool:
 
 def _key(path: Path) -> bytes:
     try:
-        with path.open("rb") as file:
-            key = file.read(100).removeprefix(b"\xef\xbb\xbf").strip()
+        key = read_small_file(path, 100).removeprefix(b"\xef\xbb\xbf").strip()
     except OSError as error:
         raise ValueError(f"{path}: {error.strerror}") from None
     if not _is_key(key):

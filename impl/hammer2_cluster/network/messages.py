@@ -15,8 +15,6 @@ LAST_TICKET: Final = 2**63 - 2
 """The ticket of a client that knows no node's clock yet. It waits behind all others."""
 MAX_CAUSE_LENGTH: Final = 500
 MAX_MESSAGE_BYTES: Final = 2 << 20
-LEASE_SECONDS: Final = 2.0
-"""A node may give its lock to another client once the holder has been silent for this long."""
 
 Id = Annotated[bytes, msgspec.Meta(max_length=16)]
 Count = Annotated[int, msgspec.Meta(ge=0, lt=2**63 - 1)]

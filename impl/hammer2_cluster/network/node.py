@@ -11,7 +11,7 @@ from typing import Final, assert_never
 
 import msgspec
 
-from hammer2_cluster.core import host
+from hammer2_cluster.core import host, timing
 from hammer2_cluster.device.device import (
     MIN_BLOCK_BYTES,
     Device,
@@ -33,8 +33,6 @@ from hammer2_cluster.store.promises import read_promise, write_promise
 from hammer2_cluster.store.volume_header import BadVolumeError, VolumeHeader, generations
 from hammer2_spec import locking
 
-WAITING_SECONDS: Final = 0.25
-"""A client keeps its place in line for this long after it last asked."""
 _CLIENTS: Final = 1024
 """How many clients' last requests are remembered. Tokens keep older repetitions harmless."""
 _REPEAT_SECONDS: Final = 10.0
@@ -190,9 +188,9 @@ class ServedNode:
             self._release()
         if ticket != m.LAST_TICKET:
             self._highest_ticket = max(self._highest_ticket, ticket)
-        self._waiting = {it: wait for it, wait in self._waiting.items() if now < wait[1] + WAITING_SECONDS}
+        self._waiting = {it: wait for it, wait in self._waiting.items() if now < wait[1] + timing.WAITING_SECONDS}
         self._waiting[client] = ticket, now
-        is_held = bool(self._holder) and now < self._heard + m.LEASE_SECONDS
+        is_held = bool(self._holder) and now < self._heard + timing.LEASE_SECONDS
         if is_held or ticket > min(self._waiting.values())[0]:
             raise _Refused("busy", "in use by another client")
         if self._holder:

@@ -7,7 +7,8 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 
 import msgspec
 
-from hammer2_cluster.core import host
+from hammer2_cluster.core import host, timing
+from hammer2_cluster.device import queued
 from hammer2_cluster.device.crash import Sync, Write
 from hammer2_cluster.device.device import (
     BusyError,
@@ -18,7 +19,6 @@ from hammer2_cluster.device.device import (
     WriteError,
 )
 from hammer2_cluster.device.frozen import Frozen
-from hammer2_cluster.device.queued import BATCH_BYTES
 from hammer2_cluster.network import messages as m
 from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, PROMISE_OFFSET
 from hammer2_cluster.store.promises import promised_in
@@ -26,15 +26,7 @@ from hammer2_spec import locking
 
 Expected = TypeVar("Expected", m.State, m.Data)
 
-RESEND_SECONDS: Final = (0.25, 0.75, 1.0, 2.0, 2.0, 4.0)
-"""The waits for a reply. After each, a probe asks whether the request was lost. Then the node counts as unreachable."""
-BATCH_SECONDS: Final = 0.4
-"""Commits are cut into messages that take about this long, so that a slow link shows progress and keeps its lease."""
 _FIRST_BATCH_BYTES: Final = 1 << 16
-HOLDER_SECONDS: Final = 0.1
-"""How long a mounted client waits for another client's lock before it gives up its caches."""
-RETRY_SECONDS: Final = 0.003
-"""The shortest pause between two requests for a lock."""
 _ERRORS: Final[dict[m.Reason, type[DeviceError]]] = {
     "busy": BusyError,
     "read": ReadError,
@@ -58,9 +50,16 @@ class Link(Protocol):
         """Disconnect."""
 
 
+class Faults(NamedTuple):
+    """Why a node is unwritable, and why it is damaged. Either may be empty."""
+
+    unwritable: str
+    unreadable: str
+
+
 def lock_pause(waited: float) -> float:
     """Return the pause before the next request for a lock, after so many seconds of waiting."""
-    return min(max(RETRY_SECONDS, waited / 10), 20 * RETRY_SECONDS)
+    return min(max(timing.FIRST_LOCK_PAUSE_SECONDS, waited / 10), timing.LAST_LOCK_PAUSE_SECONDS)
 
 
 class RemoteNode:
@@ -72,26 +71,29 @@ class RemoteNode:
         cluster: bytes = b"",
         *,
         observing: bool = False,
-        resends: Sequence[float] = RESEND_SECONDS,
+        resends: Sequence[float] | None = None,
         node: int | None = None,
         sync_seconds: float = 0,
     ) -> None:
         """Connect to a node of this cluster, and to no other than ``node``. An observer reads without the lock.
 
+        resends: the waits for a reply; by default RESEND_SECONDS.
         sync_seconds: the wait for a request that syncs, if longer than ``resends``. The link must notice a dead peer.
         """
         self.name: Final = link.name
         self._link: Final = link
-        self._cluster: Final = cluster
+        self.cluster: Final = cluster
         self._node: Final = node
         self._observing: Final = observing
-        self._resends: Final = resends
+        self._resends: Final = timing.RESEND_SECONDS if resends is None else resends
         self._sync_seconds: Final = sync_seconds
         self._client: Final = host.current().random_bytes(16)
         self._prober: Final = host.current().random_bytes(16)
         """Probes come from another client id, so that they overtake no request."""
         self._version = m.NEWEST_VERSION
-        self._number = self._epoch = self._stamp = 0
+        self._number = 0
+        self._epoch = 0
+        self._stamp = 0
         self._token = b""
         self._is_in_line = False
         self.used_at = 0.0
@@ -105,11 +107,15 @@ class RemoteNode:
         """The highest ticket that the node is known to have seen."""
         self.report: m.Report | None = None
         """The last state of a node that speaks version 2."""
-        self.can_freeze = False
+
+    @property
+    def can_freeze(self) -> bool:
+        """Whether the node is known to speak version 2, which has frozen views."""
+        return self.report is not None
 
     def _frame(self, number: int, client: bytes, question: m.Question) -> bytes:
         node = self._node if self._version > m.VERSION else None
-        return m.encode(m.Request(self._version, number, client, self._cluster, question, node))
+        return m.encode(m.Request(self._version, number, client, self.cluster, question, node))
 
     def _send(self, question: m.Question, client: bytes) -> int:
         self._number += 1
@@ -147,7 +153,8 @@ class RemoteNode:
         try:
             reply = self._exchange(question)
             if isinstance(reply.answer, m.Refusal) and m.VERSION <= reply.version < self._version:
-                self._version, self.report, self.can_freeze = reply.version, None, False
+                self._version = reply.version
+                self.report = None
                 reply = self._exchange(question)
         except DisconnectedError:
             self._version = m.NEWEST_VERSION  # the node may come back upgraded
@@ -163,7 +170,7 @@ class RemoteNode:
             self.unlock()
             raise DisconnectedError(f"{self.name}: it is node {answer.node}, not node {self._node}; attach both again")
         if isinstance(answer, m.Report):
-            self.report, self.can_freeze = answer, True
+            self.report = answer
         if not isinstance(answer, expected):
             raise DisconnectedError(f"{self.name}: malformed reply: expected {expected.__name__}")
         return answer
@@ -193,13 +200,16 @@ class RemoteNode:
             try:
                 state = self._use(m.Lock(ticket), m.State)
             except BusyError:
-                if not unchanged or host.now() >= began + HOLDER_SECONDS:
+                if not unchanged or host.now() >= began + timing.HOLDER_SECONDS:
                     raise
                 host.current().sleep(lock_pause(host.now() - began))
         stamp = int.from_bytes(state.stamp)
         if unchanged and not locking.is_unchanged(self._stamp, stamp):
             raise BusyError(f"{self.name}: another client has written to it, or it has restarted")
-        self._token, self._stamp, self._epoch, self.size = state.token, stamp, state.promised, state.size
+        self._token = state.token
+        self._stamp = stamp
+        self._epoch = state.promised
+        self.size = state.size
 
     def unlock(self, *, waits: bool = False) -> None:
         """Release the lock without waiting for the reply: if the message is lost, the lease runs out."""
@@ -225,8 +235,8 @@ class RemoteNode:
             self._renew()  # learn the new stamp, so that the next operation need not mount again
             raise
         if (size := sum(len(it.data) for it in steps if isinstance(it, Write))) >= _FIRST_BATCH_BYTES // 2:
-            fitting = size * BATCH_SECONDS / max(host.now() - began, 1e-6)
-            self.batch_bytes = int(max(_FIRST_BATCH_BYTES // 2, min(fitting, 4 * self.batch_bytes, BATCH_BYTES)))
+            fitting = size * timing.BATCH_SECONDS / max(host.now() - began, 1e-6)
+            self.batch_bytes = int(max(_FIRST_BATCH_BYTES // 2, min(fitting, 4 * self.batch_bytes, queued.BATCH_BYTES)))
 
     def _renew(self) -> None:
         self._stamp = int.from_bytes(self._ask(m.Commit(self._held(), self._epoch, []), m.State).stamp)
@@ -245,10 +255,10 @@ class RemoteNode:
         self._use(m.Retire(self._held()), m.State)
 
     @property
-    def faults(self) -> tuple[str, str] | None:
-        """Why the node is unwritable and why it is damaged, if it reports its faults. Either may be empty."""
+    def faults(self) -> Faults | None:
+        """The node's faults, if it reports them."""
         report = self.report
-        return None if report is None else (m.printable(report.unwritable), m.printable(report.unreadable))
+        return None if report is None else Faults(m.printable(report.unwritable), m.printable(report.unreadable))
 
     def note_damage(self, cause: str) -> None:
         """Tell the node of its damage, or with the empty string that it has none. Raises DeviceError."""
@@ -305,3 +315,7 @@ def _typed(step: Write | Sync) -> m.Step:
     if step.offset < HEADER_COUNT * HEADER_BYTES:
         return m.Header(step.offset // HEADER_BYTES, step.data)
     return m.Block(*step)
+
+
+# Released name.
+RETRY_SECONDS: Final = timing.FIRST_LOCK_PAUSE_SECONDS

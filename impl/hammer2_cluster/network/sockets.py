@@ -10,6 +10,7 @@ import zmq
 from zmq.utils import z85
 from zmq.utils.monitor import parse_monitor_message
 
+from hammer2_cluster.core.deadline import never
 from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.network.address import Address, Keys
 from hammer2_cluster.network.messages import MAX_MESSAGE_BYTES
@@ -18,6 +19,8 @@ from hammer2_cluster.network.node import ServedNode
 MAX_FRAME_BYTES: Final = 8 * MAX_MESSAGE_BYTES
 """A peer that announces more is disconnected before anything is buffered."""
 _QUEUED_MESSAGES: Final = 32
+_SPARE_DESCRIPTORS: Final = 12
+"""Enough for ZeroMQ's threads and for one connection."""
 _MAX_MILLISECONDS: Final = 2**31 - 1
 _HANDSHAKE_FAILED: Final = (
     zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL | zmq.EVENT_HANDSHAKE_FAILED_AUTH
@@ -34,6 +37,13 @@ def _socket(
     if keys is not None:
         socket.curve_publickey, socket.curve_secretkey = keys.public, keys.secret
     return socket
+
+
+def _require_descriptors() -> None:
+    """Raise OSError if few descriptors are left. ZeroMQ aborts the process if they run out while its threads start."""
+    with ExitStack() as stack:
+        for _ in range(_SPARE_DESCRIPTORS):
+            stack.callback(os.close, os.open(os.devnull, os.O_RDONLY))
 
 
 class SocketLink:
@@ -57,20 +67,35 @@ class SocketLink:
     def _connected(self) -> "tuple[zmq.Socket[bytes], zmq.Socket[bytes]]":
         if self._sockets is None:
             try:
-                address = self._address.resolved()
-            except ValueError as error:
-                raise self._failure(str(error)) from None
-            socket = _socket(zmq.Context.instance(), zmq.DEALER, address, self._keys)
-            socket.heartbeat_ivl, socket.heartbeat_timeout = self._silent_ms // 4 + 1, self._silent_ms + 1
-            self._sockets = socket, socket.get_monitor_socket(addr=f"inproc://monitor-{id(self)}-{time.monotonic_ns()}")
-            self._has_connected = self._has_shaken_hands = False
-            self._poller = zmq.Poller()
-            for one in self._sockets:
-                self._poller.register(one, zmq.POLLIN)
+                _require_descriptors()
+                self._sockets = self._connect(self._address.resolved())
+            except (ValueError, OSError, zmq.ZMQError) as error:
+                raise self._failure(getattr(error, "strerror", None) or str(error)) from None
+        return self._sockets
+
+    def _connect(self, address: Address) -> "tuple[zmq.Socket[bytes], zmq.Socket[bytes]]":
+        context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
+        events = f"inproc://monitor-{id(self)}-{time.monotonic_ns()}"
+        with ExitStack() as undo:
+            # The monitor's reader comes first. An event without a reader blocks ZeroMQ's threads for ever.
+            monitor = context.socket(zmq.PAIR)
+            undo.callback(monitor.close, 0)
+            monitor.connect(events)
+            socket = _socket(context, zmq.DEALER, address, self._keys)
+            undo.callback(socket.close, 0)
+            socket.monitor(events)
+            undo.callback(socket.disable_monitor)
+            socket.heartbeat_ivl = self._silent_ms // 4 + 1
+            socket.heartbeat_timeout = self._silent_ms + 1
             if self._keys is not None:
                 socket.curve_serverkey = self._keys.peer
+            self._has_connected = self._has_shaken_hands = False
+            self._poller = zmq.Poller()
+            self._poller.register(socket, zmq.POLLIN)
+            self._poller.register(monitor, zmq.POLLIN)
             socket.connect(f"tcp://{address}")
-        return self._sockets
+            undo.pop_all()
+        return socket, monitor
 
     def send(self, frame: bytes) -> None:
         """See ``Link``."""
@@ -92,10 +117,13 @@ class SocketLink:
     def receive(self, seconds: float) -> bytes | None:
         """See ``Link``."""
         (socket, monitor), end = self._connected(), time.monotonic() + seconds
-        while ready := dict(self._poller.poll(max(0, round(1000 * (end - time.monotonic()))))):
-            if socket in ready:
-                return socket.recv()
-            self._note_event(monitor)
+        try:
+            while ready := dict(self._poller.poll(max(0, round(1000 * (end - time.monotonic()))))):
+                if socket in ready:
+                    return socket.recv()
+                self._note_event(monitor)
+        except zmq.ZMQError as error:
+            raise self._failure(error.strerror) from None
         return None
 
     def _note_event(self, monitor: "zmq.Socket[bytes]") -> None:
@@ -137,7 +165,7 @@ def serve(
     keys: Keys | None,
     listening: Callable[[Address], None],
     log: Callable[[str], None],
-    is_stopped: Callable[[], bool] = bool,
+    is_stopped: Callable[[], bool] = never,
 ) -> None:
     """Answer requests until stopped. Raises DisconnectedError if the address cannot be used."""
     try:

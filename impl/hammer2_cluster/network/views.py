@@ -3,13 +3,12 @@
 from collections.abc import Callable
 from typing import Final
 
+from hammer2_cluster.core import timing
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.frozen import FrozenView
 
 MOST_VIEWS: Final = 16
 """A further view replaces the one that was read least recently."""
-VIEW_SECONDS: Final = 600.0
-"""A view that is not read for this long is dropped, because its client may have died."""
 
 
 class Views:
@@ -38,7 +37,7 @@ class Views:
     async def preserve(self, offset: int) -> None:
         """Let every view keep a block that is about to be written."""
         for token, (view, used) in [*self._views.items()]:
-            if self._clock() > used + VIEW_SECONDS:
+            if self._clock() > used + timing.VIEW_SECONDS:
                 self.drop(token)
             else:
                 await view.preserve(offset)

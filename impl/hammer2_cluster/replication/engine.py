@@ -6,13 +6,14 @@ from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import Any, Final, Generic, NamedTuple, TypeVar, cast
 
-from hammer2_cluster.core import host
+from hammer2_cluster.core import timing
 from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.deadline import never
 from hammer2_cluster.core.objects import Chain, Cluster, Pfs
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import Device, DeviceError, WriteError
-from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.device.queued import SLICE_SECONDS, queue_of
+from hammer2_cluster.device.faults import Fault, FaultyDevice
+from hammer2_cluster.device.queued import queue_of, wait_for_queues
 from hammer2_cluster.filesystem.directory import (
     FilesystemError,
     NotFoundError,
@@ -45,7 +46,7 @@ from hammer2_cluster.store.promises import EPOCH_BITS, SOFT_WRITE, read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_cluster.store.write_digest import Journal
-from hammer2_spec.protocol.state import majority, syncing
+from hammer2_spec.protocol.state import majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
@@ -55,6 +56,21 @@ Scheduler = TypeVar("Scheduler", bound=Threads | Inline)
 GRACE_TICKS: Final = 200
 """How long a node may take to answer before it is evicted."""
 DIVERGED: Final = "it is a soft master with writes of its own"
+
+
+class QuorumLostError(UnavailableError):
+    """Too few masters took part in an operation. The owner of the engine may know a remedy."""
+
+
+@contextmanager
+def _naming_a_lost_quorum() -> Iterator[None]:
+    """The lower layers raise a plain UnavailableError for a lost quorum, and its subclasses for other causes."""
+    try:
+        yield
+    except UnavailableError as error:
+        if type(error) is UnavailableError:
+            raise QuorumLostError(*error.args) from error
+        raise
 
 
 class _Opened(NamedTuple):
@@ -90,7 +106,7 @@ class Client(NamedTuple):
 class Engine(Generic[Scheduler]):
     """The running nodes of a store. Must be closed."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - all but two are optional
         self,
         runner: Scheduler,
         devices: Sequence[Device | None],
@@ -102,6 +118,7 @@ class Engine(Generic[Scheduler]):
         label: bytes = LABEL,
         semantics: Semantics = REPAIRED_2,
         must_settle: bool = True,
+        manages_queues: bool = True,
     ) -> None:
         """Open the nodes. One that does not answer within the grace period takes no part.
 
@@ -115,18 +132,18 @@ class Engine(Generic[Scheduler]):
             label: the PFS.
             semantics: the repairs in force for the clients' operations.
             must_settle: False admits nodes that can only be read.
+            manages_queues: False leaves it to the caller to evict the devices' queues, and to resume them.
 
         Raises:
             NotFoundError: no node has the PFS.
-            UnavailableError: no node can be opened.
+            QuorumLostError: no node can be opened.
         """
         self.runner: Final = runner
         self._semantics: Final = semantics
         self._must_settle: Final = must_settle
+        self._manages_queues: Final = manages_queues
         self._evidence = Evidence()
         self.grace: Final = grace
-        self.waits_for_copies = False
-        """Whether a slow target sets the pace of its resync. Otherwise it is evicted, so that no write waits."""
         self.devices: Final = [
             None if device is None else self._port(device, node)
             for device, node in zip(devices, self.runner.nodes, strict=True)
@@ -147,7 +164,8 @@ class Engine(Generic[Scheduler]):
         self._successors: Final = Successors()
         self._label: Final = label
         try:
-            self._begin(clients)
+            with _naming_a_lost_quorum():
+                self._begin(clients)
         except BaseException:
             self.close()
             raise
@@ -182,27 +200,30 @@ class Engine(Generic[Scheduler]):
         self.watchers = [self._watch(n, pmp) for n in range(len(self.devices))]
 
     def _connect_queues(self) -> None:
-        progress = host.current().event()
-
-        def await_media() -> bool:
-            for queue in self.queues.values():
-                queue.send(needed=True)
-            is_busy = any(queue.backlog and not queue.has_lost_writes for queue in self.queues.values())
-            if is_busy:
-                progress.wait(SLICE_SECONDS)
-                progress.clear()
-            return is_busy
-
-        for n, queue in self.queues.items():
-            queue.is_spare = partial(self._is_spare, n)
-            queue.progressed = progress.set if isinstance(self.runner, Inline) else self.runner.wake
+        self.failures.resumes_queues = self._manages_queues
+        if self._manages_queues:
+            for n, queue in self.queues.items():
+                queue.is_spare = partial(self._is_spare, n)
         if isinstance(self.runner, Inline):
-            self.runner.await_media = await_media
+            self.runner.wait_for_devices = self._wait_for_devices
+        else:
+            for queue in self.queues.values():
+                queue.progressed = self.runner.wake
+
+    def _wait_for_devices(self, ready: Callable[[], bool]) -> bool:
+        def are_idle() -> bool:
+            return not any(queue.backlog and not queue.has_lost_writes for queue in self.queues.values())
+
+        if are_idle():
+            return False
+        wait_for_queues(lambda: ready() or are_idle(), self.queues.values(), timing.POLL_SECONDS)
+        return True
 
     def _is_spare(self, node: int) -> bool:
+        return not self.queues[node].writes_through and self.can_do_without(node)
+
+    def can_do_without(self, node: int) -> bool:
         """Return whether a majority of the masters is in sync and keeps up without this node."""
-        if self.waits_for_copies and syncing(self.control.state.nodes[node]):
-            return False
         masters = self.control.state.nodes[: self.control.setup.masters]
         lagging = {n for n, it in self.queues.items() if it.problem or it.backlog > it.limit // 2} | {node}
         tids = [it.durable_tid for n, it in enumerate(masters) if it.connected and not it.blank and n not in lagging]
@@ -346,9 +367,10 @@ class Engine(Generic[Scheduler]):
         began = on.clock()
         self.failures.evict_failed_queues()
         try:
-            return self.runner.run(c, on.perform(operation, lost, how))
-        except UnavailableError as error:
-            if type(error) is UnavailableError and how.ticks and on.clock() - began >= how.ticks and self.has_quorum():
+            with _naming_a_lost_quorum():
+                return self.runner.run(c, on.perform(operation, lost, how))
+        except QuorumLostError as error:
+            if how.ticks and on.clock() - began >= how.ticks and self.has_quorum():
                 raise TimedOutError(f"timed out after {how.ticks * TICK_SECONDS:g} s; allow more time") from error
             raise
 
@@ -378,6 +400,16 @@ class Engine(Generic[Scheduler]):
     def read(self, c: int, look: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
         """Read a version that can no longer be lost. See ``run`` and ``Session.read``."""
         return self.run(c, lambda: self.clients[c].session.read(look), patience)
+
+    def read_without_newest(self, c: int, look: Callable[[], Awaitable[Result]], patience: RetryPolicy) -> Result:
+        """Like ``read``, but without waiting for the master with the newest version. For use once no session can open.
+
+        That wait protects a version which only a minority holds, and which a session could still choose. Without a
+        session it cannot win, and it was never acknowledged, or a receipt would contradict the majority's version:
+        that check stays in force.
+        """
+        self.failures.evidence = self.failures.evidence._replace(newest=0)
+        return self.read(c, look, patience)
 
     @contextmanager
     def as_of(self, c: int, prefer: int | None = None) -> Iterator[Served]:
@@ -417,11 +449,16 @@ class Engine(Generic[Scheduler]):
             return self.trouble[n]
         return self.failures.causes.get(n, Cause.BEHIND).value
 
+    def fence(self) -> None:
+        """Let no further write of this engine reach a device."""
+        for device in self.devices:
+            if device is not None:
+                device.fence()
+
     def close(self) -> None:
         """Cancel all operations and stop writing. Unacknowledged writes may be lost. The devices stay open."""
         self.runner.close()
-        for queue in self.queues.values():
-            queue.is_spare = bool
-        for device in self.devices:
-            if device is not None:
-                device.faults.append(Fault(Kind.WRITE_ERROR))
+        self.fence()
+        if self._manages_queues:
+            for queue in self.queues.values():
+                queue.is_spare = never

@@ -17,25 +17,32 @@ from hammer2_cluster.store.check_codes import matches
 from hammer2_cluster.store.volume import Volume, entries_in
 from hammer2_spec.vocabulary import BrefType
 
+Verified = dict[Entry, list[Entry]]
+"""The blocks of one volume that were found good, each with the entries in it."""
 _SPLICES: Final = (512, 256, 8)
 """Sizes of the pieces tried from a donor whose table differs: a sector, a name, a field."""
 
 
-async def _walk(volume: Volume, poll: Callable[[], None] = lambda: None) -> list[tuple[Entry, bool]]:
-    """Return every table entry that can be reached, and whether its block is good."""
+async def _walk(
+    volume: Volume, poll: Callable[[], None] = lambda: None, verified: Verified | None = None
+) -> list[tuple[Entry, bool]]:
+    """Return every table entry that can be reached, and whether its block is good. Read no ``verified`` block again."""
     read = Replicas.of({0: volume}, poll).read
+    verified = {} if verified is None else verified
     entries = [super_root_entry(volume)]
     is_good: dict[int, bool] = {}
     for entry in entries:  # grows meanwhile
         if entry.data_off not in is_good:
-            data, is_good[entry.data_off] = await read(0, entry)
-            entries.extend(entries_in(entry.type, data) if is_good[entry.data_off] else ())
+            if entry not in verified and (block := await read(0, entry)).is_good:
+                verified[entry] = [*entries_in(entry.type, block.data)]
+            is_good[entry.data_off] = entry in verified
+            entries.extend(verified.get(entry, ()))
     return [(entry, is_good[entry.data_off]) for entry in entries]
 
 
-async def is_damaged(volume: Volume, poll: Callable[[], None]) -> bool:
-    """Return whether a volume has a block that ``scrub`` would try to rewrite."""
-    return not all(is_good for _, is_good in await _walk(volume, poll))
+async def is_damaged(volume: Volume, poll: Callable[[], None], verified: Verified | None = None) -> bool:
+    """Return whether a volume has a block that ``scrub`` would try to rewrite, and add the others to ``verified``."""
+    return not all(is_good for _, is_good in await _walk(volume, poll, verified))
 
 
 def _candidates(entry: Entry, damaged: bytes, donor: bytes) -> Iterator[bytes]:
@@ -47,9 +54,15 @@ def _candidates(entry: Entry, damaged: bytes, donor: bytes) -> Iterator[bytes]:
 
 
 async def scrub(
-    volumes: Sequence[Volume], poll: Callable[[], None] = lambda: None, count: Callable[[int], None] = lambda _: None
+    volumes: Sequence[Volume],
+    poll: Callable[[], None] = lambda: None,
+    count: Callable[[int], None] = lambda _: None,
+    verified: Sequence[Verified] = (),
 ) -> int:
-    """Rewrite damaged blocks from the other volumes' copies, and return their number. ``count`` gets each volume."""
+    """Rewrite damaged blocks from the other volumes' copies, and return their number. ``count`` gets each volume.
+
+    verified: for each volume, the result of a search that has just ended.
+    """
     read = Replicas.of(dict(enumerate(volumes))).read
     rewritten: set[tuple[int, int]] = set()
     before = -1
@@ -57,7 +70,7 @@ async def scrub(
         before = len(rewritten)
         donors, damaged = defaultdict(list), []
         for n, volume in enumerate(volumes):
-            for entry, is_good in dict.fromkeys(await _walk(volume, poll)):
+            for entry, is_good in dict.fromkeys(await _walk(volume, poll, verified[n] if verified else None)):
                 if is_good:
                     donors[identity(entry)].append((n, entry))
                 elif (n, entry.data_off) not in rewritten:

@@ -1,33 +1,46 @@
 """Run nodes and clients in the calling thread, on one of the simulator's schedules."""
 
 from collections.abc import Callable, Coroutine, Hashable, Iterator
+from enum import StrEnum
 from typing import Any, Final, TypeVar
 
+from hammer2_cluster.core.deadline import check_deadline, never
 from hammer2_cluster.runners.simulated import Pick, Simulation, Stuck
 
 Result = TypeVar("Result")
 
-MEDIA: Final = "a majority of the media"
-"""The reason of a wait that only real time can end."""
+
+class RealWait(StrEnum):
+    """The reasons of the waits that only real time can end."""
+
+    MEDIA = "a majority of the media"
+
+
+MEDIA: Final = RealWait.MEDIA
 
 
 class Inline(Simulation):
-    """A runner without threads. Background clients run only while an operation waits for them, or in ``catch_up``."""
+    """A runner without threads. Background clients run only while an operation waits for them, or in ``catch_up``.
+
+    It checks the deadline between two rounds. After a TimedOutError it must be closed, which acts like a crash.
+    """
 
     def __init__(self, count: int) -> None:
         """Create ``count`` nodes."""
         super().__init__(count)
-        self.poll: Callable[[], None] = lambda: None
-        """Called between rounds. If it raises, the runner must be closed, which acts like a crash."""
-        self.await_media: Callable[[], bool] = bool
-        """Blocks until a device's queue has progressed. Returns False if all are empty."""
+        self.wait_for_devices: Callable[[Callable[[], bool]], bool] = lambda _: False
+        """Waits briefly until a condition holds. Returns False at once if no device has work left."""
+
+    def await_media(self) -> bool:
+        """Give the devices' queues a moment. Return False if all are empty."""
+        return self.wait_for_devices(never)
 
     def run(self, me: Hashable, operation: Coroutine[Any, Any, Result], pick: Pick | None = None) -> Result:
         """Run an operation, then let every node finish the steps that it was sent."""
         self._drain()
         self.start(me, operation)
         while not self.has_ended(me):
-            self.poll()
+            check_deadline()
             if pick is not None:
                 self.happen(pick)
             elif not (self._round(background=False) or self._waited(me) or self._round(background=True)):
@@ -41,7 +54,9 @@ class Inline(Simulation):
     def _waited(self, me: Hashable) -> bool:
         """Let real time pass if the client waits for the media, so that the virtual clock does not run out."""
         waits = self._clients[me].waits
-        return waits is not None and waits.why == MEDIA and (self.await_media() or waits.ready())
+        if waits is None or not isinstance(waits.why, RealWait):
+            return False
+        return self.wait_for_devices(waits.ready) or waits.ready()
 
     def catch_up(self) -> None:
         """Run the background clients until all of them wait."""
@@ -51,7 +66,7 @@ class Inline(Simulation):
     def rounds(self) -> Iterator[None]:
         """Catch up, yielding after each round."""
         while self._round(background=True):
-            self.poll()
+            check_deadline()
             yield
 
     def _drain(self) -> None:

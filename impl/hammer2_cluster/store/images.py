@@ -45,7 +45,7 @@ def swap_image(path: Path, node: int, size: int, peer: VolumeHeader) -> None:
         raise WriteError(f"{path.name}: is not a regular file; replace the device or the link's target yourself")
     try:
         new.unlink(missing_ok=True)
-        with closing(FileDevice.make(new, size)) as device:
+        with closing(FileDevice.make(new, size, like=path)) as device:
             format_like(device, node, peer)
         if path.exists() and not old.exists():
             try:

@@ -28,7 +28,7 @@ class Store:
         site.drives.access_seconds, site.drives.sync_seconds = 0, 0.001
         self.wait(0.1)
         for client in site.clients.values():
-            for queue in client.opened[0]._queues.values():  # noqa: SLF001 - the simulation shortens some
+            for queue in client.opened[0].nodes.queues.values():  # the simulation shortens some
                 queue.limit = 1 << 24
 
     def close(self):
@@ -136,7 +136,7 @@ def test_damage_that_a_read_has_met_is_repaired(store):
 
 
 def test_a_copy_advances_while_two_clients_take_turns(store, monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.api.cluster.STEPS_PER_WRITE", 30)
+    monkeypatch.setattr("hammer2_cluster.api.pacing.STEPS_PER_WRITE", 30)
     store.away(2)
     store.put(0, "large", LARGE)
     store.away(2, False)

@@ -101,14 +101,14 @@ def test_queued_write_is_acknowledged_if_the_barrier_is_disabled(monkeypatch):
 @contextmanager
 def puts_in_line(cluster, media, puts):
     """Yield the futures of puts that have all waited behind another one."""
-    line = cluster._gate.line._waiting  # noqa: SLF001 - the only sign that a thread has arrived
+    lock = cluster._shared.lock  # noqa: SLF001 - the only sign that a thread has arrived
     for gate in media.devices:
         gate.open.clear()
     with ThreadPoolExecutor(1 + len(puts)) as pool:
         futures = []
         for arguments in [("blocker", bytes(70_000)), *puts]:
             futures.append(pool.submit(cluster.put, *arguments))
-            wait_until(lambda: len(line) == len(futures))
+            wait_until(lambda: lock.holder and 1 + len(lock.waiting) == len(futures))
         for gate in media.devices:
             gate.open.set()
         yield futures[1:]
@@ -151,7 +151,7 @@ def test_a_put_without_room_fails_no_other_of_its_group():
 
 @pytest.mark.parametrize("then", ["write", "close"])
 def test_a_long_resync_is_spread_over_many_writes(monkeypatch, then):
-    monkeypatch.setattr("hammer2_cluster.api.cluster.STEPS_PER_WRITE", 0)
+    monkeypatch.setattr("hammer2_cluster.api.pacing.STEPS_PER_WRITE", 0)
     devices = devices_with(3)
     with h2.Cluster(Connection(Devices([*devices[:2], None]))) as cluster:
         for n in range(30):

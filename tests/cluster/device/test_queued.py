@@ -7,7 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hammer2_cluster.device import queued
+from hammer2_cluster.core import timing
+from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.device.device import DeviceError, FullError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
@@ -17,6 +18,11 @@ from tests.support.network_kit import GatedDevice
 
 SIZE = 1 << 16
 blocks = st.integers(10, 13).flatmap(lambda r: st.integers(0, (1 << 14 - r) - 1).map(lambda n: (n << r, 1 << r)))
+
+
+def once_it_waits(action, call):
+    """Run a call, and an action whenever it waits."""
+    Deadline(is_cancelled=action).run(lambda: at_once(call))
 
 
 @given(st.lists(st.tuples(st.sampled_from(["read", "write", "forget"]), blocks), max_size=30))
@@ -56,20 +62,20 @@ def test_nothing_reaches_the_device_after_a_failed_write():
 def test_a_full_queue_evicts_a_spare_node_and_holds_up_the_writer_otherwise(is_spare):
     with closing(QueuedDevice(gate := GatedDevice(MemoryDevice(SIZE)), "disk")) as queue:
         gate.open.clear()
-        queue.limit, queue.is_spare, queue.poll = 1024, lambda: is_spare, gate.open.set
+        queue.limit, queue.is_spare = 1024, lambda: is_spare
         at_once(queue.write(0, bytes(1024)))
         if is_spare:
             with pytest.raises(DeviceError, match="lags"):
                 at_once(queue.write(0, bytes(1024)))
         else:
-            at_once(queue.write(0, bytes(1024)))
+            once_it_waits(gate.open.set, queue.write(0, bytes(1024)))
         assert gate.open.is_set() != is_spare
         gate.open.set()
 
 
 @pytest.mark.parametrize(("is_spare", "cause"), [(True, "too slow"), (False, "did not answer within 0.2 s")])
 def test_a_hung_read_ends(monkeypatch, is_spare, cause):
-    monkeypatch.setattr(queued, "LATE_SECONDS", 0)
+    monkeypatch.setattr(timing, "LATE_SECONDS", 0)
     before = {*threading.enumerate()}
     with closing(QueuedDevice(gate := GatedDevice(MemoryDevice(SIZE)), "disk", answer_seconds=0.2)) as queue:
         gate.open.clear()
@@ -98,8 +104,8 @@ def test_a_write_that_waits_for_room_does_not_follow_a_lost_one():
     gate = GatedDevice(FaultyDevice(below, faults=[Fault(Kind.FULL, times=1)]))
     with closing(QueuedDevice(gate, "disk")) as queue:
         gate.open.clear()
-        queue.limit, queue.poll = 1024, gate.open.set
+        queue.limit = 1024
         at_once(queue.write(0, b"x" * 1024))
         with pytest.raises(DeviceError, match="full"):
-            at_once(queue.write(1024, b"x" * 1024))
+            once_it_waits(gate.open.set, queue.write(1024, b"x" * 1024))
         assert (queue.backlog, any(below.content)) == (0, False)

@@ -10,7 +10,7 @@ import pytest
 import hammer2_cluster as h2
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.network.node import ServedNode
-from hammer2_cluster.network.turns import Turns
+from hammer2_cluster.network.locks import NodeLocks
 from hammer2_oracle.history import History, check_history
 from tests.support.network_kit import Network, serving
 from tests.support.sim_kit import devices_with
@@ -35,7 +35,7 @@ def test_a_client_serves_no_cached_version_after_another_has_written():
 
 
 def test_cached_version_is_served_if_the_majority_check_is_disabled(monkeypatch):
-    monkeypatch.setattr(Turns, "keep", lambda *_: True)
+    monkeypatch.setattr(NodeLocks, "keep", lambda *_: True)
     assert read_after_another_clients_write() == b"old"
 
 
@@ -115,8 +115,8 @@ def test_nodes_lost_during_a_read_are_no_damage():
 @pytest.mark.slow
 @pytest.mark.claims("C07", "C97")
 def test_histories_are_linearizable_when_messages_are_lost_delayed_and_repeated(run_seed, monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.network.turns.STRAGGLER_SECONDS", 0.02)
-    monkeypatch.setattr("hammer2_cluster.network.turns.RESEND_SECONDS", [0.5])
+    monkeypatch.setattr("hammer2_cluster.core.timing.STRAGGLER_SECONDS", 0.02)
+    monkeypatch.setattr("hammer2_cluster.core.timing.RESEND_SECONDS", [0.1] * 5)
     network, history = Network(devices_with(3), run_seed, speed=20), History()
 
     def work(c):
@@ -189,8 +189,8 @@ def test_a_download_lets_other_clients_in_and_keeps_its_version():
 
 @pytest.mark.parametrize(("seconds", "mounts_again"), [(120, False), (0, True)])
 def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, mounts_again):
-    monkeypatch.setattr("hammer2_cluster.network.remote.HOLDER_SECONDS", seconds)
-    monkeypatch.setattr("hammer2_cluster.network.turns.STRAGGLER_SECONDS", 120)
+    monkeypatch.setattr("hammer2_cluster.core.timing.HOLDER_SECONDS", seconds)
+    monkeypatch.setattr("hammer2_cluster.core.timing.STRAGGLER_SECONDS", 120)
     network = Network([*map(FaultyDevice, devices_with(3))], speed=0.001)
     with network.client()[0] as writer:
         writer.put("a", b"x")
@@ -201,12 +201,11 @@ def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, 
             cluster.get("a")
         reads, futures = sum(it.count.reads for it in network.devices), []
 
-        def let_the_second_wait():
+        def let_the_second_wait(_):
             futures.append(pool.submit(second.get, "a"))
             wait_until(lambda: sum(bool(node._waiting) for node in network.nodes) >= 2)  # noqa: SLF001 - the only sign of a refusal
 
-        with first._view(None):  # noqa: SLF001 - no callback of a small read runs in its turn
-            let_the_second_wait()
+        first._read(None, let_the_second_wait)  # noqa: SLF001 - no callback of a small read runs in its turn
         assert futures[0].result() == b"x"
         assert (sum(it.count.reads for it in network.devices) > reads) == mounts_again
 

@@ -12,6 +12,7 @@ from hammer2_oracle.terminal.status import ExitStatus
 
 
 def _change(directory: Path, node: int, how: How | None) -> None:
+    from hammer2_cluster.device.device import ShortageError
     from hammer2_oracle.cli.store.directory import StoreError, images
 
     if node >= len(images(directory)):
@@ -20,7 +21,7 @@ def _change(directory: Path, node: int, how: How | None) -> None:
         change(directory, node, how)
     except OSError as error:
         raise StoreError(f"{directory}: {error.strerror}") from None
-    except ValueError as error:
+    except (ValueError, ShortageError) as error:
         raise StoreError(str(error)) from None
 
 

@@ -8,10 +8,12 @@ from typing import IO, Final
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.content import PIECE_BYTES
-from hammer2_cluster.api.directory import Directory, in_words, members_in
+from hammer2_cluster.api.directory import Directory, members_in
 from hammer2_cluster.api.errors import StoreError
 from hammer2_cluster.api.repair import Repair
+from hammer2_cluster.api.store_files import in_words
 from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.core.streams import pieces_from
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import (
     FilesystemError,
@@ -142,7 +144,7 @@ def pieces_of(content: IO[bytes], size: int, file: str) -> Iterator[bytes]:
     """Yield the content in pieces. Raises StoreError unless it has ``size`` bytes."""
     done = 0
     try:
-        while piece := content.read(PIECE_BYTES):
+        for piece in pieces_from(content, PIECE_BYTES):
             done += len(piece)
             if done > size:
                 break

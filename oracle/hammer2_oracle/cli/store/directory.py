@@ -1,9 +1,7 @@
 """Open stores and local files for the ``store`` commands."""
 
 import os
-import shutil
 import sys
-import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -14,10 +12,11 @@ import click
 from hammer2_cluster.api.addresses import NODE_FILE
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.content import has_size
-from hammer2_cluster.api.directory import IMAGE, UNFINISHED, Directory, images, in_words, members_in
-from hammer2_cluster.api.directory import initialize as make_store
+from hammer2_cluster.api.content import as_sized_file
+from hammer2_cluster.api.directory import Directory, members_in
 from hammer2_cluster.api.errors import StoreError, UnknownOutcomeError
+from hammer2_cluster.api.store_files import IMAGE, UNFINISHED, images, in_words
+from hammer2_cluster.api.store_files import initialize as make_store
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.device.file import sync_directory
@@ -123,14 +122,7 @@ def source(file: str) -> Iterator[tuple[IO[bytes], int]]:
             content: IO[bytes] = (
                 sys.stdin.buffer if file == "-" else stack.enter_context(open(file, "rb"))  # noqa: PTH123 - any bytes
             )
-            if not has_size(content):
-                copy = stack.enter_context(tempfile.TemporaryFile())
-                shutil.copyfileobj(content, copy)
-                copy.seek(0)
-                content = copy
-            start = content.tell()
-            size = content.seek(0, os.SEEK_END) - start
-            content.seek(start)
+            content, size = as_sized_file(content, stack)
         except OSError as error:
             raise _FileError(f"{file}: {error.strerror}") from None
         yield content, size

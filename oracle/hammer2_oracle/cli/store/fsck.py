@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.api import notes
+from hammer2_cluster.api.long_work import is_lost
 from hammer2_cluster.api.opening import inspected
-from hammer2_cluster.api.sharing import is_lost
 from hammer2_cluster.device.device import Device, ReadError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.fsck import Kind, damaged_headers, fsck, used_bytes

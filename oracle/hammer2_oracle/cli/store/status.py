@@ -7,8 +7,9 @@ import click
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import StoreError
-from hammer2_cluster.api.health import COMMIT_SECONDS, Status, assess, observed
+from hammer2_cluster.api.health import Status, assess, observed
 from hammer2_cluster.api.notes import How
+from hammer2_cluster.core import timing
 from hammer2_cluster.filesystem.directory import printable
 from hammer2_cluster.local import NodeStatus, Store
 from hammer2_cluster.store.members import in_one_line
@@ -35,7 +36,7 @@ def configuration_of(nodes: list[NodeStatus]) -> Configuration:
 def show(directory: Path, semantics: Semantics, as_json: bool) -> bool:
     """Print the status of a store, and return whether it is healthy. Raises StoreError if no node opens."""
     media = media_in(directory)
-    with observed(media, semantics, COMMIT_SECONDS) as (store, health):
+    with observed(media, semantics, timing.COMMIT_SECONDS) as (store, health):
         if store is None:
             raise StoreError(f"{directory}: {in_one_line([node.problem for node in health.nodes])}")
         for node, trouble in enumerate(store.trouble):

@@ -33,7 +33,7 @@ def store(tmp_path):
 
 
 def test_every_command_works_on_a_store_with_local_and_remote_nodes(store, tmp_path, monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.network.turns.STRAGGLER_SECONDS", 60)
+    monkeypatch.setattr("hammer2_cluster.core.timing.STRAGGLER_SECONDS", 60)
     with ExitStack() as stack:
         for n in (1, 2):
             (store / f"{n}.img").rename(tmp_path / f"{n}.img")

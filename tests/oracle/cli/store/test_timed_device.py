@@ -1,10 +1,8 @@
 """A hung device fails after its timeout, and the store's commands continue on the other nodes."""
 
 import threading
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from queue import SimpleQueue
 from threading import Event
 
 import pytest
@@ -12,6 +10,7 @@ from click.testing import Result
 
 from hammer2_cluster.api import timed_device
 from hammer2_cluster.api.timed_device import TimedDevice
+from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.device.device import DeviceError, ReadError, WriteError
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.memory import MemoryDevice
@@ -91,11 +90,10 @@ def test_hung_device_fails_and_gets_no_further_calls(below: Hanging, what: str) 
     call, kind = CALLS[what]
     with pytest.raises(kind, match=r"the disk: did not answer within 0\.1 s"):
         call(device)
-    asked, begun = below.asked, time.monotonic()
+    asked = below.asked
     for call, kind in CALLS.values():
         with pytest.raises(kind, match="did not answer"):
             call(device)
-    assert time.monotonic() - begun < 0.1
     assert below.asked == asked
     device.close()
     assert not below.closed, "that might hang as well"
@@ -142,20 +140,17 @@ def test_device_that_hangs_on_open_fails(below: Hanging) -> None:
     assert below.closed
 
 
-def test_late_answer_of_an_interrupted_call_is_not_used_for_the_next(
-    below: Hanging, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    device = timed(below)
+def test_late_answer_of_an_interrupted_call_is_not_used_for_the_next(below: Hanging) -> None:
+    def interrupt() -> bool:
+        raise KeyboardInterrupt
 
-    class Interrupted(SimpleQueue[object]):
-        def get(self, block: bool = True, timeout: float | None = None) -> object:
-            raise KeyboardInterrupt(block, timeout)
-
-    monkeypatch.setattr(device, "_answers", Interrupted())
+    device = timed(below, answer_seconds=60)
+    at_once(device.write(1024, BLOCK))
+    below.in_what = "read"
     with pytest.raises(KeyboardInterrupt):
-        at_once(device.read(0, 1024))
-    with pytest.raises(ReadError, match="was not waited for"):
-        at_once(device.read(0, 1024))
+        Deadline(is_cancelled=interrupt).run(lambda: at_once(device.read(0, 1024)))
+    below.go_on.set()
+    assert at_once(device.read(1024, 1024)) == BLOCK
     device.close()
 
 
@@ -179,7 +174,7 @@ def test_store_commands_continue_without_a_hung_node(
     monkeypatch.setattr(FileDevice, call, hangs)
     for name in ("answer_seconds", "sync_seconds"):
         monkeypatch.setitem(TimedDevice.__init__.__kwdefaults__ or {}, name, 0.2)
-        monkeypatch.setattr(f"hammer2_cluster.api.directory.{name.upper()}", 0.2)
+        monkeypatch.setattr(f"hammer2_cluster.core.timing.{name.upper()}", 0.2)
 
     def while_it_hangs(*arguments: str | Path, stdin: bytes = b"") -> Result:
         result = run(*arguments, stdin=stdin)

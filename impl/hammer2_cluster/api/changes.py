@@ -1,0 +1,100 @@
+"""Plan and commit changes, in an operation's turn."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from hammer2_cluster.api.connection import Change, Connection
+from hammer2_cluster.api.content import File
+from hammer2_cluster.api.errors import ClusterError, DamagedError, NoSpaceError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.api.fair_lock import FairLock, Outcome, Ticket
+from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.filesystem.file_data import must_fit
+from hammer2_cluster.filesystem.filesystem import Filesystem
+from hammer2_cluster.filesystem.replicas import leading
+from hammer2_cluster.filesystem.view import View
+from hammer2_spec.protocol.state import majority
+
+
+def commit_planned(connection: Connection, plan: Callable[[View], Change]) -> None:
+    """Commit the change that ``plan`` derives from a version, deriving it again if it is to build on another."""
+    view = connection.view()
+    planned = plan(view)
+
+    async def change(filesystem: Filesystem) -> None:
+        tid = connection.base()
+        current = planned if tid == view.tid else plan(View(connection.volumes(tid), tid, check_deadline))
+        await current(filesystem)
+
+    connection.write(change)
+
+
+def commit_group(connection: Connection, lock: FairLock, leader: Ticket) -> Sequence[File]:
+    """Commit the holder's files and those of waiting puts as one version, and return the files."""
+    lock.gather(leader)
+    try:
+        files = _commit_files(connection, leader)
+    except (NoSpaceError, DamagedError):
+        if not leader.followers:
+            raise
+        lock.disband(leader)
+        connection.nodes.unmount()
+        files = _commit_files(connection, leader)
+    lock.settle(leader)
+    return files
+
+
+def _commit_files(connection: Connection, leader: Ticket) -> list[File]:
+    """Commit a group's files. At every moment, the leader's outcome says what an interruption would leave."""
+    files = [file for ticket in (leader, *leader.followers) for file in ticket.files]
+
+    def plan(view: View) -> Change:
+        damaged = _damaged_keys(view, files)
+        _require_room(connection, sum(file.size for file in files))
+
+        async def change(filesystem: Filesystem) -> None:
+            for key in damaged:  # a put would have to read the inode to find it
+                await filesystem.replace_entry(key)
+            for file in files:
+                await filesystem.put(file.name, file.pieces(), file.size)
+            leader.outcome = Outcome.UNKNOWN
+
+        return change
+
+    try:
+        commit_planned(connection, plan)
+    except ClusterError as error:
+        leader.outcome = Outcome.UNKNOWN if isinstance(error, UnknownOutcomeError) else Outcome.NO_EFFECT
+        raise
+    leader.outcome = Outcome.COMMITTED
+    return files
+
+
+def _damaged_keys(view: View, files: Sequence[File]) -> list[int]:
+    """Return the keys of the files to be replaced whose inode is damaged on some node."""
+    keys = []
+    for file in files:
+        with suppress(NotFoundError):
+            if not view.is_intact(old := view.find(file.name)):
+                keys.append(leading(old).key)
+    return keys
+
+
+def _require_room(connection: Connection, size: int) -> None:
+    """Refuse files that are too large before any image is written."""
+    setup = connection.engine.control.setup
+    refusals = []
+    for volume in filter(None, connection.engine.chains.volumes[: setup.masters]):
+        try:
+            must_fit(volume, size)
+        except NoSpaceError as error:
+            refusals.append(error)
+    if setup.masters - len(refusals) < majority(setup):
+        raise refusals[0]
+
+
+def plan_removal(name: bytes, view: View) -> Change:
+    """Return the change that removes a file, even a damaged one."""
+    if (lost := view.lost_range(name)) is not None:
+        return lambda filesystem: filesystem.remove_lost_table(*lost)
+    key = leading(view.find(name)).key
+    return lambda filesystem: filesystem.replace_entry(key)

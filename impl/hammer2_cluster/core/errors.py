@@ -1,0 +1,37 @@
+"""The errors of the store's operations."""
+
+
+class FilesystemError(Exception):
+    """An operation failed without changing anything. The message gives the cause."""
+
+
+class NotFoundError(FilesystemError):
+    """There is no such name."""
+
+
+class ExistsError(FilesystemError):
+    """The name is taken."""
+
+
+class NoSpaceError(FilesystemError):
+    """A node does not have enough free space."""
+
+
+class UnavailableError(FilesystemError):
+    """There is no quorum or no readable copy. The message names the nodes and blocks."""
+
+
+class NoQuorumError(UnavailableError):
+    """Too few masters are usable. Nothing was changed."""
+
+
+class TimedOutError(UnavailableError, TimeoutError):
+    """The operation did not finish within its timeout. Nothing was changed."""
+
+
+class DamagedError(UnavailableError):
+    """No node present has a good copy of a block."""
+
+
+class DivergedError(UnavailableError):
+    """An image was restored from a backup, and going on would lose acknowledged changes."""

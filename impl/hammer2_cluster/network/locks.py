@@ -1,0 +1,210 @@
+"""Lock the remote nodes of a store for one operation. A node that is not locked takes no part in it."""
+
+from collections.abc import Collection, Mapping
+from concurrent.futures import Future
+from enum import Enum, auto
+from functools import partial
+from itertools import count
+from typing import Final, NamedTuple
+
+import icontract
+
+from hammer2_cluster.core import host, timing
+from hammer2_cluster.core.deadline import check_deadline, pause
+from hammer2_cluster.core.errors import TimedOutError
+from hammer2_cluster.device.device import BusyError
+from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.network.messages import LAST_TICKET
+from hammer2_cluster.network.remote import RemoteNode, lock_pause
+from hammer2_spec import locking
+
+
+class Step(Enum):
+    """What a client does next, while it takes the locks."""
+
+    WAIT = auto()
+    RETRY = auto()
+    """Ask the busy nodes again."""
+    BACK_OFF = auto()
+    """Give up the locks, keep the places in line, and ask again. Otherwise two clients would wait for each other."""
+    GIVE_UP = auto()
+    DONE = auto()
+
+
+class Tally(NamedTuple):
+    """The answers to a client's requests. A node that has failed is in none of the counts."""
+
+    has_majority: bool
+    """Whether most nodes are locked or local."""
+    busy: int
+    pending: int
+    silent: int
+    """Of the pending nodes, those that had used up their time before this operation began."""
+
+
+@icontract.ensure(
+    lambda tally, result: result is not Step.DONE or tally.has_majority or tally.busy + tally.pending == 0,
+    "a client settles for a minority only if the other nodes have failed",
+)
+@icontract.ensure(
+    lambda tally, result: result not in (Step.WAIT, Step.RETRY) or tally.has_majority or tally.busy == 0,
+    "a client never waits for another while it holds only a minority",
+)
+def next_step(tally: Tally, waited: float, majority_held: float, patient: bool) -> Step:
+    """Decide how to go on, after so many seconds in all, and so many with a majority."""
+    if tally.busy == 0 and tally.pending == 0:
+        return Step.DONE
+    if tally.has_majority:
+        if majority_held > (sum(timing.RESEND_SECONDS) if patient else timing.STRAGGLER_SECONDS):
+            return Step.DONE
+        if not patient and tally.busy == 0 and tally.silent == tally.pending:
+            return Step.DONE
+    if tally.busy == 0:
+        return Step.WAIT
+    if waited > timing.BUSY_SECONDS:
+        return Step.GIVE_UP
+    return Step.RETRY if tally.has_majority else Step.BACK_OFF
+
+
+class _Requests(NamedTuple):
+    """Lock requests, by their state at one moment."""
+
+    granted: list[int]
+    busy: list[int]
+    pending: list[int]
+
+    @classmethod
+    def of(cls, requests: Mapping[int, Future[None]]) -> "_Requests":
+        found = cls([], [], [])
+        for n, request in requests.items():
+            if not request.done():
+                found.pending.append(n)
+            elif request.exception() is None:
+                found.granted.append(n)
+            elif isinstance(request.exception(), BusyError):
+                found.busy.append(n)
+        return found
+
+
+class NodeLocks:
+    """The locks of one client."""
+
+    def __init__(self, queues: Mapping[int, QueuedDevice]) -> None:
+        """Manage those of the queues that lead to remote nodes."""
+        self.remote: Final = {n: queue.below for n, queue in queues.items() if isinstance(queue.below, RemoteNode)}
+        self._queues: Final = {n: queues[n] for n in self.remote}
+        self._numbers: Final = count()
+        self._asked: Final[dict[int, int]] = {}
+        """For each node that is still to be unlocked: the number of the last request for its lock."""
+        self._oldest: Final[dict[int, tuple[Future[None], float]]] = {}
+        """The oldest unanswered lock request of each node, and when it was sent."""
+        self._ticket = LAST_TICKET
+        for node in self.remote.values():
+            node.is_client_active = self._is_active
+
+    def _is_active(self) -> bool:
+        return any(host.now() < node.used_at + timing.STALLED_SECONDS for node in self.remote.values())
+
+    def _draw_ticket(self) -> None:
+        """Take a place behind all clients that the nodes are known to have seen. Random low bits break ties."""
+        clocks = [node.clock for node in self.remote.values() if node.clock is not None]
+        if self._ticket == LAST_TICKET and clocks:
+            tie = int.from_bytes(host.current().random_bytes(2))
+            self._ticket = min((max(clocks) | 0xFFFF) + 1 + tie, LAST_TICKET - 1)
+
+    def _request(self, n: int, *, unchanged: bool) -> Future[None]:
+        self._asked[n] = next(self._numbers)
+        request = self._queues[n].call(partial(self.remote[n].lock, self._ticket, unchanged=unchanged))
+        if n not in self._oldest or self._oldest[n][0].done():
+            self._oldest[n] = request, host.now()
+        return request
+
+    def _was_silent(self, n: int, at: float) -> bool:
+        """Return whether a node had used up its time before a moment, and has not answered since.
+
+        Without this, operations with short timeouts would each begin the wait for it anew, and all fail.
+        """
+        request, asked_at = self._oldest[n]
+        return asked_at + timing.STRAGGLER_SECONDS < at and not request.done()
+
+    def _usable(self) -> list[int]:
+        return [n for n, queue in self._queues.items() if isinstance(queue.problem, BusyError | None)]
+
+    def keep(self, voters: Collection[int], needed: int) -> bool:
+        """Return whether enough voters are locked and unchanged since this client's last operation.
+
+        Any other client's acknowledged write has changed one node of every majority, so the caches are then valid.
+        """
+        self._draw_ticket()
+        requests = {n: self._request(n, unchanged=True) for n, queue in self._queues.items() if queue.problem is None}
+        votes = {n: request for n, request in requests.items() if n in voters}
+        local = len({*voters} - self.remote.keys())
+
+        def is_decided() -> bool:
+            granted, busy, pending = _Requests.of(votes)
+            return bool(busy) or not local + len(granted) < needed <= local + len(granted) + len(pending)
+
+        wait_for_queues(is_decided, self._queues.values())
+        granted, busy, _ = _Requests.of(votes)
+        return not busy and locking.caches_are_valid(local + len(granted), needed)
+
+    def _greet(self) -> None:
+        """Find the nodes that do not answer, without holding the others' locks meanwhile."""
+        self.release()
+        greetings = []
+        for n in self._usable():
+            self._queues[n].resume()
+            greetings.append(self._queues[n].call(self.remote[n].hello))
+        wait_for_queues(lambda: all(greeting.done() for greeting in greetings), self._queues.values())
+
+    def take(self, nodes: int, local: int, *, patient: bool) -> list[int]:
+        """Lock the usable remote nodes, and return those that have not answered. Raises TimedOutError.
+
+        nodes, local: how many nodes the store has, and how many of them are open local images.
+        patient: give every node its full time, for a repair or because most nodes were not most masters.
+        """
+        if patient:
+            self._greet()
+        began = short_at = host.now()
+        requests: dict[int, Future[None]] = {}
+        to_ask = self._usable()
+        while True:
+            granted, busy, pending = self._ask(to_ask, requests)
+            now = host.now()
+            has_majority = 2 * (local + len(granted)) > nodes
+            if not has_majority:
+                short_at = now
+            tally = Tally(has_majority, len(busy), len(pending), sum(self._was_silent(n, began) for n in pending))
+            step = next_step(tally, now - began, now - short_at, patient)
+            if step is Step.DONE:
+                return pending
+            if step is Step.GIVE_UP:
+                raise TimedOutError(f"timed out after {timing.BUSY_SECONDS:g} s while another client used the nodes")
+            to_ask = busy
+            if step is Step.BACK_OFF:
+                for n in granted:
+                    self._queues[n].call(partial(self.remote[n].unlock, waits=True))
+                to_ask = busy + granted
+            if step is not Step.WAIT:
+                pause(lock_pause(now - began))
+
+    def _ask(self, nodes: list[int], requests: dict[int, Future[None]]) -> _Requests:
+        """Add requests for these nodes' locks, and wait briefly for all answers."""
+        check_deadline()
+        self._draw_ticket()
+        for n in nodes:
+            self._queues[n].resume()
+            requests[n] = self._request(n, unchanged=False)
+        wait_for_queues(lambda: not _Requests.of(requests).pending, self._queues.values(), timing.POLL_SECONDS)
+        return _Requests.of(requests)
+
+    def release(self) -> None:
+        """Unlock each node after its queued writes."""
+        self._ticket = LAST_TICKET
+        for n, number in [*self._asked.items()]:
+            self._queues[n].call(partial(self._unlock, n, number))
+            del self._asked[n]
+
+    def _unlock(self, n: int, number: int) -> None:
+        if self._asked.get(n, number) == number:  # otherwise a later Lock follows, which gives up the old lock too
+            self.remote[n].unlock()
