@@ -73,7 +73,7 @@ class Faults(Operations):
         """Leave room for a single write in the open clients' queues for a node, as if it lagged far behind."""
         if self._disturb():
             for connection, _ in filter(None, (it.opened for it in self.site.clients.values())):
-                if queue := connection._queues.get(node % len(self._nodes)):  # noqa: SLF001 - the API has no such limit
+                if queue := connection.nodes.queues.get(node % len(self._nodes)):
                     self._squeezed.setdefault(queue, queue.limit)
                     queue.limit = UNIT_BYTES
 

@@ -98,7 +98,7 @@ class Operations(Run):
 
     def _require_excuse(self, must_work: bool, what: str, error: ClusterError, connection: Connection) -> None:
         # A node that was evicted for its lag, while the others had a quorum, is one more failure.
-        queues = connection._queues.values()  # noqa: SLF001 - the API has no word for an eviction
+        queues = connection.nodes.queues.values()
         is_evicted = isinstance(error, UnknownOutcomeError) and any(
             it.problem and not it.has_lost_writes for it in queues
         )
@@ -141,8 +141,7 @@ class Operations(Run):
 
         def perform(connection: Connection, cluster: Cluster) -> None:
             try:
-                with cluster._view(None) as view:  # noqa: SLF001 - the API reads one file at a time
-                    seen = read_all(view)
+                seen = cluster._read(None, read_all)  # noqa: SLF001 - the API reads one file at a time
             except ClusterError as error:
                 is_damage = isinstance(error, DamagedError) and self._may_be_unreadable(b"")
                 self._require_excuse(must_work and not is_damage, "a read failed with a quorum", error, connection)
@@ -151,7 +150,7 @@ class Operations(Run):
             require(self._present() >= self._majority, "a read succeeded without a majority of the masters")
             require(not seen.incomplete or self._may_be_unreadable(b""), "sound directories are called damaged")
             self._model.returned(read, partial(seen.matches, self._may_be_unreadable), seen)
-            is_whole = not any(it.problem for it in connection._queues.values())  # noqa: SLF001 - an evicted node lends no block
+            is_whole = not any(it.problem for it in connection.nodes.queues.values())  # an evicted node lends no block
             if must_work and is_whole and len(self._calls) == 1 and not self._may_be_unreadable(b""):
                 self._check_damage_is_real(seen)
 
@@ -222,7 +221,7 @@ class Operations(Run):
 
     def _concurrently(self, act: Callable[[Clients], None], events: int) -> None:
         def perform(connection: Connection, cluster: Cluster) -> None:
-            with suppress(ClusterError), cluster._gate.operation(cluster._limit(None)):  # noqa: SLF001 - the API has no such clients
+            def work(_: object) -> None:
                 engine = connection.engine
                 if self._clients is None or self._clients.engine is not engine:
                     self._clients = Clients(engine, self._model, self._chance)
@@ -230,6 +229,9 @@ class Operations(Run):
                         node.limit = _SHORT_QUEUE
                 act(self._clients)
                 self._clients.advance(events)
+
+            with suppress(ClusterError):
+                cluster._run(None, work)  # noqa: SLF001 - the API has no such clients
 
         if not self._is_restored:
             self._is_disturbed = True
@@ -239,7 +241,7 @@ class Operations(Run):
 
     def _check_durable(self, connection: Connection) -> None:
         """Check that the session's last write and its promise are synced on a majority of the masters."""
-        engine = connection._engine  # noqa: SLF001 - the property would start one
+        engine = connection.nodes.engine
         if engine is None or len(self._calls) > 1 or self._worn:
             return
         state, _, tids = engine.control.now

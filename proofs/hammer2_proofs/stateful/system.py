@@ -199,8 +199,7 @@ class System(Faults):
         found: list[Seen] = []
 
         def look(_: Connection, cluster: Cluster) -> None:
-            with cluster._view(None) as view:  # noqa: SLF001 - the API reads one file at a time
-                found.append(read_all(view))
+            found.append(cluster._read(None, read_all))  # noqa: SLF001 - the API reads one file at a time
 
         self._call(0, look)
         self._observe(found[0], self._doomed)
