@@ -205,6 +205,7 @@ def test_a_monitor_sees_full_disks_for_as_long_as_they_are_full(store):
 
 @pytest.mark.parametrize("bytes_per_second", [10_000, 83_000, 1e6])
 def test_a_slow_link_carries_each_byte_once(store, bytes_per_second):
+    store.site.kill_client(1)  # at 10 kB/s one block outlasts a lease, which another client could then take
     routes = [store.site.network.routes[0, n] for n in range(3)]
     store.put(0, "first")
     for route in routes:

@@ -9,8 +9,8 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.network.node import ServedNode
 from hammer2_cluster.network.locks import NodeLocks
+from hammer2_cluster.network.node import ServedNode
 from hammer2_oracle.history import History, check_history
 from tests.support.network_kit import Network, serving
 from tests.support.sim_kit import devices_with

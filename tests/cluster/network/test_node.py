@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import hammer2_cluster as h2
+from hammer2_cluster.core import timing
 from hammer2_cluster.device.crash import JournalingDevice, Sync, Write
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.file import FileDevice
@@ -144,7 +145,7 @@ def test_a_view_keeps_its_content_until_it_is_dropped_or_forgotten(bench):
     bench.ask(m.Commit(token, 1, [BLOCK]))
     assert [bench.ask(m.Read(it, BLOCK.offset, 1024)).data for it in (thawed, token)] == [bytes(1024), BLOCK.data]
     ask_in_version_2(bench, m.Thaw(thawed))
-    bench.now += views.VIEW_SECONDS + 1
+    bench.now += timing.VIEW_SECONDS + 1
     bench.ask(m.Commit(token, 1, [BLOCK]))
     assert {bench.ask(m.Read(it, BLOCK.offset, 1024)).reason for it in (thawed, forgotten)} == {"fenced"}
 
