@@ -43,17 +43,18 @@ class Cluster(Reader):
 
     def __init__(self, connection: Connection, *, timeout: float | None = None, auto_resync: bool = True) -> None:
         """Take over a connection. With ``auto_resync``, nodes catch up after each write, and in the background."""
+        shared = SharedConnection(connection)
         self._connection: Final = connection
         self._timeout: Final = math.inf if timeout is None else timeout
-        self._shared: Final = SharedConnection(connection)
+        self._shared: Final = shared
         self._auto_resync: Final = AutoResync(connection) if auto_resync else None
         self._closing: Final = host.current().event()
         # Neither the finalizer nor the healer may refer to the cluster, or a dropped one would never be collected.
-        close = partial(_close, self._shared, self._closing)
+        close = partial(_close, shared, self._closing)
         self._cancel_finalizer: Final = close_when_dropped(self, close) if connection.media.is_shared else None
         try:
             if auto_resync and _may_need_healing(connection):
-                Healer(connection.media, partial(nullcontext, self._shared), self._closing).start()
+                Healer(connection.media, lambda: nullcontext(shared), self._closing).start()
         except BaseException:
             self.close()
             raise
