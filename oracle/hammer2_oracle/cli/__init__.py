@@ -17,6 +17,7 @@ import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
+from hammer2_oracle.terminal.standard_streams import make_standard_streams_whole
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.optional import OPTIONAL
 
@@ -67,6 +68,7 @@ class CommandLine(click.Group):
     ) -> click.Context:
         """Parse the arguments, which also prints ``--help``."""
         with _exceptions_as_exit_status():
+            make_standard_streams_whole()
             return super().make_context(info_name, args, parent, **extra)
 
     def invoke(self, ctx: click.Context) -> None:
