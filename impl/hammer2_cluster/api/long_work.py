@@ -15,6 +15,7 @@ from hammer2_cluster.device.frozen_queue import FrozenDevice
 from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_cluster.store.volume import Volume
 
 Worked = Callable[[Engine[Inline]], None]
@@ -62,13 +63,30 @@ def await_queues(engine: Engine[Inline]) -> None:
 
 
 def catch_up(turn: Turn, worked: Worked = lambda _: None) -> None:
-    """Copy the last version to every node that lacks it. Raises UnavailableError."""
+    """Copy the last version to every node that lacks it. Raises UnavailableError.
+
+    A new session ends the copy of any other client, and not all of a copy's work survives that. So a copy that another
+    has ended leaves the store to it, twice as long each time, until one of them has the time to finish.
+    """
     connection = turn.connection
+    rest = timing.COPY_SLICE_SECONDS
     for _ in range(2):  # the first round mounts new media, which the second records and fills
-        connection.open_session()
-        while not copy_in_slices(turn, worked):
+        while True:
             connection.open_session()
+            own_tid = connection.confirmed_tid()
+            if copy_in_slices(turn, worked):
+                break
+            if _is_rival_copy(own_tid, connection.confirmed_tid()):
+                rest = min(2 * rest, timing.REPAIR_PAUSE_SECONDS)
+                turn.leave()
+                pause(rest)
+                turn.enter()
     connection.engine.run(0, connection.engine.clients[0].session.leave_receipts, FAIL)
+
+
+def _is_rival_copy(own_tid: int, tid: int) -> bool:
+    """Return whether the last version is that of a later session which has written nothing, as a copy's has not."""
+    return tid > own_tid and tid % (1 << EPOCH_BITS) == 0
 
 
 def copy_in_slices(turn: Turn, worked: Worked) -> bool:

@@ -21,7 +21,7 @@ from hammer2_cluster.network.locks import NodeLocks
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.members import Members
-from hammer2_spec.protocol.state import Setup, majority, syncing
+from hammer2_spec.protocol.state import Setup, majority
 from hammer2_spec.semantics import Semantics
 
 
@@ -31,7 +31,7 @@ class Mode(Enum):
     USUAL = auto()
     """Use the caches and queues, and evict a late node if a majority keeps up."""
     HEALING = auto()
-    """The same, but the target of a copy sets its pace for as long as it answers."""
+    """The same, but a node with a full queue sets the pace for as long as it answers: it may be a copy's target."""
     REWRITING = auto()
     """Bypass the caches and queues, to see the result of each write. Evict a late node if a majority keeps up."""
     PATIENT = auto()
@@ -265,8 +265,7 @@ class NodeSet:
         if self.engine is None:  # if the others prove too few, the connection tries again patiently
             others = self.queues.keys() - self.failed() - {node}
             return self._setup is not None and sum(n < self._setup.masters for n in others) >= majority(self._setup)
-        is_target = self.mode is Mode.HEALING and syncing(self.engine.control.state.nodes[node])
-        if is_target and self.queues[node].silent_seconds < timing.LATE_SECONDS:
+        if self.mode is Mode.HEALING and self.queues[node].silent_seconds < timing.LATE_SECONDS:
             return False
         return self.engine.can_do_without(node)
 
