@@ -266,8 +266,8 @@ class ServedNode:
             case m.Block() | m.Header():
                 offset = step.offset if isinstance(step, m.Block) else header_offset(step.place)
                 await self._before_writing(offset, len(step.data))
+                self._has_unsynced_header |= isinstance(step, m.Header)  # even a failed write may leave a part of it
                 await self._device.write(offset, step.data)
-                self._has_unsynced_header |= isinstance(step, m.Header)
             case m.Barrier():
                 await self._device.sync()
                 self._has_unsynced_header = False
