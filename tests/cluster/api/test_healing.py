@@ -297,3 +297,72 @@ def test_clients_take_turns_whatever_their_wall_clocks(store):
         keep_writing(store, 1, 0)
     store.wait(0.05)
     assert max(store.start(0, lambda it: it.put("mine", b"x"))()[1] for _ in range(4)) < 0.5
+
+
+def slowly(store, client, name, seconds):
+    """Start a download that waits after its first piece. Return a function that awaits its content."""
+    target, pauses = io.BytesIO(), iter([seconds])
+    ended = store.start(
+        client, lambda it: it.download(name, target, progress=lambda _: host.current().sleep(next(pauses, 0)))
+    )
+    store.wait(0.5)
+    return lambda: ended()[0] or target.getvalue()
+
+
+@pytest.mark.parametrize(
+    ("store", "event"),
+    [({"layout": "local"}, "healing"), ({"layout": "local"}, "replace"), ({}, "replace"), ({}, "attach")],
+    indirect=["store"],
+)
+def test_a_download_keeps_its_version_while_the_nodes_change(store, event):
+    store.put(0, "large", LARGE[:200_000])
+    store.wait(0.1)
+    if event == "healing":
+        store.away(2)
+        store.put(0, "missed")
+    download = slowly(store, 0, "large", 8)
+    store.put(0, "large", b"new")
+    if event == "healing":
+        store.away(2, False)
+    elif event == "replace":
+        store.call(0, lambda it: it.replace(2))
+    else:
+        store.site.stop_node(2, loses_power=False)
+        store.site.ports[2] = 7
+        store.site.start_nodes()
+        store.site.attach()
+        store.put(0, "follows")
+    assert download() == LARGE[:200_000]
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
+@pytest.mark.parametrize("clients", [[0, 0, 0], [0, 1]], ids=["threads wait", "clients resume"])
+def test_more_downloads_than_views_all_succeed(store, monkeypatch, clients):
+    monkeypatch.setattr("hammer2_cluster.network.views.MOST_VIEWS", 1)
+    store.put(0, "large", LARGE[:200_000])
+    downloads = [slowly(store, client, "large", 2) for client in clients]
+    assert [download() == LARGE[:200_000] for download in downloads] == [True] * len(clients)
+
+
+@pytest.mark.parametrize("delay", [0, 2.1])
+def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
+    store.site.drive(0).tamper(lambda content: content.replace(b"<000000>", b"#000000>"))
+    store.call(0, lambda it: it.get("aa"))
+    times = keep_writing(store, 0, 1)
+    store.wait(delay)
+    store.site.nodes[2].pause(1e6)
+    store.wait(16)
+    assert (len(times) > 8, max(times) < 2) == (True, True)
+    assert b"#000000>" not in store.site.drive(0).stable()
+
+
+def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeypatch):
+    monkeypatch.setattr("hammer2_cluster.api.long_work.save_progress", lambda _: None)  # as on a nearly full node
+    store.away(2)
+    store.put(0, "large", LARGE[:400_000])
+    for client in (0, 1):
+        store.site.network.routes[client, 2].bytes_per_second = 1e6
+        store.site.network.routes[client, 0].bytes_per_second = 1e6
+    store.away(2, False)
+    store.wait(25)
+    assert "large" in store.files_on(2)

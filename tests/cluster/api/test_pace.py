@@ -8,6 +8,7 @@ import pytest
 import hammer2_cluster as h2
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.media import Devices
+from hammer2_cluster.core.deadline import CURRENT
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.replication.barrier import Barrier
 from hammer2_cluster.service import Service
@@ -165,3 +166,19 @@ def test_a_long_resync_is_spread_over_many_writes(monkeypatch, then):
     assert not healthy[0]
     assert healthy[-1] == (then == "write")
     assert cluster.status().healthy
+
+
+def test_a_short_timeout_fails_no_other_put_of_its_group(monkeypatch):
+    with gated_cluster() as (cluster, media):
+        write, deadlines = Connection.write, []
+
+        def record(connection, change):
+            deadlines.append(CURRENT.get().seconds)
+            write(connection, change)
+
+        monkeypatch.setattr(Connection, "write", record)
+        put = cluster.put
+        monkeypatch.setattr(cluster, "put", lambda name, data, timeout=None: put(name, data, timeout=timeout))
+        with puts_in_line(cluster, media, [("a", b"", 100), ("b", b"", 900), ("c", b"", 200)]) as futures:
+            assert [it.result() for it in futures] == [None] * 3
+        assert deadlines[1:] == [900]

@@ -12,6 +12,7 @@ from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.device.device import DeviceError, FullError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.device.memory import MemoryDevice
+from hammer2_cluster.device.node_state import Condition, Event
 from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.store.chains import at_once
 from tests.support.network_kit import GatedDevice
@@ -109,3 +110,23 @@ def test_a_write_that_waits_for_room_does_not_follow_a_lost_one():
         with pytest.raises(DeviceError, match="full"):
             once_it_waits(gate.open.set, queue.write(1024, b"x" * 1024))
         assert (queue.backlog, any(below.content)) == (0, False)
+
+
+@pytest.mark.parametrize(
+    ("events", "state", "problem"),
+    [
+        ("EVICT EVICT", "EVICTED", "0"),
+        ("EVICT RESUME", "UP", "None"),
+        ("EVICT FAIL FAIL", "FAILED", "1"),
+        ("FAIL EVICT HANG", "HUNG", "0"),
+        ("HANG RESUME", "HUNG", "0"),
+        ("HANG RETURN", "FAILED", "0"),
+        ("HANG RETURN RESUME", "UP", "None"),
+        ("CLOSE RESUME", "CLOSED", "0"),
+    ],
+)
+def test_the_states_of_a_node(events, state, problem):
+    condition = Condition()
+    for number, event in enumerate(events.split()):
+        condition = condition.after(Event[event], DeviceError(number))
+    assert (condition.state.name, str(condition.problem)) == (state, problem)
