@@ -61,6 +61,15 @@ class Device(Protocol):
         """Release the device. Only ``close`` may be called afterwards."""
 
 
+def has_unsynced_writes(device: object, before: int) -> bool:
+    """Return whether a device in a stack has taken a write below an offset that no sync has followed."""
+    while device is not None:
+        if getattr(device, "first_unsynced", before) < before:
+            return True
+        device = getattr(device, "below", None)
+    return False
+
+
 def check_block(size: int, offset: int, length: int) -> None:
     """Raise OutOfBoundsError unless ``length`` bytes at ``offset`` are a block of a device of ``size`` bytes."""
     if not MIN_BLOCK_BYTES <= length <= MAX_BLOCK_BYTES or length & (length - 1):

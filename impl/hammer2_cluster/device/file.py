@@ -2,6 +2,7 @@
 
 import errno
 import fcntl
+import math
 import os
 import stat
 from contextlib import suppress
@@ -91,6 +92,8 @@ class FileDevice:
         self._host: Final = host.current()
         self._process: Final = os.getpid()
         self._is_writable: Final = writable
+        self.first_unsynced = math.inf
+        """The lowest offset that was written, or that a write was tried at, since the last successful sync."""
         try:
             how = os.O_RDWR if writable else os.O_RDONLY
             self._file = self._host.open(path, how | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a FIFO would block
@@ -166,6 +169,7 @@ class FileDevice:
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """Write a block."""
         check_block(self._size, offset, len(data))
+        self.first_unsynced = min(self.first_unsynced, offset)
         rest = memoryview(data)
         try:
             while rest:  # after a short write, the next call reports the error
@@ -184,6 +188,7 @@ class FileDevice:
                 return  # a filesystem that cannot be written, such as squashfs, has no sync
             kind = FullError if error.errno in _NO_ROOM else WriteError
             raise kind(f"{self.path}: sync: {error.strerror}") from None
+        self.first_unsynced = math.inf
         self.require_in_place()
 
     def require_in_place(self) -> None:

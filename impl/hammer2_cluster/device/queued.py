@@ -130,6 +130,8 @@ class QueuedDevice:
         self._watched: Final[set[Future[None]]] = set()
         self._is_urgent = False
         """Whether a caller waits for the items, so that the worker must not gather more."""
+        self.first_unsynced = math.inf
+        """The lowest offset of the writes that were queued since the last sync was."""
         self._owes_sync = False
         """Whether the last sync of a local device has failed."""
         self._closes_below = False
@@ -257,6 +259,7 @@ class QueuedDevice:
             # The wait also ends when a failure empties the queue. A write after lost ones would corrupt the node.
             self._require_usable()
             self._writes += 1
+            self.first_unsynced = min(self.first_unsynced, offset)
             self._cache.put(offset, step.data)
             self._append(_Item(step))
 
@@ -264,6 +267,7 @@ class QueuedDevice:
         """Queue a sync, whose result ``last_sync`` will hold."""
         if self.writes_through:
             self._perform_now(Sync())
+            self.first_unsynced = math.inf
             return
         with self._mutex:
             self._require_usable()
@@ -348,7 +352,7 @@ class QueuedDevice:
     def _queue_sync(self) -> None:
         done: Future[None] = Answer()
         self._append(_Item(Sync(), done))
-        self.last_sync = done
+        self.last_sync, self.first_unsynced = done, math.inf
 
     def _overtake(self, read: Callable[[], bytes]) -> "Future[bytes]":
         """Queue a read ahead of the writes, but behind any call, which may take the node's lock."""

@@ -4,7 +4,7 @@ from contextlib import suppress
 
 from hammer2_cluster.core.objects import Blockref, ClusterItem
 from hammer2_cluster.core.waiting import Waiting
-from hammer2_cluster.device.device import MIN_BLOCK_BYTES, Device, DeviceError, WriteError
+from hammer2_cluster.device.device import MIN_BLOCK_BYTES, Device, DeviceError, WriteError, has_unsynced_writes
 from hammer2_cluster.store.flush import sync
 from hammer2_cluster.store.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.store.insertion import create
@@ -135,6 +135,8 @@ async def open_volume(
         must_settle: False for read-only use. That accepts an unwritable volume, at a generation that no later mount
             gives up. Such a volume must not be written.
     """
+    if has_unsynced_writes(device, before=HEADER_COUNT * HEADER_BYTES):  # a failed or interrupted flush has left them
+        await device.sync()
     found = await generations(device)
     header = found.current(confirmed_tid, latest_tid)
     if found.doubt and must_settle:

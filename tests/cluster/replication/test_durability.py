@@ -138,3 +138,20 @@ def test_masters_that_make_room_in_turn_do_not_rely_on_a_slave(tmp_path):
     assert dropped == {2}
     with hammer2_cluster.rescue(tmp_path / "store" / "1.img") as image:
         assert image.get("a", snapshot="monday") == data(1280)
+
+
+def test_header_whose_sync_has_failed_is_synced_before_it_is_read(tmp_path, monkeypatch):
+    with hammer2_cluster.create(tmp_path / "store", masters=1, size=512 * KIB) as cluster:
+        cluster.put("f", b"old")
+        results = iter([True, True, False, False, True])  # the third sync of a flush follows the second header
+
+        def sync(*_, **__):
+            if not next(results):
+                raise OSError(errno.EIO, "Input/output error")
+
+        monkeypatch.setattr(type(host.current()), "sync", sync)
+        with pytest.raises(hammer2_cluster.UnknownOutcomeError):
+            cluster.put("f", b"new")
+        with pytest.raises(hammer2_cluster.NoQuorumError, match="sync: Input/output error"):
+            cluster.get("f")
+        assert cluster.get("f") == b"new"
