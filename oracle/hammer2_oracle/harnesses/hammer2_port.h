@@ -231,6 +231,42 @@ static inline void h2p_answer(struct h2p_operation *op, int now, struct h2v_answ
 #endif
 }
 
+#ifdef HAMMER2_ERROR_ABORTED
+/* The caller leaves wherever the scan has got to. From then on, a feed must be refused, and must keep nothing. */
+static inline void h2p_leave(struct h2p_operation *op) {
+    static const struct h2v_chain late = {.present = 1, .key = UINT64_MAX, .modify_tid = 1};
+    static struct h2p_chain made;
+
+    op->xop.run_mask &= ~(uint64_t)HAMMER2_XOPMASK_VOP;
+    for (int i = 0; i < 2 * op->run->nchains; i++) { /* each node feeds a chain, and then an end mark */
+        int slot = i / 2;
+        long long written = (long long)op->xop.collect[slot].wi;
+
+        memset(&made, 0, sizeof made);
+        hammer2_chain_t *chain = i % 2 ? NULL : h2p_make_chain(&made, &late, slot);
+        int error = hammer2_xop_feed(&op->xop, chain, slot, 0);
+        int kept = (long long)op->xop.collect[slot].wi != written;
+#ifdef H2P_REFS
+        kept |= chain != NULL && (H2P_REFS(chain)) != 0;
+#endif
+        if (error != HAMMER2_ERROR_ABORTED || kept) {
+            fprintf(stderr, "hammer2_port.h: after the caller has left, hammer2_xop_feed must return ABORTED and keep "
+                    "nothing; it returned %#x%s\n", (unsigned)error, kept ? ", and kept an entry or a reference" : "");
+            exit(1);
+        }
+    }
+}
+#else
+static inline void h2p_leave(struct h2p_operation *op) {
+    static int has_said;
+
+    (void)op;
+    if (!has_said)
+        fputs("hammer2_port.h: a caller that leaves is not tested, because HAMMER2_ERROR_ABORTED is no macro\n", stderr);
+    has_said = 1;
+}
+#endif
+
 static inline void h2p_collect(const struct h2v_run *run, struct h2v_answer *answers) {
     struct h2p_operation *op = h2p_allocate(1, sizeof *op);
 
@@ -241,6 +277,7 @@ static inline void h2p_collect(const struct h2v_run *run, struct h2v_answer *ans
         if (run->events[now].kind == H2V_COLLECT)
             h2p_answer(op, now, answers++);
     }
+    h2p_leave(op);
 #ifdef H2P_GROWING_QUEUES
     for (int i = 0; i < run->nchains; i++) {
         free(op->xop.collect[i].array);

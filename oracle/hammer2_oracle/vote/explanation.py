@@ -48,9 +48,18 @@ def _role(call: Call, slot: Slot, repairs: Repairs) -> str:
     return "is ignored: largest tid" if slot.chain.tid == TOP and not repairs.top_tid else "is ignored: error"
 
 
+def _quorum(case: Case, repairs: Repairs) -> str:
+    if case.nmasters is None:
+        return "no PFS"
+    voters = sum(it in VOTERS for it in (case.types if isinstance(case, Run) else (s.type for s in case.slots)))
+    if repairs.counted_masters and voters > case.nmasters:
+        return f"quorum {voters // 2 + 1} of {voters}, although nmasters is {case.nmasters}"
+    return f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
+
+
 def draw(case: Case, answers: Answers | None, repairs: Repairs, *, numbered: bool = True) -> Iterator[str]:
     """Draw the slots or events of a case, with the answers if there are any. Differences refer to the numbers."""
-    quorum = "no PFS" if case.nmasters is None else f"quorum {case.nmasters // 2 + 1} of {case.nmasters}"
+    quorum = _quorum(case, repairs)
     if isinstance(case, Run):
         yield f"scan on {', '.join(map(type_name, case.types)) or 'no nodes'}; {quorum}"
         for i, line in enumerate(_draw_events(case, [it for it in answers or () if isinstance(it, Collected)])):

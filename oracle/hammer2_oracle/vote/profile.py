@@ -23,7 +23,7 @@ from hammer2_proofs.vote.patterns import fits_the_rings, late_failures, patterns
 from hammer2_spec.vote.calls import Call, Entry, Run
 from hammer2_spec.vote.check import FLAG_PROPERTIES
 from hammer2_spec.vote.collect import in_one_batch
-from hammer2_spec.vote.constants import MASTER, NULL
+from hammer2_spec.vote.constants import MASTER, NULL, SUPROOT, VOTERS
 from hammer2_spec.vote.repairs import UPSTREAM, Repairs
 
 ONE_NODE_FIELDS: Final = ("code", "error", "focus", "key")
@@ -42,9 +42,13 @@ class Profile(NamedTuple):
         if case.nmasters != 1 or not assumed(case):
             return False
         if isinstance(case, Call):
-            return [(s.type, s.chain.key in (None, case.key)) for s in case.slots] == [(MASTER, True)]
+            return [s.type in VOTERS and s.chain.key in (None, case.key) for s in case.slots] == [True]
         ended = any(it.kind == "feed" and it.entry.chain.key is None for it in case.events)
-        return case.types == (MASTER,) and ended and list(case.events) == sorted(case.events, key=_is_collect)
+        return (
+            case.types in ((MASTER,), (SUPROOT,))
+            and ended
+            and list(case.events) == sorted(case.events, key=_is_collect)
+        )
 
     def cases(self, decision: str, slots: int, count: int, seed: int) -> Iterator[Case]:
         """Yield the test cases."""
@@ -55,7 +59,7 @@ class Profile(NamedTuple):
         yield from filter(self.admits, fixed)
         random = Random(seed)  # noqa: S311 - not a secret
         for _ in range(count if self.one_node else 0):
-            node = (random, (MASTER,), 1)
+            node = (random, (random.choice((MASTER, MASTER, SUPROOT)),), 1)
             case = random_call(*node) if decision == "check" else in_one_batch(random_run(*node))
             if self.admits(case):
                 yield case
@@ -115,7 +119,10 @@ class Profile(NamedTuple):
         return min((self._differences(it, got) for it in self._readings(case)), key=len)
 
     def _differences(self, case: Case, got: Answers) -> list[Difference]:
-        found = differences_by_field(case, self.compared(answer(case, self.repairs)), self.compared(got))
+        expected = answer(case, self.repairs)
+        found = differences_by_field(case, self.compared(expected), self.compared(got))
+        if isinstance(case, Call) and None in (expected[0].code, got[0].code):
+            return [it for it in found if it.field == "code"]  # after a failed assertion, the outputs mean nothing
         if isinstance(case, Run) and not any(it.field in ("code", "key", "cursor") for it in found):
             found += references.differences(case, self.repairs, got)
         return found

@@ -42,13 +42,14 @@ def patterns(decision: str, count: int, seed: int) -> Iterator[Case]:
     yield from (case for case in HARMED.values() if decision_of(case) == decision)
     calls = [*each_slot(), *neighbours(), *wildcards()]
     if decision == "check":
-        yield from calls
+        yield from (*calls, *single_bits())
         return
     random = Random(seed)  # noqa: S311 - not a secret
     yield from (long_scan(random, (MASTER,), burst, 0) for burst in (1, RING - 1, RING))
     yield from (long_scan(random, (MASTER,) * size, burst, 0.1) for size in (1, 3, MAXCLUSTER) for burst in (5, RING))
     yield from last_to_leave()
     yield from map(as_run, calls[:: 1 if count > 1000 else 7])
+    yield from map(as_run, single_bits())
     yield from extreme_scans()
     for _ in range(count // 100):
         types = (MASTER, *random.choices((MASTER, MASTER, SLAVE), k=random.randrange(MAXCLUSTER)))
@@ -70,6 +71,14 @@ def neighbours() -> Iterator[Call]:
         yield Call((Slot(MASTER, chain=Chain(1, tid=a)), Slot(MASTER, chain=Chain(1, tid=b))), 1)
         yield Call((Slot(MASTER, chain=Chain(1, tid=a)), Slot(MASTER, chain=Chain(1, tid=b, error=ECHECK))), 1)
         yield Call((Slot(MASTER, chain=Chain(a, tid=1)), Slot(MASTER, chain=Chain(b, tid=1))), 2, a)
+
+
+def single_bits() -> Iterator[Call]:
+    """Let two masters at one tid differ in a single bit of their size, keybits or type."""
+    for field, width in (("bytes", 32), ("keybits", 8), ("type", 8)):
+        for bit in range(width):
+            chains = (Chain(1, tid=1)._replace(**{field: it}) for it in (0, 1 << bit))
+            yield Call(tuple(Slot(MASTER, chain=it) for it in chains), 2)
 
 
 def wildcards() -> Iterator[Call]:

@@ -125,3 +125,8 @@ def test_the_cited_recordings_show_the_findings(monkeypatch):
         line = re.search(rb'\{"id":%b,.*' % number.encode(), texts[name])[0]
         case = (CHECK if name == "check" else COLLECT).decode(line).case()
         assert finding.examples.keys() & (violated(case, UPSTREAM) - violated(case, parse(f"+{finding.repair}")))
+
+
+def test_the_heading_gives_the_quorum_of_the_semantics():
+    words = ["resolve", "--semantics", "repaired", "--decision", "check", "--nmasters", "1", "master:1", "master:2"]
+    assert "quorum 2 of 2, although nmasters is 1" in CliRunner().invoke(main, words).stdout

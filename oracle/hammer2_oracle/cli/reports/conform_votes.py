@@ -88,7 +88,7 @@ def _test(port: Port, report: VoteReport, plan: Plan, allowed: dict[str, str] | 
             if plan.infer:
                 inferred = votes.infer(port, cases)
                 report.matches = inferred is not None
-                report.profile = port.profile = inferred or port.profile
+                report.profile = port.profile = inferred or votes.nearest(port, cases)
             if allowed is None:
                 votes.compare(port, cases, report, update)
             else:

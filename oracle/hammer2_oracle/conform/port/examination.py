@@ -11,6 +11,7 @@ import msgspec
 from msgspec import UNSET
 
 from hammer2_oracle.conform.port.implementation import Implementation, ProtocolError, ProtocolErrorKind, shown
+from hammer2_oracle.conform.port.log import PortLog
 from hammer2_oracle.conform.port.messages import (
     ENDINGS,
     Answer,
@@ -99,7 +100,8 @@ class Examination:
         self._number = 0
         self._deadlines: dict[int, float] = {}
         """For each concurrent step in flight, the time at which it times out."""
-        self._implementation = Implementation(command, timeout)
+        self._log = PortLog()
+        self._implementation = Implementation(command, timeout, self._log)
         self.introduction: Introduction = self._implementation.introduction
 
     def ask(self, configurations: Batch) -> list[Reply]:
@@ -314,13 +316,15 @@ class Examination:
     def renew(self) -> None:
         """Replace the process with a fresh one."""
         self._implementation.end()
-        self._implementation = Implementation(self.command, self.timeout)
+        self._implementation = Implementation(self.command, self.timeout, self._log)
 
     def stop(self) -> None:
         """Stop the implementation. Raise ProtocolError if it does not exit cleanly, or GivenUp."""
         self._require_restarts_left()
         self._implementation.stop()
+        self._log.close()
 
     def close(self) -> None:
         """Kill the implementation."""
         self._implementation.end()
+        self._log.close()

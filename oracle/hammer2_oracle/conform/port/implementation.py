@@ -14,6 +14,7 @@ from typing import IO, Final, Self, cast
 
 import msgspec
 
+from hammer2_oracle.conform.port.log import PortLog
 from hammer2_oracle.conform.port.messages import PROTOCOL, Introduction, Opening, Start, Started, Stop
 from hammer2_oracle.records.reading import LINE_LIMIT, key_twice
 
@@ -57,13 +58,13 @@ class ProtocolError(Exception):
 
 
 class Implementation:
-    """A running implementation, whose stderr passes through.
+    """A running implementation, whose standard error goes to a log.
 
     ``timeout`` is the number of seconds to wait for a line. Any method may kill the process and raise ProtocolError.
     """
 
-    def __init__(self, command: Sequence[str], timeout: float) -> None:
-        self.timeout = timeout
+    def __init__(self, command: Sequence[str], timeout: float, log: PortLog | None = None) -> None:
+        self.timeout, self._log = timeout, log or PortLog()
         self.timed_out = False
         self._out = bytearray()
         self._in = bytearray()
@@ -73,11 +74,17 @@ class Implementation:
         """A line that arrived before its request."""
         try:
             self.process = subprocess.Popen(  # noqa: S603 - the user's command
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, start_new_session=True
+                command,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                bufsize=0,
+                start_new_session=True,
             )
         except (OSError, ValueError) as error:
             reason = getattr(error, "strerror", None) or str(error)
             raise ProtocolError(ProtocolErrorKind.NOT_STARTED, f"{command[0]}: {reason}") from None
+        self._log.follow(cast("IO[bytes]", self.process.stderr))
         self._watchdog = subprocess.Popen(  # noqa: S603 - a fixed script
             [*WATCHDOG, str(self.process.pid)],
             stdin=subprocess.PIPE,
@@ -97,6 +104,7 @@ class Implementation:
             self.introduction: Introduction = self._introduce()
         except BaseException:
             self.end()
+            self._log.close()
             raise
 
     def _introduce(self) -> Introduction:
@@ -259,7 +267,7 @@ class Implementation:
             os.killpg(self.process.pid, signal.SIGKILL)
         with self._watchdog:
             self._watchdog.kill()
-        self.process.wait()
+        self._log.process_ended(crashed=self.process.wait() not in (0, -signal.SIGKILL))
         for pipe in self._pipes:
             with contextlib.suppress(OSError):
                 pipe.close()

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import product
+from itertools import islice, product
 from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.port.examination import BATCH, Examination, Failed, Skipped
@@ -26,6 +26,8 @@ KINDS: Final = (
 """The kinds of difference, in the order of the report."""
 SHOWN: Final = len(KINDS)
 """The most counterexamples that a comparison reports: one for each kind."""
+NEAREST_SAMPLE: Final = 300
+"""The cases on which a change of the repairs is tried first."""
 
 
 class NoAnswer(Exception):
@@ -51,6 +53,12 @@ class Counterexample(NamedTuple):
     only_here: bool = False
 
 
+def _is_a_panic(reply: Skipped | Failed | ProtocolError) -> bool:
+    """Test whether a port stopped itself, as after a failed assertion. A memory fault does not count."""
+    died = isinstance(reply, ProtocolError) and reply.kind is ProtocolErrorKind.DIED
+    return isinstance(reply, Failed) or (died and not any(it in str(reply) for it in ("SIGSEGV", "SIGBUS")))
+
+
 class Port:
     """A running port. Its answers are cached, because shrinking and reordering repeat cases."""
 
@@ -63,11 +71,16 @@ class Port:
         for start in range(0, len(cases), BATCH):
             batch = cases[start : start + BATCH]
             reply = self.examination.vote(batch)
-            if not isinstance(reply, list):
-                for case in batch if len(batch) > 1 else ():
-                    self.fetch([case])
-                raise NoAnswer(batch[-1], reply)
-            self._answers.update(zip(batch, reply, strict=True))
+            if isinstance(reply, list):
+                self._answers.update(zip(batch, reply, strict=True))
+                continue
+            [expected, *_] = self.profile.accepted(batch[0])
+            if len(batch) == 1 and _is_a_panic(reply) and any(it.code is None for it in expected):
+                self._answers[batch[0]] = expected
+                continue
+            for case in batch if len(batch) > 1 else ():
+                self.fetch([case])
+            raise NoAnswer(batch[-1], reply)
 
     def ask(self, case: Case) -> Answers:
         """Return the answers to one case. Raise NoAnswer."""
@@ -156,6 +169,31 @@ def infer(port: Port, cases: Sequence[Case]) -> Profile | None:
             return candidates[0]
         candidates = [it for it in candidates if not it.differences(wrong, port.ask(wrong))]
     return None
+
+
+def nearest(port: Port, cases: Sequence[Case]) -> Profile:
+    """Find repairs that explain the most answers, by adding or removing one for as long as that helps."""
+
+    def wrong(profile: Profile, among: Sequence[Case]) -> list[Case]:
+        return [case for case in among if profile.differences(case, port.ask(case))]
+
+    def sample(among: Sequence[Case]) -> Sequence[Case]:
+        return among[:: len(among) // NEAREST_SAMPLE + 1]
+
+    starts = (port.profile, *(port.profile._replace(repairs=it) for it in (UPSTREAM, REPAIRED)))
+    best = min(starts, key=lambda it: len(wrong(it, sample(cases))))
+    unexplained = wrong(best, cases)
+    while True:
+        flipped = (best.repairs._replace(**{name: not on}) for name, on in best.repairs._asdict().items())
+        tried = sample(unexplained)
+        left = {it: len(wrong(it, tried)) for it in (best._replace(repairs=repairs) for repairs in flipped)}
+        for candidate in sorted((it for it in left if left[it] < len(tried)), key=left.__getitem__):
+            still = (case for case in cases if candidate.differences(case, port.ask(case)))
+            if len(found := list(islice(still, len(unexplained)))) < len(unexplained):
+                best, unexplained = candidate, found
+                break
+        else:
+            return best
 
 
 def compare(port: Port, cases: Sequence[Case], report: VoteReport, progress: Callable[[int], None]) -> None:

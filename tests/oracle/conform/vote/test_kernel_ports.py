@@ -56,8 +56,30 @@ def conform(*options):
 def test_the_example_passes_and_may_print(capfd):
     build(("\t\txop->collect_key = lowest", '\t\tkprintf("a log line\\n");\n\t\txop->collect_key = lowest'))
     assert conform(*QUICK)["status"] == 0
-    assert "a log line" in capfd.readouterr().err
+    log = capfd.readouterr().err.splitlines()
+    assert log[:-1] == ["a log line"] * 20
+    assert "more lines of the port's log are not shown" in log[-1]
     assert conform(*QUICK, "--profile", "one-node")["status"] == 0
+
+
+def test_a_feed_after_the_caller_has_left_must_be_refused_and_the_log_ends_with_the_reason(capfd):
+    build(("(xop->run_mask & HAMMER2_XOPMASK_VOP) == 0", 'kprintf("a log line\\n") < 0'))
+    assert conform(*QUICK, "--decision", "collect")["status"] == 1
+    assert "after the caller has left" in capfd.readouterr().err.splitlines()[-1]
+
+
+def test_sizes_differ_in_their_high_bits_and_the_one_node_profile_has_a_super_root():
+    build(("chain->bytes == focus->bytes", "(chain->bytes << 1) == (focus->bytes << 1)"))
+    assert conform(*QUICK, "--decision", "check")["status"] == 1
+    build(("voters += is_voter(type);", "voters += is_voter(type); KKASSERT(type != HAMMER2_PFSTYPE_SUPROOT);"))
+    assert conform(*QUICK, "--decision", "check", "--profile", "one-node")["status"] == 1
+
+
+def test_a_port_that_matches_no_semantics_is_compared_with_the_nearest():
+    cleared = "cluster->focus = NULL; cluster->flags &= ~0x300u;"
+    build(("cluster->focus = NULL;", cleared), ("chain->bytes == focus->bytes", "1"))
+    part = conform(*QUICK, "--decision", "check", "--semantics", "auto")["parts"]["check"]
+    assert (part["semantics"], part["matches"]) == ("+clear_flags", False)
 
 
 def test_the_recommended_fix_passes_the_baseline_of_upstream():
