@@ -58,7 +58,7 @@ class CheckInput(Strict):
 
     m: U8 | None
     f: U32
-    d: Bit
+    d: I32
     x: I32
     q: Tid
     w: Bit

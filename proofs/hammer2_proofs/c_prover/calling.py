@@ -9,6 +9,7 @@ from hammer2_proofs.c_prover.declarations import Unit
 from hammer2_proofs.c_prover.machine import BLANK, MOST_ROUNDS, Execution, Hazard, Machine, Memory
 from hammer2_proofs.c_prover.program import (
     INT,
+    TEXT,
     UINT,
     Address,
     Array,
@@ -22,6 +23,7 @@ from hammer2_proofs.c_prover.program import (
     Variable,
 )
 from hammer2_proofs.c_prover.statements import Translator
+from hammer2_proofs.c_prover.tokens import Sources
 from hammer2_proofs.c_prover.words import UNSET, Word
 from hammer2_proofs.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation, optional
 from hammer2_spec.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
@@ -48,13 +50,21 @@ class Function:
     """A port's resolve or check."""
 
     def __init__(
-        self, source: Path, decision: str, name: str = "", headers: Sequence[Path] = (), defines: Sequence[str] = ()
+        self,
+        source: Path,
+        decision: str,
+        name: str = "",
+        headers: Sequence[Path] = (),
+        defines: Sequence[str] = (),
+        include_dirs: Sequence[Path] = (),
     ) -> None:
         """Read and translate it. Raise Unsupported or OSError."""
         self.decision, self.name = decision, name or f"hammer2_cluster_{decision}"
         try:
-            unit = Unit(source, headers, defines, prelude.CONSTANTS[decision])
+            unit = Unit(Sources(source, headers, defines, include_dirs), prelude.CONSTANTS[decision])
             translator = Translator(unit)
+            if unit.declares("size_t", "type"):  # it shows the target of a file that was preprocessed elsewhere
+                translator.types.named(["size_t"], Place(str(source), 1))
             self.program = translator.program(self.name)
         except RecursionError:
             raise Unsupported(
@@ -168,13 +178,22 @@ class _Caller:
         self._asserted = disjunction(*(when for _, when in self._execution.assertions))
 
     def _after(self, address: Address, cleared: int | None) -> Word:
-        """Read an output. One that a failed assertion left unwritten counts as cleared."""
+        """Read an output, which must fit in 32 bits. One that a failed assertion left unwritten counts as cleared."""
         found = self._execution.memory.get(address.variable, {}).get(address.path, BLANK)
+        if Address(TEXT) in found:
+            raise Unsupported(self._place, f"{address} is set to a string or to __LINE__")
         wrong = {
             it: c for it, c in found.items() if it is UNSET or (isinstance(it, Address) and it not in self._chains)
         }
+        too_wide = [
+            conjunction(
+                c, disjunction(words.less({it: True}, {INT.low: True}), words.less({UINT.high: True}, {it: True}))
+            )
+            for it, c in found.items()
+            if isinstance(it, words.Scalar)
+        ]
         stopped = disjunction(self._asserted, *(when for _, when in self._execution.overruns))
-        when = conjunction(negation(stopped), disjunction(*wrong.values()))
+        when = conjunction(negation(stopped), disjunction(*wrong.values(), *too_wide))
         if when is not False:
             self._execution.hazards.append(Hazard(self._place, f"{address} is left without a valid value", when))
         return words.word((cleared if it in wrong else it, c) for it, c in found.items())

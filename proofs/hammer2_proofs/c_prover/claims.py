@@ -9,15 +9,15 @@ from hammer2_cluster.decision.resolve import resolve
 from hammer2_proofs.c_prover.calling import Case, Lifted
 from hammer2_proofs.decision.inputs import any_configuration
 from hammer2_proofs.decision.property_proofs import cases
-from hammer2_proofs.smt.values import Truth, conjunction, disjunction, equal, negation
+from hammer2_proofs.smt.values import Truth, disjunction, equal, negation
 from hammer2_proofs.vote.evaluation import PROPERTIES as VOTE_PROPERTIES
 from hammer2_proofs.vote.obligations import any_call
 from hammer2_spec.decision.configuration import Outcome, Verdict
 from hammer2_spec.decision.properties import PROPERTIES, AnyProperty, Property
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vote.calls import Call, Chain, Result, Slot
-from hammer2_spec.vote.check import FLAG_PROPERTIES, assumed, reorderings, slot_order_is_irrelevant
-from hammer2_spec.vote.constants import MASTER, NULL
+from hammer2_spec.vote.check import FLAG_PROPERTIES, assumed, slot_order_is_irrelevant
+from hammer2_spec.vote.constants import NULL, VOTERS
 from hammer2_spec.vote.repairs import Repairs
 
 DEFINED: Final = "defined_behaviour"
@@ -87,7 +87,8 @@ class Standard(NamedTuple):
         if not isinstance(self.semantics, Repairs):
             return [defined, *(Claim(it.name, it.sentence, partial(_resolve_goals, it)) for it in PROPERTIES)]
         properties = (it for it in VOTE_PROPERTIES["check"].values() if not (self.one_node and it in FLAG_PROPERTIES))
-        return [defined, *(Claim(it.__name__, it.__doc__ or "", partial(_check_goals, it)) for it in properties)]
+        goals = partial(_check_goals, one_node=self.one_node)
+        return [defined, *(Claim(it.__name__, it.__doc__ or "", partial(goals, it)) for it in properties)]
 
     def _equalities(self) -> Iterator[Goal]:
         if self.one_node:
@@ -100,11 +101,11 @@ class Standard(NamedTuple):
 
 
 def is_one_node(call: Call) -> bool:
-    """Accept the calls that one master can meet."""
+    """Accept the calls that one master or super-root can meet."""
     if len(call.slots) != 1:
         return False
     slot = call.slots[0]
-    return call.nmasters == 1 and assumed(call) and slot.type == MASTER and slot.chain.key in (None, call.key)
+    return call.nmasters == 1 and assumed(call) and slot.type in VOTERS and slot.chain.key in (None, call.key)
 
 
 def as_one_node_sees(call: Call) -> Call:
@@ -115,7 +116,10 @@ def as_one_node_sees(call: Call) -> Call:
 
 
 def _equals_check(repairs: Repairs, field: str, it: Evaluator, call: Call, _: object) -> Truth:
-    return equal(getattr(it.port(call), field), getattr(it.python(check, call, repairs), field))
+    """Compare one output. After a failed assertion, which has the code None, the others mean nothing."""
+    expected = it.python(check, call, repairs)
+    same = equal(getattr(it.port(call), field), getattr(expected, field))
+    return same if field == "code" else disjunction(equal(expected.code, None), same)
 
 
 def _equals_for_one_node(repairs: object, it: Evaluator, call: Call, _: object) -> Truth:
@@ -130,20 +134,26 @@ def _equals_resolve(semantics: Semantics, field: str, it: Evaluator, case: Case,
 
 
 def _asserts_like_resolve(semantics: Semantics, it: Evaluator, case: Case, _: object) -> Truth:
-    """Compare the inputs on which the reference asserts. They come last, because ``replay`` accepts any answer."""
+    """Require an assertion where the reference has one. This comes last, because ``replay`` accepts any answer."""
     got, expected = it.port(case), it.python(resolve, *case, semantics)
-    same = conjunction(negation(equal(got.outcome, Outcome.OK)), equal(got[1:], expected[1:]))
-    return disjunction(equal(expected.outcome, Outcome.OK), same)
+    return disjunction(equal(expected.outcome, Outcome.OK), negation(equal(got.outcome, Outcome.OK)))
 
 
-def _check_goals(holds: Callable[..., bool], _: int) -> list[Goal]:
+def _with_neighbours_swapped(call: Call, first: int) -> Call:
+    slots = call.slots
+    return call._replace(slots=slots[:first] + (slots[first + 1], slots[first]) + slots[first + 2 :])  # noqa: RUF005 - the dialect
+
+
+def _check_goals(holds: Callable[..., bool], slots: int, *, one_node: bool) -> list[Goal]:
     def single(it: Evaluator, call: Call, _: object) -> Truth:
-        return it.holds(holds, call, it.port(call))
+        readings = [call, it.python(as_one_node_sees, call)] if one_node else [call]
+        return disjunction(*(it.holds(holds, reading, it.port(call)) for reading in readings))
 
-    def reordered(which: int, it: Evaluator, call: Call, _: object) -> Truth:
-        return it.holds(holds, it.port(call), it.port(it.python(reorderings, call)[which]))
+    def swapped(first: int, it: Evaluator, call: Call, _: object) -> Truth:
+        return it.holds(holds, it.port(call), it.port(it.python(_with_neighbours_swapped, call, first)))
 
-    return [partial(reordered, 0), partial(reordered, 1)] if holds is slot_order_is_irrelevant else [single]
+    # Swaps of neighbours generate every order, and each changes little of the computation.
+    return [partial(swapped, it) for it in range(slots - 1)] if holds is slot_order_is_irrelevant else [single]
 
 
 def _resolve_goals(prop: AnyProperty, slots: int) -> list[Goal]:

@@ -1,211 +1,151 @@
-"""Find the declarations of a file by name, and parse only those that are used.
+"""Look up the declarations of a file by name, and parse only those that are used.
 
 The rest of a kernel source file needs headers that are not there, so it is never parsed.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from itertools import pairwise
-from pathlib import Path
+from functools import cache
 from typing import Any, Final, TypeAlias
 
-from pycparser import c_parser
+from pycparser import c_ast, c_lexer, c_parser
 
 from hammer2_proofs.c_prover import prelude
-from hammer2_proofs.c_prover.preprocessing import Preprocessor, Token
+from hammer2_proofs.c_prover.indexing import Index, Kind, closing, declared, normalized, separated
+from hammer2_proofs.c_prover.preprocessing import preprocess
 from hammer2_proofs.c_prover.program import Place, Unsupported, outside
+from hammer2_proofs.c_prover.tokens import MISSING_INCLUDE, Sources, Token, Tokens, split
 
 Node: TypeAlias = Any
 """A node of pycparser's syntax tree."""
-Tokens: TypeAlias = list[Token]
 
-NAME: Final = re.compile(r"[A-Za-z_]\w*")
-DEPTH: Final = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
-DECORATIONS: Final = re.compile(
-    r"_*(inline|always_inline|noinline|restrict|Noreturn)_*"
-    r"|__(unused|maybe_unused|used|packed|debugvar|diagused|dead2?|pure2?|cold|extension__|BEGIN_DECLS|END_DECLS)"
-)
-"""Words that do not change what a function computes."""
-ATTRIBUTES: Final = re.compile(
-    r"(_*(unused|used|packed|aligned|always_inline|noinline|noreturn|cold|hot|pure|const|fallthrough|format|printf"
-    r"|nonnull|warn_unused_result|\d+)_*|[(),])*"
-)
-EXTENSIONS: Final = re.compile(r"_*(asm|typeof|attribute|auto_type|int128|Generic|Atomic)_*")
-OURS: Final = "<prelude>"
+OURS: Final = Place("<prelude>", 1)
+REFUSED_WORDS: Final = re.compile(r"auto|__(auto_type|int128|label__)|_Pragma")
+FUNCTION_ATTRIBUTES: Final = re.compile(r"@(noreturn|pure|const|nonnull(\([\d,]*\))?)")
+"""Promises to the compiler. The translator checks that they are kept."""
 
 
 @dataclass
 class Assumptions:
-    """The sources of the names that a function uses."""
+    """The names that the prelude supplied."""
 
-    files: list[str] = field(default_factory=list)
-    read: set[str] = field(default_factory=set)
-    """HAMMER2's constants that the port defines."""
     constants: dict[str, str] = field(default_factory=dict)
     types: set[str] = field(default_factory=set)
     functions: set[str] = field(default_factory=set)
-    undefined: list[str] = field(default_factory=list)
-    """The macros that the source file tests, and that nothing defines."""
+    """Functions and macros."""
 
 
-def _levels(tokens: Sequence[Token]) -> Iterator[tuple[int, str]]:
-    """Yield the index and text of the tokens outside all brackets, and of the outermost brackets."""
-    depth = 0
-    for i, token in enumerate(tokens):
-        before, depth = depth, depth + DEPTH.get(token.text, 0)
-        if depth < 0:
-            raise Unsupported(token.place, f"unmatched {token.text}")
-        if 0 in (before, depth):
-            yield i, token.text
+def descendants(node: Node, *, skip: type | tuple[()] = ()) -> Iterator[Node]:
+    """Yield a node and all nodes below it, except the subtrees of one class."""
+    if not isinstance(node, skip):
+        yield node
+        for child in node:
+            yield from descendants(child, skip=skip)
 
 
-def _closing(tokens: Tokens, start: int) -> int:
-    depth = 0
-    for i in range(start, len(tokens)):
-        depth += DEPTH.get(tokens[i].text, 0)
-        if depth == 0:
-            return i
-    raise Unsupported(tokens[start].place, f"unmatched {tokens[start].text}")
+class _Lexer(c_lexer.CLexer):  # type: ignore[misc]  # pycparser is not type-checked
+    """Remembers how far the parser has read, because some of its errors have no position."""
+
+    line_reached = 1
+
+    def token(self) -> Node:
+        """Return the next token."""
+        token = super().token()
+        self.line_reached = token.lineno if token else self.line_reached
+        return token
 
 
-def _undecorated(tokens: Tokens) -> Tokens:
-    kept, i = [], 0
-    while i < len(tokens):
-        if tokens[i].text in ("__attribute__", "__aligned") and i + 1 < len(tokens):
-            end = _closing(tokens, i + 1) + 1
-            if ATTRIBUTES.fullmatch("".join(it.text for it in tokens[i + 1 : end])):
-                i = end
-                continue
-        if not DECORATIONS.fullmatch(tokens[i].text):
-            kept.append(tokens[i])
-        i += 1
-    return kept
+@cache
+def _prelude() -> Index:
+    return Index(split(prelude.STANDARD + prelude.HAMMER2, OURS))
 
 
-def _items(tokens: Tokens) -> Iterator[Tokens]:
-    """Split at the end of each declaration and function."""
-    start = i = 0
-    while i < len(tokens):
-        text = tokens[i].text
-        if DEPTH.get(text, 0) < 0:
-            raise Unsupported(tokens[i].place, f"unmatched {text}")
-        end = _closing(tokens, i)
-        if text == ";" or (text == "{" and tokens[i - 1].text == ")"):
-            yield tokens[start : end + 1]
-            start = end + 1
-        i = end + 1
+def _name(node: Node) -> str | None:
+    return getattr(node.decl if isinstance(node, c_ast.FuncDef) else node, "name", None)
 
 
-def _declared(item: Tokens) -> Iterator[str]:
-    """Yield the names of the variables, members or types that a declaration introduces."""
-    initializer = False
-    for i, text in _levels(item):
-        if not initializer and text in (",", ";", "[", "=", ":") and NAME.fullmatch(item[i - 1].text):
-            yield item[i - 1].text
-        initializer = text == "=" or (initializer and text != ",")
-
-
-def _without_macro_calls(item: Tokens, end: int) -> Tokens:
-    """Drop calls of unknown macros, such as ``RB_GENERATE(...)``, that precede a declaration without a semicolon."""
-    while end > 2 and item[1].text == "(" and item[0].text.isupper() and (size := _closing(item, 1) + 1) < end:
-        item, end = item[size:], end - size
-    return item
-
-
-def _name(node: Node) -> str:
-    return str(node.decl.name if hasattr(node, "decl") else node.name)
+def _require_certain(tokens: Tokens) -> None:
+    for token in tokens:
+        if token.doubt:
+            raise Unsupported(token.place, token.doubt)
+        if token.text.startswith("@") or REFUSED_WORDS.fullmatch(token.text):
+            raise outside(token.place, token.text.lstrip("@")[:40])
 
 
 class Unit:
-    """The declarations of a source file, its headers and the prelude."""
+    """The declarations of a source file and its headers. The prelude supplies only names that they do not declare."""
 
-    def __init__(
-        self, source: Path, headers: Sequence[Path], defines: Sequence[str], constants: Mapping[str, str]
-    ) -> None:
+    def __init__(self, sources: Sources, constants: Mapping[str, str]) -> None:
         """Read the files. Raise Unsupported or OSError."""
-        self.source, self.constants = source, constants
-        self._preprocessor = Preprocessor(defines, constants)
-        self._tables: dict[str, dict[str, list[Tokens]]] = {it: {} for it in ("function", "type", "variable", "tag")}
-        self.enumerators: dict[str, str] = {}
-        """The tag of each enumerator."""
+        self.source, self.constants = sources.source, constants
+        self.text = preprocess(sources)
+        self.assumptions = Assumptions()
+        self._index = Index(normalized(self.text.tokens, self.assumptions.functions))
+        self.enumerators = self._index.enumerators
+        self.assembler_names = self._index.assembler_names
         self._parsed: dict[tuple[str, str], Node] = {}
-        for item in _items(_undecorated(self._preprocessor.tokens(source, headers))):
-            self._index(item)
-        theirs = {kind: dict(table) for kind, table in self._tables.items()}
-        for table in self._tables.values():
-            table.clear()
-        # A new preprocessor keeps the port's macros out of the prelude.
-        supplied = Preprocessor([], {}).of_text(prelude.STANDARD + prelude.HAMMER2, OURS)
-        for item in _items(supplied):
-            self._index(item)
-        for kind, table in theirs.items():
-            self._tables[kind] |= table
-        cpp = self._preprocessor
-        self.assumptions = Assumptions(
-            files=list(map(str, cpp.files)),
-            constants={name: constants[name] for name in cpp.assumed},
-            undefined=[name for name, at in cpp.undefined.items() if at.file == str(source) and name not in cpp.macros],
-        )
 
-    def _index(self, item: Tokens) -> None:
-        if item[-1].text == "}":
-            name = [i for i, text in _levels(item) if text == "("][-1] - 1
-            self._add("function", item[name].text, _without_macro_calls(item, name))
-            return
-        item = self._without_bodies(_without_macro_calls(item, len(item) - 1))
-        kind = "type" if any(it.text == "typedef" for it in item) else "variable"
-        for declared in _declared(item):
-            self._add(kind, declared, item)
+    @property
+    def constants_read(self) -> list[str]:
+        """HAMMER2's constants that the port defines."""
+        return sorted(it for it in self.constants if it in self.text.macros or it in self.enumerators)
 
-    def _add(self, kind: str, name: str, item: Tokens) -> None:
-        known = self._tables[kind].setdefault(name, [])
-        if [it.text for it in item] not in ([it.text for it in other] for other in known):
-            known.append(item)
+    def declares(self, name: str, *kinds: Kind) -> bool:
+        """Test whether the port declares a name as one of some kinds."""
+        return any(name in self._index.tables[kind] for kind in kinds)
 
-    def _without_bodies(self, item: Tokens) -> Tokens:
-        """Replace each definition of a structure, union or enumeration by its tag."""
-        for i, text in _levels(item):
-            head = [it.text for it in item[max(i - 2, 0) : i]]
-            if text == "{" and (keyword := next((it for it in head if it in ("struct", "union", "enum")), "")):
-                end, place = _closing(item, i), item[i].place
-                tag = [Token(f"anonymous_{len(self._tables['tag'])}", place)] if head[-1] == keyword else []
-                name, body = (tag[0].text if tag else head[-1]), item[i + 1 : end]
-                self._add("tag", name, body)
-                if keyword == "enum":
-                    self.enumerators |= dict.fromkeys(_declared([*body, Token(";", place)]), name)
-                return self._without_bodies([*item[:i], *tag, *item[end + 1 :]])
-        return item
+    def defines(self, variable: str) -> bool:
+        """Test whether the port itself defines a variable, and does not only declare it."""
+        return any(item[0].text != "extern" for item in self._index.tables["variable"].get(variable, []))
 
-    # ------------------------------------------------------------ parsing on demand
+    def is_type(self, name: str) -> bool:
+        """Test whether a name is that of a type."""
+        return bool(self._candidates("type", name))
 
-    def _find(self, kind: str, name: str) -> Tokens | None:
-        found = self._tables[kind].get(name, [])
+    def _candidates(self, kind: Kind, name: str) -> list[Tokens]:
+        is_taken = name in self.enumerators or name in self.text.macros or self.declares(name, "variable")
+        if name in self._index.tables[kind] or (kind != "tag" and is_taken):
+            return self._index.tables[kind].get(name, [])
+        return _prelude().tables[kind].get(name, [])
+
+    def _find(self, kind: Kind, name: str) -> Tokens | None:
+        found = self._candidates(kind, name)
+        for item in found if kind == "variable" or len(found) > 1 else ():
+            _require_certain(item)
         if kind == "variable":
             found = [item for item in found if any(it.text == "=" for it in item)] or found[:1]
         if len(found) > 1:
-            raise Unsupported(found[1][0].place, f"{name} has two different definitions")
-        if found and found[0] and found[0][0].place.file == OURS and name.startswith("hammer2"):
+            place = next(it.place for item in found[::-1] for it in item)
+            raise Unsupported(place, f"{name} has two different definitions")
+        if found and not self.declares(name, kind):
             self.assumptions.types.add(name if kind == "type" else f"struct {name}")
         return found[0] if found else None
 
+    # ------------------------------------------------------------ parsing on demand
+
+    def _with_text_macros(self, tokens: Tokens) -> Iterator[Token]:
+        """Supply macros such as PRIx64 beside a string, where no other name could stand."""
+        for i, token in enumerate(tokens):
+            macro = prelude.TEXT_MACROS.fullmatch(token.text)
+            if macro and any(it.text.startswith('"') for it in tokens[max(i - 1, 0) : i + 2]):
+                self.assumptions.functions.add(token.text)
+                yield token._replace(text=f'"{macro[1] or ""}"')
+            else:
+                yield token
+
     def _parse(self, tokens: Tokens) -> list[Node]:
-        for token, following in pairwise(tokens):
-            if token.text == following.text == "[":
-                raise outside(token.place, "an attribute")
-            if EXTENSIONS.fullmatch(token.text) and (token.text.startswith("_") or token.text in ("asm", "typeof")):
-                raise outside(token.place, token.text)
-            self.assumptions.read |= {it for it in token.macros if it in self.constants}
-        names = {it.text for it in tokens if it.text in self._tables["type"] or re.fullmatch(r"[a-z_]\w+_t", it.text)}
+        _require_certain(tokens)
+        tokens = list(self._with_text_macros(tokens))
+        names = {it for it in {it.text for it in tokens} if self.is_type(it) or re.fullmatch(r"[a-z_]\w+_t", it)}
         # One token on each line, so that a node's line number is the index of its token.
         text = "".join(f"typedef int {it};" for it in sorted(names)) + "\n" + "\n".join(it.text for it in tokens)
-        parser: Node = c_parser.CParser()
+        parser: Node = c_parser.CParser(lexer=_Lexer)
         try:
             nodes: list[Node] = parser.parse(text).ext[len(names) :]
         except c_parser.ParseError as error:
             line = re.search(r":(\d+)", str(error))
-            ahead_of = None if line else parser._peek()  # noqa: SLF001 - some of pycparser's errors have no position
-            at = min((int(line[1]) if line else ahead_of.lineno if ahead_of else len(text)) - 2, len(tokens) - 1)
+            at = min((int(line[1]) if line else parser.clex.line_reached) - 2, len(tokens) - 1)
             near = " ".join(it.text for it in tokens[max(at - 2, 0) : at + 2])
             raise Unsupported(
                 tokens[at].place, f"cannot parse `{near}`: a syntax error, or an unknown type or macro"
@@ -218,44 +158,77 @@ class Unit:
             ahead += [(child, node.coord) for child in node]
         return nodes
 
-    def declaration(self, kind: str, name: str) -> Node:
+    def declaration(self, kind: Kind, name: str) -> Node:
         """Return the definition of a "function", "type" or "variable", or None."""
         if (kind, name) not in self._parsed:
-            item = self._find(kind, name)
-            nodes = self._parse(item) if item else []
-            self._parsed[kind, name] = next((it for it in nodes if _name(it) == name), None)
+            item, node = self._find(kind, name), None
+            if item and kind == "function":
+                body = next(i for i, it in enumerate(item) if it.text == "{")
+                item = [it for it in item[:body] if not FUNCTION_ATTRIBUTES.fullmatch(it.text)] + item[body:]
+            if item and (node := next((it for it in self._parse(item) if _name(it) == name), None)) is None:
+                raise outside(item[0].place, f"this declaration of {name}")
+            self._parsed[kind, name] = node
         return self._parsed[kind, name]
 
+    def promises(self, function: str) -> set[str]:
+        """Return the attributes that the declarations of a function give it. Refuse all that cannot be checked."""
+        tables, found = self._index.tables, set()
+        for item in (*tables["prototype"].get(function, []), *tables["function"].get(function, [])):
+            head = item[: next((i for i, it in enumerate(item) if it.text == "{"), None)]
+            found |= {it.text[1:] for it in head if FUNCTION_ATTRIBUTES.fullmatch(it.text)}
+            # Only the definition's restrict counts, and parsing refuses that.
+            _require_certain([it for it in head if it.doubt or it.text[1:] not in (*found, "restrict")])
+        return found
+
+    def has_prototype(self, function: str, caller: str) -> bool:
+        """Test whether the compiler knows the types of a function's parameters inside a caller."""
+        for item in self._index.tables["prototype"].get(function, []):
+            if any(name == function and closing(rest, 0) == 1 for name, rest in declared(item) if rest):
+                return False
+        order = self._index.order
+        first = min(order["function", function], order.get(("prototype", function), len(order)))
+        return first <= order["function", caller] or bool(self.text.missing)
+
     def _body(self, keyword: str, body: Tokens, place: Place) -> Node:
-        opening, closing = ([Token(it, place) for it in text.split()] for text in (f"{keyword} {{", "} ;"))
-        return self._parse([*opening, *body, *closing])[0].type
+        return self._parse([*split(f"{keyword} {{", place), *body, *split("} ;", place)])[0].type
+
+    def _member_declarations(self, tag: str) -> list[Tokens]:
+        body = self._find("tag", tag) or []
+        _require_certain([it for i, it in enumerate(body) if i == 0 or it.text in ("", MISSING_INCLUDE)])
+        return [[it for it in item if it.text != "@packed"] for item in separated(body, ";")]
 
     def member(self, tag: str, name: str) -> Node:
         """Return the declaration of a member of a structure, or None."""
         if (f"struct {tag}", name) not in self._parsed:
-            item = next((it for it in _items(self._find("tag", tag) or []) if name in _declared(it)), None)
-            nodes = self._body("struct", self._without_bodies(item), item[0].place).decls if item else []
+            items = [it for it in self._member_declarations(tag) if name in dict(declared(it))]
+            nodes = [node for it in items for node in self._body("struct", it + split(";", OURS), it[0].place).decls]
             self._parsed[f"struct {tag}", name] = next((it for it in nodes if it.name == name), None)
         return self._parsed[f"struct {tag}", name]
 
     def members(self, tag: str) -> list[str]:
         """Name the members of a structure, in order."""
-        return [name for item in _items(self._find("tag", tag) or []) for name in [*_declared(item)] or ["(unnamed)"]]
+        return [name for item in self._member_declarations(tag) for name in dict(declared(item)) or ["(unnamed)"]]
 
     def enumeration(self, tag: str) -> list[Node]:
         """Return the enumerators of an enumeration."""
         body = self._find("tag", tag)
         return self._body("enum", body, body[0].place).values.enumerators if body else []
 
+    def expression(self, text: str, place: Place) -> Node:
+        """Parse an expression of the prelude."""
+        return self._parse(split(f"int constant = {text};", place))[0].init
+
     def constant(self, name: str, place: Place) -> Node:
         """Return the expression for a name that no declaration in scope defines, or None."""
-        if name in self._preprocessor.macros:  # HAMMER2_MAXCLUSTER, for the prelude's arrays
-            text = name if place.file == OURS else None
-        else:
-            text = prelude.LIMITS.get(name) or self.constants.get(name)
-            if name in self.constants:
-                self.assumptions.constants[name] = self.constants[name]
-        if text is None:
+        if name in self.text.macros:  # HAMMER2_MAXCLUSTER, for the prelude's arrays
+            return self.expression(self._expanded(name), place) if place == OURS else None
+        text = prelude.LIMITS.get(name) or self.constants.get(name)
+        if text is None or self.declares(name, "function", "prototype", "type"):
             return None
-        tokens = self._preprocessor.of_text(f"int constant = {text};", OURS)
-        return self._parse([it._replace(place=place) for it in tokens])[0].init
+        self.assumptions.constants[name] = text
+        return self.expression(text, place)
+
+    def _expanded(self, name: str) -> str:
+        if name not in self.text.macros:
+            return name
+        return " ".join(self._expanded(it.text) for it in split(self.text.macros[name], OURS))

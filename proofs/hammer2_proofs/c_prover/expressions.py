@@ -10,11 +10,12 @@ from typing import Final
 from pycparser import c_ast
 
 from hammer2_proofs.c_prover import sequencing
-from hammer2_proofs.c_prover.declarations import Node, Unit
+from hammer2_proofs.c_prover.declarations import Node, Unit, descendants
 from hammer2_proofs.c_prover.machine import Machine
-from hammer2_proofs.c_prover.prelude import DEBUG
+from hammer2_proofs.c_prover.prelude import DEBUG, MACROS, SUFFIXES, TEXTS
 from hammer2_proofs.c_prover.program import (
     INT,
+    TEXT,
     ULONG,
     Address,
     Array,
@@ -34,6 +35,7 @@ from hammer2_proofs.c_prover.program import (
     Store,
     Struct,
     Type,
+    Undefined,
     Unsupported,
     Variable,
     common,
@@ -43,7 +45,7 @@ from hammer2_proofs.c_prover.typing_rules import ONE, ZERO, Types, converted, is
 
 VOID: Final = Constant(None, 0)
 MOST_INSTRUCTIONS: Final = 50_000
-CONSTRUCTS: Final = {"Compound": "a statement expression", "CompoundLiteral": "a compound literal"}
+CONSTRUCTS: Final = {"Compound": "the value of a statement expression", "CompoundLiteral": "a compound literal"}
 
 
 def pointer_to(variable: Variable, type: Type) -> Constant:
@@ -79,6 +81,10 @@ class Expressions(ABC):
     @abstractmethod
     def table(self, declaration: Node, place: Place) -> Expression:
         """Return the address of a constant with static storage."""
+
+    @abstractmethod
+    def block(self, node: Node) -> None:
+        """Translate a statement expression whose value is not used."""
 
     # ------------------------------------------------------------ instructions
 
@@ -120,6 +126,18 @@ class Expressions(ABC):
         self.assign(address, value, place)
         return Load(value.type, address)
 
+    def require(self, condition: Expression, behaviour: str, place: Place) -> None:
+        """Report undefined behaviour if a condition is 0 or null."""
+        holds = Label()
+        self.emit(place, Jump(condition, holds))
+        self.emit(place, Undefined(behaviour))
+        self.emit(place, holds)
+
+    def effects_since(self, start: int, value: Expression | None = None) -> sequencing.Effects:
+        """Return the effects of the latest instructions, without writes to variables whose scope has ended."""
+        reads, writes = sequencing.effects([it for _, it in self.code[start:]], value)
+        return sequencing.Effects(reads, {it for it in writes if it is None or it.scope in self.scopes})
+
     @contextmanager
     def aside(self) -> Iterator[Code]:
         """Collect instructions that are not part of the function."""
@@ -130,14 +148,23 @@ class Expressions(ABC):
 
     def constant(self, node: Node) -> int:
         """Evaluate an integer constant expression."""
+        if any(map(self._may_have_effects, descendants(node))):
+            raise outside(node.coord, "a size, label or fill that is not an integer constant")
         with self.aside() as code:
             value, result = self.value(node), Variable("a constant", self.scopes[0])
             self.assign(pointer_to(result, value.type), value, node.coord)
         execution = Machine(code, frozenset(), 0, {}).run({})
         [found] = execution.memory.get(result, {}).get((), [None])
         if execution.hazards or not isinstance(found, int):
-            raise outside(node.coord, "a size or label that is not an integer constant")
+            raise outside(node.coord, "a size, label or fill that is not an integer constant")
         return found
+
+    def _may_have_effects(self, node: Node) -> bool:
+        if isinstance(node, c_ast.FuncCall):
+            name = node.name.name if isinstance(node.name, c_ast.ID) else ""
+            return name not in (*MACROS, *SUFFIXES) or self.unit.declares(name, "function")
+        is_step = isinstance(node, c_ast.UnaryOp) and node.op.endswith(("++", "--"))
+        return is_step or isinstance(node, c_ast.Assignment | c_ast.Compound)
 
     def _file_constant(self, node: Node) -> int:
         names, self.names = self.names, ChainMap()
@@ -151,10 +178,7 @@ class Expressions(ABC):
         for operand in operands:
             start = len(self.code)
             found.append(operand())
-            effects.append(sequencing.effects([it for _, it in self.code[start:]], found[-1]))
-            effects[-1].writes.difference_update(
-                [it for it in effects[-1].writes if it and it.scope not in self.scopes]
-            )
+            effects.append(self.effects_since(start, found[-1]))
         self.orders.append((place, partial(sequencing.conflict, effects)))
         return found
 
@@ -163,8 +187,12 @@ class Expressions(ABC):
     def _variable(self, node: Node) -> Expression | None:
         if node.name in self.names:
             return self.names[node.name]
-        declaration = None if node.name == DEBUG else self.unit.declaration("variable", node.name)
-        return self.table(declaration, node.coord) if declaration else None
+        declaration = self.unit.declaration("variable", node.name)
+        return self.table(declaration, node.coord) if declaration and not self._is_debug(declaration) else None
+
+    def _is_debug(self, declaration: Node) -> bool:
+        """Test for the debug mask, unless the port gives it a value other than 0."""
+        return declaration.name == DEBUG and (declaration.init is None or getattr(declaration.init, "value", "") == "0")
 
     def address(self, node: Node) -> Expression:
         """Translate an lvalue."""
@@ -197,8 +225,11 @@ class Expressions(ABC):
             return self.types.of(node, self.constant)
         with self.aside():
             value = self.value(node)
-        if isinstance(value, Part) and isinstance(value.step, Index) and not isinstance(node, c_ast.ExprList):
+        is_lvalue = isinstance(node, c_ast.ID | c_ast.ArrayRef | c_ast.StructRef) or getattr(node, "op", "") == "*"
+        if is_lvalue and isinstance(value, Part) and isinstance(value.step, Index):
             return target_of(value.address, node.coord)
+        if value == Constant(self.types.text, Address(TEXT)):
+            raise outside(node.coord, "the size of a string")
         return value.type
 
     def update(
@@ -218,6 +249,8 @@ class Expressions(ABC):
         """Translate an expression."""
         place = node.coord
         match node:
+            case c_ast.Constant(type="string") if node.value.startswith('"'):
+                return Constant(self.types.text, Address(TEXT))
             case c_ast.Constant():
                 return literal(node)
             case c_ast.ID():
@@ -256,6 +289,13 @@ class Expressions(ABC):
 
     def discard(self, node: Node) -> None:
         """Translate an expression for its side effects and its undefined behaviour."""
+        if isinstance(node, c_ast.Compound):
+            self.block(node)
+            return
+        if isinstance(node, c_ast.ExprList):
+            for it in node.exprs:
+                self.discard(it)
+            return
         value = self.value(node)
         # Neither `(void)unused;` nor a call whose result is ignored reads a value.
         if not isinstance(node, c_ast.ID | c_ast.FuncCall):
@@ -265,10 +305,15 @@ class Expressions(ABC):
         if address := self._variable(node):
             return self._loaded(address, node.coord)
         if node.name in self.unit.enumerators:
-            self.unit.assumptions.read |= {node.name} & self.unit.constants.keys()
             return Constant(INT, self.types.enumerator(node.name))
+        if node.name in TEXTS:
+            return Constant(self.types.text, Address(TEXT))
+        if node.name == "__LINE__":  # the built-in preprocessor leaves it, because compilers count differently
+            return Constant(INT, Address(TEXT))
         if constant := self.unit.constant(node.name, node.coord):
-            return self.value(constant)
+            declaration = self.unit.declaration("variable", node.name)
+            value = self.value(constant)
+            return converted(value, self.types.of(declaration), node.coord) if declaration else value
         raise Unsupported(node.coord, f"{node.name} is not defined; give its header with --header, or use --define")
 
     def _unary(self, node: Node) -> Expression:

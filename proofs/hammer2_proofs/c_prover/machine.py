@@ -6,6 +6,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from hammer2_proofs.c_prover import paths, words
 from hammer2_proofs.c_prover.program import (
+    TEXT,
     Address,
     Binary,
     Code,
@@ -22,10 +23,15 @@ from hammer2_proofs.c_prover.program import (
     Path,
     Place,
     Pointer,
+    Reinterpret,
     Stop,
     Store,
+    Type,
+    Undefined,
     Unsupported,
     Variable,
+    compatible,
+    outside,
 )
 from hammer2_proofs.c_prover.words import UNSET, Word
 from hammer2_proofs.smt.values import Truth, conjunction, negation
@@ -61,7 +67,7 @@ class Execution:
 
     memory: Memory = field(default_factory=dict)
     assertions: list[tuple[Place, Truth]] = field(default_factory=list)
-    """The assertions that may fail. The memory is then that at the failure."""
+    """The assertions that may fail."""
     hazards: list[Hazard] = field(default_factory=list)
     overruns: list[tuple[Place, Truth]] = field(default_factory=list)
     """The loops that may need more rounds than were unrolled."""
@@ -90,6 +96,8 @@ class Machine:
         self._rounds: dict[int, _Rounds] = {}
         self._ended: list[State] = []
         self._execution = Execution()
+        self._pointees: dict[words.Alternative, Type] = {}
+        """The type of each object whose address became a ``void *``."""
         self._state, self._place = State(paths.ALWAYS, {}), Place("", 0)
 
     def run(self, memory: Memory) -> Execution:
@@ -117,12 +125,15 @@ class Machine:
     def _step(self, at: int) -> None:
         state = self._state
         match self._code[at][1]:
-            case Store(address, value):
+            case Store(address, value, initial):
                 new = self._value(value)
-                for target, condition in self._targets(address):
+                for target, condition in self._writable(address, initial=initial):
                     self._write(target, new, condition)
-            case Copy(address, source):
-                self._copy(address, source)
+            case Copy(address, source, initial):
+                self._copy(self._writable(address, initial=initial), source)
+            case Undefined(behaviour):
+                self._report(when=True, behaviour=behaviour)
+                return
             case Stop():
                 self._execution.assertions.append((self._place, paths.condition_of(state.guard)))
                 self._ended.append(state)
@@ -168,6 +179,12 @@ class Machine:
             raise _NoValue
         return found if len(found) > 1 else [(found[0][0], True)]
 
+    def _writable(self, address: Expression, *, initial: bool) -> list[tuple[Address, Truth]]:
+        found = self._targets(address)
+        for target, condition in found:
+            self._report(target.variable.const and not initial and condition, f"a write to the constant {target}")
+        return found
+
     def _write(self, target: Address, new: Word, condition: Truth) -> None:
         variable, path = target
         cells = self._state.memory.get(variable, {})
@@ -193,11 +210,13 @@ class Machine:
         cells = self._state.memory.get(address.variable, {})
         return {path[size:]: it for path, it in cells.items() if path[:size] == address.path}
 
-    def _copy(self, address: Expression, source: Expression | None) -> None:
+    def _copy(self, targets: list[tuple[Address, Truth]], source: Expression | None) -> None:
         new: dict[Path, Word] = {}
         for i, (origin, condition) in enumerate(self._targets(source) if source else ()):
             new = _chosen(condition, self._parts(origin), new) if i else self._parts(origin)
-        for target, condition in self._targets(address):
+        for target, condition in targets:
+            if target.variable.scope is None:
+                raise Unsupported(self._place, f"a write to all of {target}, which is not an output of the function")
             self._state.memory.setdefault(target.variable, {})
             for path in new | self._parts(target):
                 self._write(target.at(*path), new.get(path, BLANK), condition)
@@ -219,9 +238,17 @@ class Machine:
             case Part(_, address, step):
                 return {it.at(step): condition for it, condition in self._targets(address)}
             case Convert(type, operand):
-                return words.convert(self._value(operand), type)
+                x = self._value(operand)
+                if isinstance(operand.type, Integer):
+                    self._require_numbers(x)
+                return words.convert(x, type)
+            case Reinterpret(type, operand):
+                return self._reinterpreted(self._value(operand), operand.type, type)
             case Binary(type, name, left, right):
                 x, y = self._value(left), self._value(right)
+                if isinstance(left.type, Pointer):
+                    self._check_pointers(name, x, y)
+                self._require_numbers(*(it for it, side in ((x, left), (y, right)) if isinstance(side.type, Integer)))
                 if name in ("==", "!="):
                     return words.of_truth(words.equal(x, y) if name == "==" else negation(words.equal(x, y)))
                 if name in ("<", ">="):
@@ -231,6 +258,27 @@ class Machine:
                 if isinstance(left.type, Pointer):
                     return words.distance(x, y, self._report)
                 return words.binary(name, x, y, type, self._report)
+
+    def _require_numbers(self, *integers: Word) -> None:
+        if any(Address(TEXT) in it for it in integers):
+            raise Unsupported(self._place, "the value of __LINE__ needs a compiler; install one, or set $CC")
+
+    def _reinterpreted(self, pointer: Word, before: Type, after: Pointer) -> Word:
+        """Allow a ``void *`` to become only the pointer that it was made from."""
+        for address in pointer.keys() - {None}:
+            if isinstance(before, Pointer) and after.target is None:
+                self._pointees.setdefault(address, before.target)
+            elif not compatible(self._pointees[address], after.target):
+                raise outside(self._place, "a conversion between pointer types")
+        return pointer
+
+    def _check_pointers(self, operator: str, x: Word, y: Word) -> None:
+        """Rule out the results that depend on where the compiler puts objects."""
+        texts = [Address(TEXT) in it for it in (x, y)]
+        if all(texts) or (any(texts) and operator not in ("==", "!=")):
+            raise outside(self._place, "a comparison of strings, or an index into one,")
+        if operator in ("==", "!="):
+            self._report(words.may_touch(x, y), "a comparison of a pointer past the end with one to another object")
 
 
 def _within(state: State, label: Label) -> State:

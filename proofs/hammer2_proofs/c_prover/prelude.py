@@ -1,5 +1,6 @@
 """The declarations that stand in for the kernel's headers. A port's own declaration of a name takes precedence."""
 
+import re
 from collections.abc import Mapping
 from typing import Final
 
@@ -11,7 +12,7 @@ typedef signed char int8_t, s8; typedef unsigned char uint8_t, u_int8_t, u_char,
 typedef short int16_t, s16; typedef unsigned short uint16_t, u_int16_t, u_short, u16;
 typedef int int32_t, s32; typedef unsigned uint32_t, u_int32_t, u_int, u32;
 typedef long int64_t, s64, intmax_t, ssize_t, ptrdiff_t;
-typedef unsigned long uint64_t, u_int64_t, u_long, u64, uintmax_t, size_t;
+typedef unsigned long uint64_t, u_int64_t, u_long, u64, uintmax_t, uintptr_t, size_t;
 typedef _Bool bool;
 """
 
@@ -32,22 +33,18 @@ struct hammer2_cluster {
 };
 """
 
-MACROS: Final = (
-    "NULL ((void *)0)",
-    "__predict_true(x) ((x) != 0)",
-    "__predict_false(x) ((x) != 0)",
-    "likely(x) ((x) != 0)",
-    "unlikely(x) ((x) != 0)",
-    "__builtin_expect(x, y) ((long)(x))",
-    "MIN(a, b) ((a) < (b) ? (a) : (b))",
-    "MAX(a, b) ((a) > (b) ? (a) : (b))",
-    "nitems(a) (sizeof(a) / sizeof((a)[0]))",
-    "UINT32_C(x) x ## U",
-    "UINT64_C(x) x ## UL",
-    "INT64_C(x) x ## L",
-)
+MACROS: Final = {
+    **dict.fromkeys(("__predict_true", "__predict_false", "likely", "unlikely"), ("x", "x != 0")),
+    "MIN": ("a b", "a < b ? a : b"),
+    "MAX": ("a b", "a > b ? a : b"),
+    "nitems": ("a", "sizeof(a) / sizeof(a[0])"),
+}
+"""The parameters and the body of each. Arguments are substituted as trees, so they need no brackets."""
+SUFFIXES: Final = {"UINT32_C": "U", "UINT64_C": "UL", "INT64_C": "L"}
+TEXT_MACROS: Final = re.compile(r"PRI([diouxX])(?:8|16|32|64|MAX|PTR)|KERN_[A-Z]+")
 
 LIMITS: Final = {
+    "NULL": "(void *)0",
     "true": "1",
     "false": "0",
     "UINT8_MAX": "255",
@@ -61,19 +58,33 @@ LIMITS: Final = {
 }
 
 ASSERTIONS: Final = ("KKASSERT", "KASSERT", "KASSERTMSG", "MPASS", "assert")
-PANICS: Final = ("panic", "hpanic", "abort", "__assert", "__assert_fail")
-EXITS: Final = ("err", "errx", "exit")
-"""They count as panics, unless the port has a function of that name."""
-MESSAGES: Final = ("kprintf", "printf", "hprintf", "debug_hprintf", "fprintf", "printk")
-TEXTS: Final = ("__func__", "__FUNCTION__", "stderr", "stdout")
-"""Arguments of a message that are not evaluated."""
+PANICS: Final = (
+    *("panic", "hpanic", "abort", "err", "errx", "exit"),
+    *("__assert", "__assert2", "__assert13", "__assert_fail", "__assert_rtn", "__builtin_trap", "__builtin_abort"),
+)
+MESSAGES: Final[dict[str, tuple[str, ...]]] = {
+    **dict.fromkeys(("kprintf", "printf", "hprintf", "debug_hprintf", "printk"), ("format",)),
+    "fprintf": ("stream", "format"),
+    "puts": ("text",),
+    "fputs": ("text", "stream"),
+    "fflush": ("stream",),
+}
+"""The roles of the first arguments of each."""
+STREAMS: Final = ("stderr", "stdout", "__stderrp", "__stdoutp")
+TEXTS: Final = ("__func__", "__FUNCTION__", "__PRETTY_FUNCTION__", "__FILE__")
+KNOWN_TO_COMPILERS: Final = re.compile(
+    r"__(builtin|sync|atomic)_\w+|(l|ll|imax)?abs|ffs(l|ll|imax)?|fls(l|ll)?|b(zero|copy|cmp)|mem(set|cpy|move|cmp|chr)"
+    r"|str(n?len|n?cmp|n?cpy|r?chr)|is(alnum|alpha|ascii|blank|cntrl|digit|graph|lower|print|punct|space|upper|xdigit)"
+    r"|to(ascii|lower|upper)|f?printf|f?puts|putchar|abort|_?exit|free"
+)
+"""A compiler may use its own version of these functions, whatever the port's definition says."""
 ATOMICS: Final = {
     f"atomic_{name}_{size}": operator
     for name, operator in {"set": "|", "clear": "&", "add": "+", "subtract": "-"}.items()
     for size in ("int", "long", "32", "64")
 }
 DEBUG: Final = "hammer2_debug"
-"""The only mutable global that may be read. Its value is taken to be 0."""
+"""The only mutable global that may be read. Its value is taken to be 0, unless the port gives it another."""
 
 
 def _named(prefix: str, numbers: Mapping[str, int], suffix: str = "") -> dict[str, str]:
@@ -112,3 +123,6 @@ CONSTANTS: Final = {
     },
 }
 """The C text of each constant, in the revision that each function comes from."""
+
+MACRO_NAMES: Final = {*MACROS, *SUFFIXES, *LIMITS, *ASSERTIONS, *CONSTANTS["resolve"], *CONSTANTS["check"]} - {DEBUG}
+"""A missing header is assumed to define these, so a condition cannot take them as undefined."""

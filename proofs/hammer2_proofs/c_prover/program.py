@@ -38,6 +38,8 @@ class Integer:
 
     width: int
     signed: bool
+    long_long: bool = field(default=False, compare=False)
+    """It computes as ``long`` does, but pointers to the two must not be mixed."""
 
     @property
     def low(self) -> int:
@@ -82,6 +84,16 @@ LONG: Final = Integer(64, signed=True)
 ULONG: Final = Integer(64, signed=False)
 
 
+def compatible(a: Type, b: Type) -> bool:
+    """Test whether an object of one type may be accessed as the other."""
+    match a, b:
+        case (Pointer(x), Pointer(y)) | (Array(x), Array(y)):
+            return a == b and compatible(x, y)
+        case Integer(), Integer():
+            return a == b and a.long_long == b.long_long
+    return a == b
+
+
 def promoted(type: Integer) -> Integer:
     """Apply the integer promotions."""
     return INT if type.width < INT.width else type
@@ -103,6 +115,11 @@ class Variable:
     scope: object = None
     escapes: bool = False
     """Whether a pointer to it may exist."""
+    const: bool = False
+
+
+TEXT: Final = Variable("a string")
+"""Its address stands for every string literal, and for an unknown ``__LINE__``. These can be passed on and printed."""
 
 
 class Index(NamedTuple):
@@ -167,6 +184,14 @@ class Convert:
 
 
 @dataclass(frozen=True)
+class Reinterpret:
+    """A pointer converted to or from ``void *``."""
+
+    type: Pointer
+    operand: "Expression"
+
+
+@dataclass(frozen=True)
 class Binary:
     """An operator on converted operands."""
 
@@ -176,7 +201,7 @@ class Binary:
     right: "Expression"
 
 
-Expression: TypeAlias = Constant | Load | Part | Convert | Binary
+Expression: TypeAlias = Constant | Load | Part | Convert | Reinterpret | Binary
 
 
 # ---------------------------------------------------------------- instructions
@@ -201,6 +226,8 @@ class Store(NamedTuple):
 
     address: Expression
     value: Expression
+    initial: bool = False
+    """Whether it is part of a declaration, and so may write a constant."""
 
 
 class Copy(NamedTuple):
@@ -208,13 +235,20 @@ class Copy(NamedTuple):
 
     address: Expression
     source: Expression | None
+    initial: bool = False
 
 
 class Stop(NamedTuple):
     """An assertion fails."""
 
 
-Instruction: TypeAlias = Label | Jump | Store | Copy | Stop
+class Undefined(NamedTuple):
+    """Execution must not get here."""
+
+    behaviour: str
+
+
+Instruction: TypeAlias = Label | Jump | Store | Copy | Stop | Undefined
 Code: TypeAlias = list[tuple[Place, Instruction]]
 
 

@@ -97,7 +97,7 @@ class _Symbolic:
         self._known: dict[tuple[object, ...], tuple[object, Lifted]] = {}
         self.case, self.other, domain = inputs
         self._hypotheses = (conjunction(*domain), standard.admits(self, self.case))
-        self._ask = Abstraction(self._hypotheses).ask
+        self._ask = Abstraction(self._hypotheses, self.case.nmasters if function.decision == "check" else None).ask
 
     def python(self, function: Callable[..., object], *arguments: object) -> Lifted:
         key = (function, *map(id, arguments))

@@ -3,8 +3,12 @@
 Sums and choices of numbers are expanded into their alternatives. Each comparison that remains, such as that of two
 tids, becomes an input of a circuit, with the laws of a total order. A proof for the circuit is a proof of the query. A
 model may be spurious: then z3 supplies the law of arithmetic that it breaks, and the search goes on.
+
+The number of masters is the one input that ports compute with. It has few values, so each term over it is tabulated,
+and a comparison of such terms is reduced to comparisons of the input with constants.
 """
 
+import operator
 import time
 from collections.abc import Sequence
 from functools import partial
@@ -18,8 +22,10 @@ from hammer2_proofs.c_prover.circuit import FALSE, PATTERNS, TRUE, Circuit, Lite
 from hammer2_proofs.smt.obligations import ASK, INTERRUPTED, Found
 from hammer2_proofs.smt.values import Truth, concrete_truth, conjunction
 
-Atom: TypeAlias = int | str
-"""A constant, or the name of a term that is not expanded."""
+Table: TypeAlias = tuple[int, ...]
+"""The value of a term for each value of the byte."""
+Atom: TypeAlias = int | Table | str
+"""A constant, a function of the byte, or the name of a term that is not expanded."""
 Alternatives: TypeAlias = dict[Atom, Literal]
 
 MOST_ALTERNATIVES: Final = 64
@@ -27,16 +33,34 @@ MOST_ORDERED: Final = 32
 """A larger group of terms gets no laws, because their number is cubic."""
 MOST_LEMMAS: Final = 60
 """After this many spurious models, the original query goes to z3."""
-NUMERALS: Final = {z3.Z3_OP_ADD: int.__add__, z3.Z3_OP_SUB: int.__sub__, z3.Z3_OP_MUL: int.__mul__}
+NUMERALS: Final = {z3.Z3_OP_ADD: operator.add, z3.Z3_OP_SUB: operator.sub, z3.Z3_OP_MUL: operator.mul}
+BYTE_VALUES: Final = tuple(range(256))
+BYTE: Final = "byte"
+MOST_THRESHOLDS: Final = 4
+"""A comparison of tables that changes its truth more often becomes an input of its own."""
+
+
+def _table(atom: int | Table) -> Table:
+    return (atom,) * len(BYTE_VALUES) if isinstance(atom, int) else atom
+
+
+def _divides(term: z3.ArithRef, kind: int) -> bool:
+    """Test for a division by a positive constant, which z3 rounds down as Python does."""
+    return bool(kind == z3.Z3_OP_IDIV and z3.is_int_value(term.arg(1)) and term.arg(1).as_long() > 0)
 
 
 class Abstraction:
     """Decides queries under the same hypotheses. They share the circuit and its lemmas."""
 
-    def __init__(self, hypotheses: Sequence[Truth]) -> None:
+    def __init__(self, hypotheses: Sequence[Truth], byte: z3.ArithRef | None = None) -> None:
+        """``byte`` is a variable that the hypotheses keep between 0 and 255."""
         self._circuit = Circuit()
         self._done: dict[int, tuple[z3.ExprRef, Any]] = {}
         self._terms: dict[Atom, z3.ArithRef] = {}
+        self._compared_tables: dict[tuple[Atom, Atom], Literal | None] = {}
+        if byte is not None:
+            self._terms[BYTE] = self._terms[BYTE_VALUES] = byte
+            self._done[byte.get_id()] = byte, {BYTE_VALUES: TRUE}
         self._below: dict[tuple[Atom, Atom], Literal] = {}
         self._meanings: dict[Literal, z3.BoolRef] = {}
         """The condition that each input of the circuit stands for."""
@@ -129,18 +153,40 @@ class Abstraction:
         elif kind == z3.Z3_OP_ITE:
             test, x, y = parts
             found = {it: self._circuit.choose(test, x.get(it, FALSE), y.get(it, FALSE)) for it in x | y}
-        elif kind in NUMERALS and all(isinstance(it, int) for part in parts for it in part):
+        elif (kind in NUMERALS or _divides(term, kind)) and not any(isinstance(it, str) for x in parts for it in x):
             found = parts[0]
             for part in parts[1:]:
                 ways: dict[Atom, list[Literal]] = {}
                 for (a, c), (b, d) in product(found.items(), part.items()):
-                    ways.setdefault(NUMERALS[kind](int(a), b), []).append(self._circuit.all(c, d))
+                    ways.setdefault(self._computed(kind, a, b), []).append(self._circuit.all(c, d))
                 found = {it: self._circuit.any(*way) for it, way in ways.items() if len(ways) <= MOST_ALTERNATIVES}
         found = {it: c for it, c in found.items() if c != FALSE}
         if 0 < len(found) <= MOST_ALTERNATIVES:
             return found
         self._terms[name := f"t{len(self._terms)}"] = term
         return {name: TRUE}
+
+    def _computed(self, kind: int, a: Any, b: Any) -> Atom:  # noqa: ANN401 - constants or tables
+        apply = NUMERALS.get(kind, operator.floordiv)
+        if isinstance(a, int) and isinstance(b, int):
+            return int(apply(a, b))
+        table = tuple(map(apply, _table(a), _table(b)))
+        if min(table) == max(table):
+            return int(table[0])
+        if table not in self._terms:  # z3 divides integers with /
+            self._terms[table] = NUMERALS.get(kind, operator.truediv)(self._terms.get(a, a), self._terms.get(b, b))
+        return table
+
+    def _by_thresholds(self, a: int | Table, b: int | Table) -> Literal | None:
+        """Express ``a < b`` by comparisons of the byte with constants, if a few are enough."""
+        truths = list(map(operator.lt, _table(a), _table(b)))
+        changes = [k for k in BYTE_VALUES[1:] if truths[k] != truths[k - 1]]
+        if len(changes) > MOST_THRESHOLDS:
+            return None
+        literal = TRUE if truths[-1] else FALSE
+        for k in reversed(changes):
+            literal = self._circuit.choose(self._less(BYTE, k), TRUE if truths[k - 1] else FALSE, literal)
+        return literal
 
     def _compared(self, x: Alternatives, y: Alternatives, *, equal: bool) -> Literal:
         circuit = self._circuit
@@ -154,6 +200,11 @@ class Abstraction:
     def _less(self, a: Atom, b: Atom) -> Literal:
         if isinstance(a, int) and isinstance(b, int):
             return TRUE if a < b else FALSE
+        if not isinstance(a, str) and not isinstance(b, str):
+            if (a, b) not in self._compared_tables:
+                self._compared_tables[a, b] = self._by_thresholds(a, b)
+            if (literal := self._compared_tables[a, b]) is not None:
+                return literal
         if a != b and (a, b) not in self._below:
             self._below[a, b] = self._input(self._terms.get(a, a) < self._terms.get(b, b))
         return self._below.get((a, b), FALSE)
@@ -164,7 +215,7 @@ class Abstraction:
         """Group the terms that are compared with each other, each group with its constants."""
         groups: list[set[Atom]] = []
         for pair in self._below:
-            touched = [it for it in groups if any(isinstance(x, str) and x in it for x in pair)]
+            touched = [it for it in groups if any(not isinstance(x, int) and x in it for x in pair)]
             groups = [it for it in groups if it not in touched] + [set(pair).union(*touched)]
         return groups
 

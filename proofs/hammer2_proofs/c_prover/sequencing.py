@@ -15,7 +15,7 @@ from hammer2_proofs.c_prover.program import (
     Jump,
     Load,
     Part,
-    Stop,
+    Reinterpret,
     Store,
     Variable,
 )
@@ -53,7 +53,7 @@ def _reads(expression: Expression | None) -> Iterator[Region]:
         case Load(_, address):
             yield _region(address)
             yield from _reads(address)
-        case Part(_, operand) | Convert(_, operand):
+        case Part(_, operand) | Convert(_, operand) | Reinterpret(_, operand):
             yield from _reads(operand)
         case Binary(_, _, left, right):
             yield from (*_reads(left), *_reads(right))
@@ -71,8 +71,6 @@ def effects(instructions: Iterable[Instruction], value: Expression | None) -> Ef
                     found.reads.add(_region(source))
             case Jump(condition):
                 found.reads.update(_reads(condition))
-            case Stop():  # the outputs at a failed assertion are compared
-                found.reads.add(INDIRECT)
     return found
 
 

@@ -1,19 +1,19 @@
 """Translate a C function, with the helpers that it calls, to a program."""
 
+import re
 from collections import ChainMap
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 
 from pycparser import c_ast
 
 from hammer2_proofs.c_prover import prelude, sequencing
-from hammer2_proofs.c_prover.declarations import Node, Unit
-from hammer2_proofs.c_prover.expressions import VOID, Expressions, pointer_to, target_of
+from hammer2_proofs.c_prover.declarations import Node, Unit, descendants
+from hammer2_proofs.c_prover.expressions import VOID, pointer_to, target_of
+from hammer2_proofs.c_prover.library import Library
 from hammer2_proofs.c_prover.program import (
-    INT,
-    UINT,
-    ULONG,
     Array,
     Code,
     Constant,
@@ -29,14 +29,16 @@ from hammer2_proofs.c_prover.program import (
     Pointer,
     Program,
     Stop,
+    Store,
     Struct,
     Type,
+    Undefined,
     Unsupported,
     Variable,
     outside,
     promoted,
 )
-from hammer2_proofs.c_prover.typing_rules import ONE, ZERO, converted, operation, size_of
+from hammer2_proofs.c_prover.typing_rules import ONE, ZERO, converted, operation
 
 
 @dataclass
@@ -52,14 +54,30 @@ class Frame:
     cases: dict[Node, Label] = field(default_factory=dict)
 
 
-def _descendants(node: Node, *, skip: type | tuple[()] = ()) -> Iterator[Node]:
-    if not isinstance(node, skip):
-        yield node
-        for child in node:
-            yield from _descendants(child, skip=skip)
+def _require_no_local_types(function: Node) -> None:
+    """Refuse them even in an operand that is not translated, because they could hide a name of the file."""
+    for node in descendants(function):
+        if isinstance(node, c_ast.Union) and node.decls is not None:
+            raise outside(node.coord, "a union")
+        if isinstance(node, c_ast.Struct | c_ast.Enum) and any(True for _ in node):
+            raise outside(node.coord, "a type that is not defined at file scope")
 
 
-class Translator(Expressions):
+def _names_used(node: Node) -> Iterator[str]:
+    """Yield the variables that an initializer mentions. Members are no variables."""
+    match node:
+        case c_ast.ID():
+            yield node.name
+        case c_ast.StructRef():
+            yield from _names_used(node.name)
+        case c_ast.NamedInitializer():
+            yield from _names_used(node.expr)
+        case _:
+            for child in node:
+                yield from _names_used(child)
+
+
+class Translator(Library):
     """Translates one function. Every construct in it and its helpers must be supported, reachable or not."""
 
     def __init__(self, unit: Unit) -> None:
@@ -98,122 +116,114 @@ class Translator(Expressions):
 
     def _inline(self, function: Node, arguments: Sequence[Expression]) -> Expression:
         name, place, start = function.decl.name, function.coord, len(self.code)
-        returns = self.types.of(function.decl.type.type)
+        _require_no_local_types(function)
+        returns, promises = self.types.of(function.decl.type.type), self.unit.promises(name)
         frame = Frame(name, None if returns is None else self.temporary(returns, f"the result of {name}"))
-        frame.labels = {it.name: Label() for it in _descendants(function.body) if isinstance(it, c_ast.Label)}
+        frame.labels = {it.name: Label() for it in descendants(function.body) if isinstance(it, c_ast.Label)}
         if frame.result:
             self.emit(place, Copy(frame.result, None))
         outer, self.names = self.names, ChainMap()
         self._frames.append(frame)
         with self.scope(place):
-            for (parameter, type), value in zip(self._parameters(function), arguments, strict=True):
-                self.names[parameter] = self.temporary(type, parameter)
-                self.assign(self.names[parameter], value, place)
+            declarations = function.decl.type.args.params if arguments else []
+            for node, (_, type), value in zip(declarations, self._parameters(function), arguments, strict=True):
+                const = not isinstance(node.type, c_ast.ArrayDecl) and self.types.is_const(node)
+                with self._declaring(node, Variable(node.name, self.scopes[-1]), type, const=const) as address:
+                    self.assign(address, value, place)
+            self._require_non_null(function, promises)
+            body = len(self.code)
             self._statement(function.body)
             self.emit(place, frame.end)
+            self._require_promises(function, promises, body)
         self._frames.pop()
         self.names = outer
         self.bodies.append(range(start, len(self.code)))
         return Load(returns, frame.result) if frame.result else VOID
 
+    def _require_non_null(self, function: Node, promises: set[str]) -> None:
+        for promise in sorted(it for it in promises if it.startswith("nonnull")):
+            numbers = list(map(int, re.findall(r"\d+", promise)))
+            for number, (name, type) in enumerate(self._parameters(function), 1):
+                if isinstance(type, Pointer) and (number in numbers or not numbers):
+                    self.require(Load(type, self.names[name]), f"a null pointer for the nonnull {name}", function.coord)
+
+    def _require_promises(self, function: Node, promises: set[str], body: int) -> None:
+        """Check the attributes of a function at its end. The compiler relies on them without a check."""
+        name, place = function.decl.name, function.coord
+        if "noreturn" in promises:
+            self.emit(place, Undefined(f"a return from the noreturn function {name}"))
+        for promise in sorted(promises & {"pure", "const"}):
+            reads, writes = self.effects_since(body)
+            stops = any(isinstance(it, Stop) for _, it in self.code[body:])
+            if stops or sequencing.INDIRECT in (writes | reads if promise == "const" else writes):
+                raise outside(place, f"the attribute {promise} on {name}, which may not keep to it,")
+
     def call(self, node: Node) -> Expression:
-        """Inline a helper, or translate one of the kernel's functions."""
+        """Inline the port's function, or translate one of the kernel's."""
         place, arguments = node.coord, list(node.args or ())
         if not isinstance(node.name, c_ast.ID) or node.name.name in self.names:
             raise outside(place, "a call through a pointer")
         name = node.name.name
-        function = self._definition(name)
+        function = self.unit.declaration("function", name)
         if function is None:
-            self._builtin(name, arguments, place)
-            self.unit.assumptions.functions.add(name)
-            return VOID
+            return self.assumed_call(name, arguments, place)
         if any(it.name == name for it in self._frames):
             raise outside(place, f"the recursive call of {name}")
         if len(arguments) != len(self._parameters(function)):
             raise Unsupported(place, f"{name} is called with the wrong number of arguments")
+        if "static" not in function.decl.storage and (
+            function.decl.funcspec or prelude.KNOWN_TO_COMPILERS.fullmatch(name)
+        ):
+            raise Unsupported(function.coord, f"the compiler may call another {name} than this one; make it static")
+        if arguments and self._frames and not self.unit.has_prototype(name, self._frames[-1].name):
+            raise outside(place, f"a call of {name} without a prototype")
         return self._inline(function, self.unsequenced(place, [partial(self.value, it) for it in arguments]))
-
-    def _definition(self, name: str) -> Node:
-        """Return the port's definition. The prelude stands in for an atomic in assembler or over void pointers."""
-        if name in prelude.PANICS + prelude.MESSAGES:
-            return None
-        if name in prelude.ATOMICS:
-            try:
-                Translator(self.unit).program(name)
-            except Unsupported:
-                return None
-        return self.unit.declaration("function", name)
-
-    def _builtin(self, name: str, arguments: list[Node], place: Place) -> None:
-        if name in prelude.PANICS + prelude.EXITS:
-            self.emit(place, Stop())
-        elif name in prelude.ASSERTIONS and arguments:
-            holds = Label()
-            self.branch(arguments[0], holds, when=True)
-            self.emit(place, Stop())
-            self.emit(place, holds)
-        elif name in prelude.MESSAGES:
-            evaluated = [it for it in arguments if getattr(it, "type", "") != "string"]
-            evaluated = [it for it in evaluated if not (isinstance(it, c_ast.ID) and it.name in prelude.TEXTS)]
-            for value in self.unsequenced(place, [partial(self.value, it) for it in evaluated]):
-                self.saved(value, place)
-        elif name in prelude.ATOMICS and len(arguments) == 2:
-            address, value = self.unsequenced(place, [partial(self.value, it) for it in arguments])
-            type, target = ULONG if name.endswith(("long", "64")) else UINT, target_of(address, place)
-            if not isinstance(target, Integer) or target.width != type.width:
-                raise outside(place, f"{name} on an object of another width")
-            value = converted(value, type, place)
-            value = operation("^", value, Constant(INT, -1), place) if "clear" in name else value
-            self.update(address, prelude.ATOMICS[name], value, place)
-        elif (name, len(arguments)) in (("bzero", 2), ("memset", 3)):
-            self._clear(name, arguments, place)
-        else:
-            raise Unsupported(place, f"{name} is not defined; give its header with --header, or use --define")
-
-    def _clear(self, name: str, arguments: list[Node], place: Place) -> None:
-        """Translate a call that zeroes one whole object."""
-        first, *fill, size = arguments
-        address = self.value(first)
-        if isinstance(address, Part) and isinstance(address.step, Index):
-            address = address.address
-        type = target_of(address, place)
-        is_sizeof = isinstance(size, c_ast.UnaryOp) and size.op == "sizeof"
-        whole = self.type_of(size.expr) == type if is_sizeof else self.constant(size) == size_of(type, place)
-        if not whole or any(map(self.constant, fill)):
-            raise outside(place, f"{name}, unless it zeroes one whole object,")
-        self._initialize(self.saved(address, place), None, place)
 
     # ------------------------------------------------------------ declarations
 
     def table(self, declaration: Node, place: Place) -> Expression:
-        """Initialize a constant with static storage before the function starts."""
-        element = declaration.type
-        while isinstance(element, c_ast.ArrayDecl):
-            element = element.type
-        if not isinstance(element, c_ast.TypeDecl) or "const" not in element.quals or declaration.init is None:
+        """Initialize a constant of the file before the function starts."""
+        names, self.names = self.names, ChainMap()
+        address = self._static(declaration, place)
+        self.names = names
+        return address
+
+    def _static(self, declaration: Node, place: Place) -> Expression:
+        if not self.types.is_const(declaration) or declaration.init is None:
             raise outside(place, f"the global or static variable {declaration.name}")
         if declaration not in self._tables:
-            names, self.names = self.names, ChainMap()
             with self.aside() as code:
                 self._tables[declaration] = self._declare(declaration, self.scopes[0])
             self._prologue += code
-            self.names = names
         return self._tables[declaration]
+
+    @contextmanager
+    def _declaring(self, node: Node, variable: Variable, type: Type, *, const: bool) -> Iterator[Expression]:
+        """Bring a variable into scope. The block writes its initial value."""
+        if node.name is None or self.unit.is_type(node.name):
+            raise outside(node.coord, "a variable without a name, or with that of a type,")
+        variable.const, start = const, len(self.code)
+        self.names[node.name] = pointer_to(variable, type)
+        yield self.names[node.name]
+        for at, (place, instruction) in enumerate(self.code[start:], start):
+            if isinstance(instruction, Store | Copy) and variable in sequencing.effects([instruction], None).writes:
+                self.code[at] = place, instruction._replace(initial=True)
 
     def _declare(self, node: Node, scope: object) -> Expression:
         length = len(node.init.exprs) if isinstance(node.init, c_ast.InitList) else None
         if length and getattr(node.type, "dim", True) is None:
             if any(isinstance(it, c_ast.NamedInitializer) for it in node.init.exprs):
                 raise outside(node.coord, "a designator in an array without a size")
-        address = self.names[node.name] = pointer_to(
-            Variable(node.name, scope), self.types.of(node, self.constant, length)
-        )
-        self.emit(node.coord, Copy(address, None))
-        if node.init:
-            self._initialize(address, node.init, node.coord)
+        if length and node.name in _names_used(node.init):
+            raise outside(node.coord, f"an initializer of {node.name} that uses it")
+        type = self.types.of(node, self.constant, length)
+        with self._declaring(node, Variable(node.name, scope), type, const=self.types.is_const(node)) as address:
+            self.emit(node.coord, Copy(address, None))
+            if node.init:
+                self.initialize(address, node.init, node.coord)
         return address
 
-    def _initialize(self, address: Expression, node: Node, place: Place) -> None:
+    def initialize(self, address: Expression, node: Node, place: Place) -> None:
         """Apply an initializer. None stands for zeros."""
         type = target_of(address, place)
         steps: dict[str | int, tuple[str | Index, Type]] = {}
@@ -242,18 +252,25 @@ class Translator(Expressions):
         effects = []
         for key, (step, part) in steps.items():
             start = len(self.code)
-            self._initialize(Part(Pointer(part), address, step), given.get(key), place)
+            self.initialize(Part(Pointer(part), address, step), given.get(key), place)
             effects.append(sequencing.effects([it for _, it in self.code[start:]], None))
             effects[-1].writes.difference_update(sequencing.effects([Copy(address, None)], None).writes)
         self.orders.append((place, partial(sequencing.conflict, [it for it in effects if it.reads or it.writes])))
 
     # ------------------------------------------------------------ statements
 
+    def block(self, node: Node) -> None:
+        """Translate a statement expression whose value is not used, as that of glibc's assert."""
+        jumps = c_ast.Return | c_ast.Goto | c_ast.Label | c_ast.Break | c_ast.Continue | c_ast.Case | c_ast.Default
+        if not self._frames or any(isinstance(it, jumps) for it in descendants(node)):
+            raise outside(node.coord, "a jump or label in a statement expression")
+        self._statement(node)
+
     def _statement(self, node: Node) -> None:
         frame, place = self._frames[-1], node.coord
         match node:
             case c_ast.Decl() if {"static", "extern"} & {*node.storage}:
-                self.names[node.name] = self.table(node, place)
+                self.names[node.name] = self._static(node, place)
             case c_ast.Decl():
                 self._declare(node, self.scopes[-1])
             case c_ast.DeclList():
@@ -312,8 +329,10 @@ class Translator(Expressions):
     def _loop(self, node: Node, frame: Frame, place: Place) -> None:
         """Put the test after the body, so that each round starts with the one backward jump."""
         body, step, test, end = Label(), Label(), Label(), Label()
-        if getattr(node, "init", None):
-            self._statement(node.init)
+        if isinstance(start := getattr(node, "init", None), c_ast.DeclList):
+            self._statement(start)
+        elif start:
+            self.discard(start)
         if not isinstance(node, c_ast.DoWhile):
             self.emit(place, Jump(ONE, test))
         self.emit(place, body)
@@ -324,7 +343,8 @@ class Translator(Expressions):
         frame.continues.pop()
         self.emit(place, step)
         if getattr(node, "next", None):
-            self._statement(node.next)
+            with self.scope(place):
+                self.discard(node.next)
         self.emit(place, test)
         if node.cond:
             with self.scope(place):
@@ -337,7 +357,7 @@ class Translator(Expressions):
         if not isinstance(subject.type, Integer):
             raise outside(place, "a switch on anything but an integer")
         otherwise = end = Label()
-        for it in _descendants(node.stmt, skip=c_ast.Switch):
+        for it in descendants(node.stmt, skip=c_ast.Switch):
             if isinstance(it, c_ast.Default):
                 otherwise = frame.cases[it] = Label()
             elif isinstance(it, c_ast.Case):

@@ -6,7 +6,7 @@ from typing import Final
 
 from pycparser import c_ast
 
-from hammer2_proofs.c_prover.declarations import Node, Unit
+from hammer2_proofs.c_prover.declarations import OURS, Node, Unit
 from hammer2_proofs.c_prover.program import (
     BOOL,
     INT,
@@ -21,10 +21,12 @@ from hammer2_proofs.c_prover.program import (
     Integer,
     Place,
     Pointer,
+    Reinterpret,
     Struct,
     Type,
     Unsupported,
     common,
+    compatible,
     outside,
     promoted,
 )
@@ -62,25 +64,50 @@ class Types:
             case c_ast.Enum(values=None) if enumerators := self._unit.enumeration(node.name):
                 return INT if any(self.enumerator(it.name) < 0 for it in enumerators) else UINT
             case c_ast.IdentifierType():
-                return self._named(node.names, node.coord)
+                return self.named(node.names, node.coord)
         names = {c_ast.FuncDecl: "a function pointer or local prototype", c_ast.Union: "a union"}
         raise outside(node.coord, names.get(type(node), "a type that is not defined at file scope"))
 
-    def _named(self, names: list[str], place: Place) -> Type:
+    def named(self, names: list[str], place: Place) -> Type:
+        """Resolve the words of a basic type, or the name of a typedef."""
         if names in (["void"], ["_Bool"]):
             return None if names == ["void"] else BOOL
         if set(names) <= {*WIDTHS, "int", "signed", "unsigned"}:
-            return Integer(next((WIDTHS[it] for it in names if it in WIDTHS), 32), "unsigned" not in names)
-        definition = self._unit.declaration("type", names[0])
+            unsigned = "unsigned" in names or (names == ["char"] and "__CHAR_UNSIGNED__" in self._unit.text.macros)
+            return Integer(
+                next((WIDTHS[it] for it in names if it in WIDTHS), 32), not unsigned, names.count("long") > 1
+            )
+        definition = self._unit.declaration("type", names[0]) if len(names) == 1 else None
         if definition is None:
             raise outside(place, f"the type {' '.join(names)}")
-        return self.of(definition)
+        type = self.of(definition)
+        if names == ["size_t"] and type != ULONG:
+            raise outside(place, "a target whose size_t does not have 64 bits")
+        return type
+
+    @property
+    def text(self) -> Pointer:
+        """The type of a string literal, once it is a pointer."""
+        return Pointer(self.named(["char"], OURS))
+
+    def is_const(self, node: Node) -> bool:
+        """Test whether a declarator makes its object a constant."""
+        match node:
+            case c_ast.TypeDecl() | c_ast.PtrDecl() if "const" in (node.quals or ()):
+                return True
+            case c_ast.Decl() | c_ast.Typedef() | c_ast.ArrayDecl() | c_ast.TypeDecl():
+                return self.is_const(node.type)
+            case c_ast.IdentifierType(names=[name]):
+                return self.is_const(self._unit.declaration("type", name))
+        return False
 
     def member(self, struct: Struct, name: str, place: Place) -> Type:
         """Return the type of a member."""
         declaration = self._unit.member(struct.tag, name)
         if declaration is None:
             raise Unsupported(place, f"struct {struct.tag} has no known member {name}")
+        if self.is_const(declaration):
+            raise outside(place, f"the const member {name}")
         return self.of(declaration)
 
     def enumerator(self, name: str) -> int:
@@ -130,12 +157,14 @@ def is_null(x: Expression) -> bool:
 
 def converted(x: Expression, type: Type, place: Place) -> Expression:
     """Convert a scalar as an assignment or a cast does."""
-    if isinstance(type, Integer | Pointer) and x.type == type:
+    if (isinstance(type, Integer) and x.type == type) or (isinstance(type, Pointer) and compatible(x.type, type)):
         return x
     if isinstance(type, Integer) and isinstance(x.type, Integer):
         return Convert(type, x)
     if isinstance(type, Pointer) and is_null(x):
         return Constant(type, None)
+    if isinstance(type, Pointer) and isinstance(x.type, Pointer) and None in (type.target, x.type.target):
+        return Reinterpret(type, x)
     if type == BOOL and isinstance(x.type, Pointer):
         return Convert(BOOL, x)
     raise outside(place, "a conversion between pointer types, or between an integer and another type,")
@@ -155,7 +184,11 @@ def operation(name: str, x: Expression, y: Expression, place: Place) -> Expressi
         case (Pointer(), _) | (_, Pointer()) if name in ("==", "!="):
             pointer = x.type if isinstance(x.type, Pointer) and not is_null(x) else y.type
             pointer = pointer if isinstance(pointer, Pointer) else x.type
+            if pointer == Pointer(None) and not (is_null(x) or is_null(y)):
+                raise outside(place, "a comparison of void pointers")
             return Binary(INT, name, converted(x, pointer, place), converted(y, pointer, place))
+        case (Pointer(None), _) | (_, Pointer(None)):
+            pass
         case Pointer(), Pointer() if x.type == y.type and name in ("-", "<", ">="):
             distance = Binary(LONG, "-", x, y)
             return distance if name == "-" else Binary(INT, name, distance, ZERO)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 from functools import reduce
+from itertools import product
 from typing import Final, TypeAlias, cast
 
 import z3
@@ -335,6 +336,16 @@ def distance(x: Word, y: Word, report: Report) -> Word:
         else:
             report(condition, "the order or distance of pointers into different objects")
     return word(found)
+
+
+def may_touch(x: Word, y: Word) -> Truth:
+    """Return the condition that one pointer is past the end of an array, and the other is in another object."""
+    found = []
+    for a, b in product(x, y):
+        if isinstance(a, Address) and isinstance(b, Address) and _position(a)[0] != _position(b)[0]:
+            if any(0 < length == position for _, (position, length) in map(_position, (a, b))):
+                found.append(conjunction(x[a], y[b]))
+    return disjunction(*found)
 
 
 def targets(pointer: Word, report: Report) -> list[tuple[Address, Truth]]:

@@ -20,8 +20,8 @@ RANGES: Final = {
     **dict.fromkeys(("key", "tid"), (0, TOP)),
     **dict.fromkeys(("nmasters", "type", "keybits"), (0, 255)),
     **dict.fromkeys(("flags", "slot_flags", "bytes"), (0, 2**32 - 1)),
-    **dict.fromkeys(("error", "focus_index"), (-(2**31), 2**31 - 1)),
-    **dict.fromkeys(("end", "ddflag"), (0, 1)),
+    **dict.fromkeys(("error", "focus_index", "ddflag"), (-(2**31), 2**31 - 1)),
+    "end": (0, 1),
 }
 
 

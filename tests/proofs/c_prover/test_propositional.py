@@ -45,3 +45,18 @@ def test_a_difference_that_no_sample_shows_is_not_merged_away():
     needle = z3.And([it if i % 2 else z3.Not(it) for i, it in enumerate(bits)])
     assert callable(Abstraction([]).ask([z3.And(P[0], z3.Not(needle)) != P[0]], 100))
     assert callable(Abstraction([]).ask([z3.Or(P[0], needle) != P[0]], 100))
+
+
+def test_terms_over_the_byte_are_compared_exactly():
+    random, byte, seen = Random(1), X[0], Counter()
+    domain = [byte >= 0, byte <= 255]
+    terms = [byte, byte / 2 + 1, byte / 2 + 1 - (byte - 3), (2 - byte) / 3, byte - byte / 2 * 2, byte * byte, X[1]]
+    terms += [z3.If(P[0], byte, 3) / 2, *map(z3.IntVal, (0, 1, 3, 128, 255))]
+    abstraction = Abstraction(domain, byte)
+    for _ in range(60):
+        pairs = (random.sample(terms, 2) for _ in range(3))
+        query = [*domain, *(random.choice([a < b, a >= b, a == b]) for a, b in pairs)]
+        model = abstraction.ask(query, 100)
+        assert (model is None) == (find_model(query) is None), query
+        seen[model is None] += 1
+    assert min(seen[True], seen[False]) > 10

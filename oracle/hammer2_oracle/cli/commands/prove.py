@@ -24,7 +24,8 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.repairs import Repairs
 
 FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
-SOURCE_OPTIONS: Final = ("headers", "defines", "function", "slots", "properties_only", "profile", "directory")
+REQUESTED: Final = ("headers", "defines", "include_dirs", "function", "slots", "directory")
+SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
 
 
 @click.command("prove")
@@ -54,6 +55,14 @@ SOURCE_OPTIONS: Final = ("headers", "defines", "function", "slots", "properties_
 @click.option("--source", type=FILE, metavar="FILE", help="Prove the function in this C file instead of the reference.")
 @click.option("--header", "headers", type=FILE, multiple=True, metavar="FILE", help="With --source: read it first.")
 @click.option("--define", "defines", multiple=True, metavar="NAME[=VALUE]", help="With --source: define a macro.")
+@click.option(
+    "--include-dir",
+    "include_dirs",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    multiple=True,
+    metavar="DIR",
+    help="With --source: look for includes here.",
+)
 @click.option("--function", default="", metavar="NAME", help="With --source: its name, if not HAMMER2's usual one.")
 @click.option(
     "--slots",
@@ -87,8 +96,8 @@ def prove(  # noqa: PLR0913 - one parameter per option
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
 
-    --source proves a port's resolve or check from its C text, without compiling it: either that all outputs equal those
-    of the reference under --semantics, or each property.
+    --source proves a port's resolve or check from its C text: either that all outputs equal those of the reference
+    under --semantics, or each property. The file is preprocessed with $CC or cc, but nothing is compiled or run.
     """
     if sample and not teeth:
         raise click.UsageError("--sample needs --mutation")
@@ -162,5 +171,5 @@ def _prove_source(
     from hammer2_proofs.c_prover.claims import Standard
 
     standard = Standard(semantics, one_node, port["properties_only"])
-    given = {name: port[name] for name in ("source", "headers", "defines", "function", "slots", "directory")}
+    given = {name: port[name] for name in ("source", *REQUESTED)}
     return run(Request(standard=standard, names=names, timeout=timeout, **given), as_json)

@@ -21,13 +21,14 @@ from hammer2_oracle.conform.resolve.shrinking import smaller
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import explanation
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of, output_of
 from hammer2_proofs.c_prover.calling import Answer, Case, Function, Lifted
 from hammer2_proofs.c_prover.claims import DEFINED, EQUAL, Standard
 from hammer2_proofs.c_prover.program import Unsupported
-from hammer2_proofs.c_prover.proof import Proof, Standing
+from hammer2_proofs.c_prover.proof import Counterexample, Proof, Standing
 from hammer2_proofs.decision.examples import told
 from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Status
 from hammer2_proofs.support.progress import progress_display
@@ -36,6 +37,7 @@ from hammer2_spec.decision import notation
 from hammer2_spec.decision.configuration import Configuration
 from hammer2_spec.semantics import Semantics
 from hammer2_spec.vote.calls import Call
+from hammer2_spec.vote.check import reorderings, slot_order_is_irrelevant
 from hammer2_spec.vote.repairs import Repairs
 
 DEFAULT_SLOTS: Final = {"resolve": 8, "check": 4}
@@ -55,6 +57,7 @@ class Request(NamedTuple):
     slots: int | None
     timeout: float | None
     directory: Path
+    include_dirs: Sequence[Path] = ()
 
     @property
     def decision(self) -> str:
@@ -76,6 +79,7 @@ class Request(NamedTuple):
         words += ["--profile", "one-node"] if one_node else ["--slots", str(self.sizes[-1])]
         words += [word for it in self.headers for word in ("--header", from_here(str(it)))]
         words += [word for it in self.defines for word in ("--define", it)]
+        words += [word for it in self.include_dirs for word in ("--include-dir", from_here(str(it)))]
         words += ["--function", self.function] if self.function else []
         return pasted("prove", *words, *(["--timeout", f"{self.timeout:g}"] if self.timeout else []), *self.names)
 
@@ -85,10 +89,13 @@ def run(request: Request, as_json: bool) -> ExitStatus:
     started = time.process_time()
     try:
         proof = _proof(request)
+        printer = _Printer(proof)
         with progress_display("proving") as update:
             try:
                 for slots, name in proof.run(request.timeout or TIMEOUT_SECONDS):
                     update(text=f"{name}, {_slots([slots])}")
+                    if not as_json:
+                        printer.print_decided()
             except KeyboardInterrupt:
                 complain("stopped before all sizes were tried")
     except Unsupported as error:
@@ -107,13 +114,8 @@ def run(request: Request, as_json: bool) -> ExitStatus:
     if as_json:
         click.echo(json.dumps(_as_json(proof, request, saved) | {"status": status, "cpu_seconds": round(seconds, 3)}))
         return status
-    screen = Screen()
-    for line in _preamble(proof.function):
-        screen.line(line)
-    for standing in proof.standings:
-        screen.line(_headline(standing), "" if standing.status is Status.PROVED else "bold red")
-        for line in _drawn(standing, proof.standard):
-            screen.line(f"    {line}")
+    printer.print_rest()
+    screen = printer.screen
     if status and request.decision == "check" and not request.standard.one_node and proof.function.is_for_one_node:
         screen.line("The cluster has no flags, as in the ports for one node. Try --profile one-node.")
     if saved:
@@ -130,7 +132,9 @@ def _proof(request: Request) -> Proof:
         if not any(name in it.name for it in (defined, *claims)):
             raise click.UsageError(f"no claim's name contains {name!r}; without a NAME, all claims are tried")
     claims = [it for it in claims if not request.names or any(name in it.name for name in request.names)]
-    function = Function(request.source, request.decision, request.function, request.headers, request.defines)
+    function = Function(
+        request.source, request.decision, request.function, request.headers, request.defines, request.include_dirs
+    )
     return Proof(function, request.standard, [defined, *claims], request.sizes, _shrunk)
 
 
@@ -151,21 +155,50 @@ def _slots(sizes: Sequence[int]) -> str:
     return f"{sizes[0]} to {sizes[-1]} slots" if len(sizes) > 1 else f"{sizes[0]} slot{'s' * (sizes[0] != 1)}"
 
 
+class _Printer:
+    """Prints each result once, as soon as it is final. The assumptions come before the first."""
+
+    def __init__(self, proof: Proof) -> None:
+        self.screen, self._proof = Screen(), proof
+        self._waiting = list(proof.standings)
+
+    def print_decided(self) -> None:
+        """Print the claims that need no further step."""
+        self._print([it for it in self._waiting if it.status is Status.PROVED or it.slots is not None])
+
+    def print_rest(self) -> None:
+        """Print all claims that are left."""
+        self._print(self._waiting)
+
+    def _print(self, standings: Sequence[Standing]) -> None:
+        if standings and len(self._waiting) == len(self._proof.standings):
+            for line in _preamble(self._proof.function):
+                self.screen.line(line)
+        for standing in standings:
+            self.screen.line(_headline(standing), "" if standing.status is Status.PROVED else "bold red")
+            for line in _drawn(standing, self._proof.standard):
+                self.screen.line(f"    {line}")
+        self._waiting = [it for it in self._waiting if it not in standings]
+
+
 def _preamble(function: Function) -> Iterator[str]:
-    known = function.unit.assumptions
+    text, known = function.unit.text, function.unit.assumptions
+    system = [counted(len(text.system_headers), "system header")] if text.system_headers else []
     yield f"{function.name} at {function.program.place}"
     for title, items in {
-        "files read": known.files,
-        "constants read": sorted(known.read),
+        "preprocessor": [text.preprocessor],
+        "files read": [*text.files, *system],
+        "includes missing": [*text.missing],
+        "constants read": function.unit.constants_read,
         "constants assumed": [f"{name}={value}" for name, value in sorted(known.constants.items())],
         "types assumed": sorted(known.types),
         "functions assumed": sorted(known.functions),
-        "macros taken as undefined": known.undefined,
+        "macros taken as undefined": [*text.undefined],
     }.items():
         if items:
-            text = f"{title}: {', '.join(items)}"
+            line = f"{title}: {', '.join(items)}"
             yield from textwrap.wrap(
-                text, WIDTH, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False
+                line, WIDTH, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False
             )
 
 
@@ -245,6 +278,21 @@ def _drawn_call(case: Case, got: Answer, standard: Standard, claim: str) -> Iter
 # ---------------------------------------------------------------- records
 
 
+def _as_replay_reorders(found: Counterexample, function: Function) -> Call:
+    """Find a rotation of two calls that fails under ``reorderings``. A swap of neighbours consists of those steps."""
+
+    def outputs(call: Call) -> Lifted:
+        return function.run(call).outputs
+
+    calls = [it for it, _ in found.calls if isinstance(it, Call)]
+    rotations = (it._replace(slots=it.slots[i:] + it.slots[:i]) for it in calls for i in range(len(it.slots)))
+    return next(
+        call
+        for call in rotations
+        if not all(slot_order_is_irrelevant(outputs(call), outputs(other)) for other in reorderings(call))
+    )
+
+
 def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Stored]:
     """Yield the divergences of a refuted claim. They name no command, because the port was never run."""
     found, name = standing.counterexample, standing.claim.name
@@ -265,6 +313,9 @@ def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Store
     }
     case, got = found.calls[0]
     if isinstance(case, Call):
+        if name == slot_order_is_irrelevant.__name__:
+            case = _as_replay_reorders(found, proof.function)
+            got = proof.function.run(case)
         outputs: Lifted = got.outputs
         yield VoteDivergence(
             question=input_of(case),
@@ -291,20 +342,23 @@ def _records(standing: Standing, proof: Proof, reproduce: str) -> Iterator[Store
 
 
 def _as_json(proof: Proof, request: Request, saved: Sequence[Path]) -> dict[str, Any]:
-    known = proof.function.unit.assumptions
+    text, known = proof.function.unit.text, proof.function.unit.assumptions
     return {
         "command": "prove --source",
         "decision": request.decision,
         "semantics": semantics_name(proof.standard.semantics),
         "function": proof.function.name,
         "slots": [*proof.sizes],
-        "files": known.files,
-        "constants_read": sorted(known.read),
+        "preprocessor": text.preprocessor,
+        "files": [*text.files],
+        "system_headers": [*text.system_headers],
+        "constants_read": proof.function.unit.constants_read,
         "assumed": {
             "constants": known.constants,
             "types": sorted(known.types),
             "functions": sorted(known.functions),
-            "undefined": known.undefined,
+            "undefined": [*text.undefined],
+            "missing_includes": [*text.missing],
         },
         "claims": [
             {

@@ -85,6 +85,7 @@ STEPS: tuple[Step, ...] = (
 VECTORS: Final = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength", "--least", "75")
 STORE_TESTS: Final = ("tests/cluster/filesystem", "tests/oracle/cli/store/test_kills.py", "tests/stateful")
 PROTOCOL_MUTATION: Final = _module("protocol.mutation", "--seed", "1")
+GENERATED_PORTS: Final = ("python", "-m", "hammer2_oracle.selfcheck.fuzz.ports")
 DEEP_STEPS: tuple[Step, ...] = (
     Step("collect-deep", _module("vote", "explore", "--more-faults", "1"), 200, Kind.EXPLORED),
     Step("sync-derivation", _module("sync", "advice", "--derive"), 150, Kind.EXPLORED),
@@ -128,6 +129,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step("mutation-deep", (*PROVE, "--mutation"), 90, about="resolve"),
     Step("vote-mutation", _module("vote", "mutate", "--seconds", "40"), 50),
     Step("port-mutation", _tool("mutate_port"), 60),
+    Step("generated-ports", (*GENERATED_PORTS, "--seed", "1", "--seconds", "60"), 70, about="the C prover"),
     Step("vectors-mutation", (*VECTORS, "--every", "10"), 40),
     Step("operations-mutation", _tool("mutate_operations", "properties", "--seconds", "30"), 480),
     Step("replay-mutation", _tool("mutate_operations", "replay", "--seconds", "15"), 60),

@@ -273,6 +273,8 @@ def test_the_report_says_what_was_read_and_what_was_assumed():
     assert report["constants_read"] == ["HAMMER2_PFSTYPE_SLAVE", "HAMMER2_PFSTYPE_SUPROOT"]
     assert report["assumed"]["constants"]["HAMMER2_PFSTYPE_MASTER"] == "0x6"
     assert report["assumed"]["undefined"] == ["BROKEN"]
+    assert "hammer2.h" in report["assumed"]["missing_includes"]
+    assert report["preprocessor"].startswith(("cc -E", "built-in"))
     assert "hammer2_tid_t" in report["assumed"]["types"]
     broken = prove(KERNEL + RESOLVE, *options, "--define", "BROKEN")
     again = run(*shlex.split(broken.stdout.splitlines()[-1].removeprefix("Reproduce with: "))[1:])
@@ -325,9 +327,51 @@ def test_a_counterexample_is_replayed_on_the_compiled_port():
     for source, status in (("port.c", 1), (HARNESSES / "example_cluster.c", 0)):
         subprocess.run(["cc", "-o", "port", source, "example_main.c", "example_xop.c"], check=True)  # noqa: S607 - from PATH
         assert run("replay", "divergences", "--", "./port").exit_code == status
+    unasserted = edited(
+        EXAMPLE, "KKASSERT(pmp != NULL || cluster->nchains == 0)", "if (!pmp && cluster->nchains) return 0"
+    )
+    assert prove(unasserted, *CHECK, "--save", "asserting").exit_code == 1
+    assert run("replay", "asserting", "--", "./port").exit_code == 0
     alone = run("replay", "divergences")
     assert alone.exit_code == 2
     assert "-- COMMAND" in alone.stderr
+
+
+def test_the_previous_ddflag_takes_every_value():
+    result = prove(edited(EXAMPLE, "cluster->focus = NULL;", "cluster->focus = NULL; cluster->ddflag &= 1;"), *CHECK)
+    assert result.exit_code == 1
+    assert "ddflag: expected" in result.stdout
+
+
+def test_the_high_bits_of_a_wide_output_count():
+    text = edited(EXAMPLE, "| granted;", "| granted | 1UL << 32;")
+    result = prove(text, *CHECK, header=edited(HEADER, "uint32_t\t\tflags;\n\tint", "uint64_t flags; int"))
+    assert result.exit_code == 1
+    assert "cluster.flags is left without a valid value" in result.stdout
+
+
+def test_outputs_are_not_compared_after_a_failed_assertion():
+    early = "cluster->flags &= ~(HAMMER2_CLUSTER_RDHARD | HAMMER2_CLUSTER_WRHARD); cluster->focus = NULL;"
+    options = ("--decision", "check", "--semantics", "+clear_flags", "--slots", "1")
+    assert prove(edited(EXAMPLE, "cluster->focus = NULL;", early), *options).exit_code == 0
+
+
+def test_the_one_node_profile_includes_the_super_root():
+    text = edited(EXAMPLE, "voters += is_voter(type);", "voters += is_voter(type); KKASSERT(type != 8);")
+    assert "suproot" in prove(text, *CHECK, "--profile", "one-node").stdout
+
+
+def test_a_result_is_printed_before_larger_sizes_are_tried(monkeypatch):
+    attempt = proof.Proof._attempt  # noqa: SLF001 - the place to look at the output
+
+    def announced(self, standing, parts, slots):
+        print(f"trying {slots} slots")
+        attempt(self, standing, parts, slots)
+
+    monkeypatch.setattr(proof.Proof, "_attempt", announced)
+    names = ("access_needs_agreement", "only_valid_slots")
+    said = prove(EXAMPLE, "--decision", "check", "--properties-only", "--slots", "1", *names).stdout
+    assert said.index("refuted   access_needs_agreement") < said.index("trying 1 slots")
 
 
 def test_a_syntax_error_inside_a_function_has_its_own_line():

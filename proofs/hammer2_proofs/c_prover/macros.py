@@ -1,0 +1,144 @@
+"""Expand macros without a compiler, by Prosser's algorithm: each token carries the macros that may not expand in it."""
+
+import re
+from typing import Final, NamedTuple
+
+from hammer2_proofs.c_prover.program import Place, Unsupported
+from hammer2_proofs.c_prover.tokens import MOST_TOKENS, NAME, TOKEN, Token, Tokens
+
+OF_THE_COMPILER: Final = ("_Pragma", "__VA_OPT__")
+
+
+class Macro(NamedTuple):
+    """A definition. An object-like macro has None for its parameters."""
+
+    parameters: list[str] | None
+    variadic: bool
+    body: Tokens
+
+
+def _definition(name: Token, rest: Tokens) -> Macro:
+    if not rest or rest[0].text != "(" or rest[0].spaced:
+        return Macro(None, variadic=False, body=rest)
+    texts = [it.text for it in rest]
+    if ")" not in texts:
+        raise Unsupported(name.place, f"the parameters of the macro {name.text} are not closed")
+    inside = texts[1 : texts.index(")")]
+    parameters = [it for it in inside if NAME.fullmatch(it)]
+    parameters += ["__VA_ARGS__"] if inside[-2:] in (["..."], [",", "..."]) else []
+    return Macro(parameters, "..." in inside, rest[len(inside) + 2 :])
+
+
+def _quoted(argument: Tokens, place: Place) -> Token:
+    text = "".join(f"{' ' * it.spaced}{it.text}" for it in argument).strip()
+    return Token('"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"', place)
+
+
+def _pasted(left: Token, right: Token) -> Token:
+    text = left.text + right.text
+    if len(text) > 1000 or (text and not TOKEN.fullmatch(text)):
+        raise Unsupported(left.place, f"## does not make a token of {text[:40]}")
+    doubt = left.doubt or right.doubt
+    if any(re.fullmatch(r"__[A-Z_]+__", it.text) for it in (left, right)):
+        doubt = f"## on a macro of the compiler makes {text}; install a compiler, or set $CC"
+    return Token(text, left.place, doubt, left.spaced)
+
+
+class Macros:
+    """The macros that are defined at some point of a file."""
+
+    def __init__(self) -> None:
+        self.defined: dict[str, Macro] = {}
+        self.doubts: dict[str, str] = {}
+        """The macros that a compiler might define otherwise, with the reason."""
+        self._work = 0
+
+    def define(self, name: Token, rest: Tokens, doubt: str) -> None:
+        """Define a macro. In doubt, it keeps both bodies, so that no declaration in either is overlooked."""
+        macro = _definition(name, rest)
+        if doubt and name.text in self.defined:
+            macro = macro._replace(body=self.defined[name.text].body + macro.body)
+        self.undefine(name.text, doubt)
+        self.defined[name.text] = macro
+
+    def undefine(self, name: str, doubt: str) -> None:
+        """Remove a macro, or mark it as doubtful."""
+        if doubt:
+            self.doubts[name] = doubt
+        else:
+            self.defined.pop(name, None)
+            self.doubts.pop(name, None)
+
+    def spend(self, work: int, place: Place) -> None:
+        """Count tokens towards the limit on time and memory."""
+        self._work += work
+        if self._work > MOST_TOKENS:
+            raise Unsupported(place, f"preprocessing handles more than {MOST_TOKENS:,} tokens")
+
+    def expand(self, tokens: Tokens) -> Tokens:
+        """Expand all macros."""
+        ahead, done = tokens[::-1], []
+        while ahead:
+            token = ahead.pop()
+            if token.text in OF_THE_COMPILER:
+                raise Unsupported(token.place, f"{token.text} needs a compiler; install one, or set $CC")
+            macro = None if token.text in token.hidden else self.defined.get(token.text)
+            if macro is None or (macro.parameters is not None and (not ahead or ahead[-1].text != "(")):
+                done.append(token)
+                continue
+            arguments, used = ({}, [token]) if macro.parameters is None else self._arguments(token, macro, ahead)
+            hidden = token.hidden & used[-1].hidden | {token.text}
+            doubt = self.doubts.get(token.text) or next((it.doubt for it in (token, *used) if it.doubt), "")
+            body = self._substituted(macro, arguments, token.place)
+            self.spend(len(used) + sum(1 + len(it.hidden) // 8 for it in body) + len(hidden), token.place)
+            ahead += [
+                Token(it.text, token.place, it.doubt or doubt, it.spaced, it.hidden | hidden) for it in body[::-1]
+            ]
+            done += [Token("", token.place, doubt)] if doubt else []
+        return done
+
+    def _arguments(self, name: Token, macro: Macro, ahead: Tokens) -> tuple[dict[str, Tokens], Tokens]:
+        """Take a call's arguments from the tokens ahead. Also return all the tokens that were taken."""
+        parameters, depth, used = macro.parameters or [], 0, [ahead.pop()]
+        found: list[Tokens] = [[]]
+        while ahead and (depth or ahead[-1].text != ")"):
+            used.append(token := ahead.pop())
+            depth += {"(": 1, ")": -1}.get(token.text, 0)
+            if token.text == "," and not depth and not (macro.variadic and len(found) == len(parameters)):
+                found.append([])
+            else:
+                found[-1].append(token)
+        if not ahead:
+            raise Unsupported(name.place, f"the call of the macro {name.text} is not closed before the next directive")
+        self.spend(len(used), name.place)
+        if macro.variadic and len(found) < len(parameters):
+            found.append([])
+        elif macro.variadic and len(found) > 1 and not found[-1]:  # an empty argument is not an absent one
+            found[-1] = [Token("", name.place)]
+        if len(found) != len(parameters) and (parameters or found != [[]]):
+            raise Unsupported(name.place, f"the macro {name.text} is called with the wrong number of arguments")
+        return dict(zip(parameters, found, strict=False)), [*used, ahead.pop()]
+
+    def _substituted(self, macro: Macro, arguments: dict[str, Tokens], place: Place) -> Tokens:
+        body, done = macro.body, Tokens()
+        expanded: dict[str, Tokens] = {}
+        rest = (macro.parameters or [])[-1:] if macro.variadic else []
+        for i, token in enumerate(body):
+            before, after = (body[k].text if 0 <= k < len(body) else "" for k in (i - 1, i + 1))
+            if token.text == "##" or (token.text == "#" and after in arguments):
+                continue
+            piece = arguments.get(token.text, [token])
+            if before == "#" and token.text in arguments:
+                piece, before = [_quoted(piece, place)], body[i - 2].text if i > 1 else ""
+            elif token.text in arguments and "##" not in (before, after):
+                if token.text not in expanded:
+                    expanded[token.text] = self.expand(piece)
+                piece = expanded[token.text]
+            self.spend(len(piece), place)
+            if before != "##" or not done:
+                done += piece or [Token("", place)]
+            elif token.text in rest and done[-1].text == ",":  # GNU C drops this comma if there are no arguments
+                done[-1:] = [done[-1], *piece] if piece else []
+            elif piece:
+                done[-1:] = [_pasted(done[-1], piece[0]) if done[-1].text else piece[0], *piece[1:]]
+        return [it for it in done if it.text or it.doubt]

@@ -1,0 +1,153 @@
+"""C text as lines of tokens, and the result of preprocessing."""
+
+import codecs
+import re
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import accumulate
+from pathlib import Path
+from typing import Final, NamedTuple, TypeAlias
+
+from hammer2_proofs.c_prover.program import Place, Unsupported, outside
+
+MOST_BYTES: Final = 4 * 2**20
+MOST_TOKENS: Final = 1_000_000
+
+NAME: Final = re.compile(r"(?!\d)(?:[\w$]|\\[uU])+")
+QUOTED: Final = r""""(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'"""
+COMMENT: Final = r"/\*[\s\S]*?\*/|//.*"
+TOKEN: Final = re.compile(
+    rf"""(?:u8|[uUL])?(?:{QUOTED}|R".*)|["'].*|\.?\d(?:[eEpP][+-]|[\w.$'])*|{NAME.pattern}|/\*[\s\S]*"""
+    r"|%:%:|\.\.\.|<<=|>>=|->|\+\+|--|<<|>>|&&|\|\||##|[-+*/%&|^<>=!]=|<[:%]|[:%]>|%:|\S"
+)
+"""As in GCC, a quote that is not closed takes the rest of its line."""
+LEXEME: Final = re.compile(rf"(?P<space>{COMMENT}|[^\S\n]+)|\n|{TOKEN.pattern}")
+UNREADABLE: Final = re.compile(rf"""(?:u8|[uUL])?R"|(?!(?:{QUOTED})$)["']|/\*|\.?\d.*'""")
+"""Raw strings, digit separators, and open quotes and comments. Compilers disagree on where they end."""
+MISSING_INCLUDE: Final = "@include"
+"""The token that stands for the content of a missing file."""
+DIGRAPHS: Final = {"<:": "[", ":>": "]", "<%": "{", "%>": "}", "%:": "#", "%:%:": "##"}
+HARMLESS_PRAGMAS: Final = re.compile(
+    r"$|(once|pack|message|mark|region|endregion|warning|comment|unroll|nounroll"
+    r"|(GCC|clang) (diagnostic|visibility|system_header|warning|unroll|target|push_options|pop_options))\b"
+)
+
+
+class Token(NamedTuple):
+    """A token. One without a text marks a place where the compiler may read something else."""
+
+    text: str
+    place: Place
+    doubt: str = ""
+    """The reason to refuse a declaration that contains it."""
+    spaced: bool = False
+    """Whether white space precedes it."""
+    hidden: frozenset[str] = frozenset()
+    """The macros whose expansion produced it."""
+
+
+Tokens: TypeAlias = list[Token]
+
+
+class Sources(NamedTuple):
+    """A C file, and the options to preprocess it with."""
+
+    source: Path
+    headers: Sequence[Path] = ()
+    defines: Sequence[str] = ()
+    include_dirs: Sequence[Path] = ()
+
+
+@dataclass
+class Preprocessed:
+    """The tokens of a file with its headers, and everything that they depend on."""
+
+    preprocessor: str
+    tokens: Tokens = field(default_factory=list)
+    files: dict[str, None] = field(default_factory=dict)
+    system_headers: dict[str, None] = field(default_factory=dict)
+    missing: dict[str, None] = field(default_factory=dict)
+    undefined: dict[str, Place] = field(default_factory=dict)
+    """The macros that a condition tested while they were undefined."""
+    macros: dict[str, str] = field(default_factory=dict)
+    """The latest definition of each macro that was ever defined."""
+    changed: set[str] = field(default_factory=set)
+    """The macros that a file defines or undefines."""
+
+    def add(self, tokens: Tokens) -> None:
+        """Append tokens. Raise Unsupported."""
+        for token in tokens:
+            if token.text in ("#", "##") or UNREADABLE.match(token.text):
+                raise Unsupported(token.place, f"cannot read the token {token.text[:30]!r}")
+        self.tokens += tokens
+        if len(self.tokens) > MOST_TOKENS:
+            raise Unsupported(tokens[-1].place, f"the file has more than {MOST_TOKENS:,} tokens with its headers")
+
+    def add_missing(self, name: str, place: Place) -> None:
+        """Note an include that was not found."""
+        self.missing[name] = None
+        reason = f"the include {name} is missing inside a declaration or function; see --include-dir"
+        self.tokens.append(Token(MISSING_INCLUDE, place, reason))
+
+
+def require_harmless(pragma: str, place: Place) -> None:
+    """Refuse a pragma that could change what any later function computes."""
+    words = " ".join(pragma.split())
+    if not HARMLESS_PRAGMAS.match(words):
+        raise outside(place, f"#pragma {words[:40]}")
+
+
+def read(path: Path) -> bytes:
+    """Read C text as editors and browsers save it. A file that a compiler can read is returned unchanged."""
+    with path.open("rb") as file:
+        data = file.read(MOST_BYTES + 1)
+    if len(data) > MOST_BYTES:
+        raise Unsupported(str(path), f"the file is larger than {MOST_BYTES // 2**20} MiB")
+    if data[:2] in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE):
+        data = data.decode("utf-16", "replace").encode()
+    if b"\0" in data:
+        raise Unsupported(str(path), "expected C source, found a binary file")
+    # A browser saves spaces as no-break spaces. After a backslash, a plain one would continue the line.
+    data = data if re.search(rb"\\[ \t\f\v]*\xc2\xa0", data) else data.replace(b"\xc2\xa0", b" ")
+    lines = data.rstrip().splitlines()
+    for start in range(min(len(lines) - 1, 5)):  # a listing from a repository browser: a heading, then numbered lines
+        if all(line.split(maxsplit=1)[:1] == [b"%d" % n] for n, line in enumerate(lines[start:], 1)):
+            return b"".join(line.lstrip().removeprefix(b"%d" % n) + b"\n" for n, line in enumerate(lines[start:], 1))
+    return data
+
+
+def decoded(data: bytes) -> str:
+    """Decode C text, with uniform line ends."""
+    return re.sub(r"\r\n?", "\n", data.decode("utf-8-sig", "replace"))
+
+
+def split(text: str, place: Place) -> Tokens:
+    """Split one line without comments."""
+    return [Token(DIGRAPHS.get(it, it), place) for it in TOKEN.findall(text)]
+
+
+def lines_of(text: str, file: str) -> Iterator[Tokens]:
+    """Join continued lines, drop comments, and yield each line that has tokens."""
+    pieces = re.split(r"\\[ \t\f\v]*\n", text + "\n\n")
+    joints = list(accumulate(map(len, pieces[:-1])))
+    line: Tokens = []
+    number, spaced = 1, False
+    for found in LEXEME.finditer("".join(pieces)):
+        if found[0] == "\n":
+            yield from [line] if line else []
+            line = []
+        elif not found["space"]:
+            place = Place(file, number + bisect_right(joints, found.start()))
+            line.append(Token(DIGRAPHS.get(found[0], found[0]), place, spaced=spaced))
+        number += found[0].count("\n")
+        spaced = bool(found["space"])
+    yield from [line] if line else []
+
+
+def include_guard(lines: Sequence[Tokens]) -> str | None:
+    """Return the macro that keeps a header from being read twice."""
+    match [[it.text for it in line] for line in (*lines[:2], *lines[-1:])]:
+        case [["#", "ifndef", name], ["#", "define", defined, *value], ["#", "endif"]]:
+            return name if name == defined and (not value or (value == ["1"] and "_H" in name)) else None
+    return None
