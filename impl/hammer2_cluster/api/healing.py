@@ -16,7 +16,7 @@ from hammer2_cluster.api.repair import NodeReport, Repair
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.device.device import DeviceError
-from hammer2_cluster.store.volume_header import BadVolumeError
+from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED, BadVolumeError
 
 _PASSING: Final = (ClusterError, DeviceError, BadVolumeError, OSError, MemoryError, RuntimeError)
 """The errors of a failing store, and of a process that is short of descriptors, memory or threads."""
@@ -98,7 +98,8 @@ class Healer:
 
     def _look(self) -> _Sample:
         with self._media.observe() as members:
-            tids = {n: found.newest.mirror_tid for n, found in enumerate(members.found) if found is not None}
+            # A node lags until it has confirmed a version, as in ``status``.
+            tids = {n: found.current(NOTHING_CONFIRMED).mirror_tid for n, found in enumerate(members.found) if found}
             absent = {n: why for n, why in enumerate(members.trouble) if n not in tids}
         for n in sorted(absent.keys() - self._absent):
             _LOG.warning("node %d takes no part: %s", n, absent[n])
