@@ -155,3 +155,11 @@ def test_header_whose_sync_has_failed_is_synced_before_it_is_read(tmp_path, monk
         with pytest.raises(hammer2_cluster.NoQuorumError, match="sync: Input/output error"):
             cluster.get("f")
         assert cluster.get("f") == b"new"
+
+
+def test_every_read_takes_a_step_of_the_protocol():
+    connection = Connection(Devices(with_old_file()))
+    with Cluster(connection, auto_resync=False) as cluster:
+        for _ in range(3):
+            cluster.get("f")
+        assert connection.engine.control.taken["ReadAgain"] == 3

@@ -15,6 +15,7 @@ from hammer2_proofs.schedules.abstraction import Visited
 from hammer2_proofs.schedules.fingerprint import fingerprint
 from hammer2_proofs.schedules.injected_bugs import PLANTS
 from hammer2_proofs.schedules.judge import Judge
+from hammer2_proofs.schedules.scenarios import DEEP
 from hammer2_proofs.schedules.search import Found
 from hammer2_proofs.schedules.soundness import Comparison
 from hammer2_proofs.schedules.world import Scenario
@@ -84,6 +85,11 @@ def test_exploration_without_problems_exits_with_0(monkeypatch: pytest.MonkeyPat
     status, lines = explored(monkeypatch, {})
     assert status == 0
     assert not [line for line in lines if line.startswith("wrong: ")]
+
+
+def test_deep_scenario_that_runs_out_of_time_counts_as_incomplete(monkeypatch: pytest.MonkeyPatch) -> None:
+    _, lines = explored(monkeypatch, {"__main__.DEEP": DEEP[:1]}, "--deep", "--seconds", "0.01")
+    assert "1 incomplete (1 stopped at their time limit)" in lines[-1]
 
 
 @pytest.mark.parametrize("what", PROBLEMS)
