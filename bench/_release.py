@@ -6,14 +6,12 @@ from pathlib import Path
 
 from bench import ROOT, not_compared
 
-RELEASE = "cda4b16"
 
-
-def unpack_release(directory: Path, *packages: str) -> bool:
-    """Put these directories of the release into a directory. Return False, and say so, if that is impossible."""
-    archive = ["git", "-C", str(ROOT), "archive", "-o", str(directory / "release.tar"), RELEASE, *packages]
+def unpack_release(release: str, directory: Path, *packages: str) -> bool:
+    """Put these directories of a release's commit into a directory. Return False, and say so, if that is impossible."""
+    archive = ["git", "-C", str(ROOT), "archive", "-o", str(directory / "release.tar"), release, *packages]
     if subprocess.run(archive, check=False, capture_output=True).returncode:
-        not_compared(RELEASE, "the checkout lacks that commit")
+        not_compared(release, "the checkout lacks that commit")
         return False
     with tarfile.open(directory / "release.tar") as packed:
         packed.extractall(directory, filter="data")

@@ -9,9 +9,11 @@ from tempfile import TemporaryDirectory
 
 from bench import ROOT, Figure
 from bench._process import usage_of
-from bench._release import RELEASE, unpack_release
+from bench._release import unpack_release
 from bench._volume import write_volume
 from bench.command_line import COMMAND
+
+RELEASE = "cda4b16"
 
 
 def figures() -> Iterator[Figure]:
@@ -32,7 +34,7 @@ def _many_files(directory: Path) -> Iterator[Figure]:
     yield Figure("300,000 files against 30,000", large.cpu_seconds / small.cpu_seconds, "times", at_most=10)
     yield Figure("image fsck of 300,000 files: memory", large.megabytes, "MB", at_most=100)
     yield Figure("40 unchanged snapshots against none", shared.cpu_seconds / small.cpu_seconds, "times", at_most=2)
-    if not unpack_release(directory, "oracle"):
+    if not unpack_release(RELEASE, directory, "oracle"):
         return
     compileall.compile_dir(directory / "oracle", quiet=1)
     released = ("env", f"PYTHONPATH={directory / 'oracle'}", sys.executable, "-m", "hammer2_oracle")

@@ -11,24 +11,29 @@ from pathlib import Path
 import hammer2_cluster
 from bench import ROOT, Figure
 from bench._nodes import served
-from bench._release import RELEASE, unpack_release
+from bench._release import unpack_release
 
 PACKAGES = ("spec", "impl", "proofs")
 PROGRAM = """
-import sys, time
-from hammer2_proofs.stateful import programs
-runs = [*map(getattr(programs, sys.argv[1]), range(40))]
+import logging, time
+from random import Random
+from hammer2_proofs.stateful.programs import SMALL, Program
+logging.disable()
+layouts = "local", "network", "mixed"
+runs = [Program((3, 0, seed, layouts[seed % 3]), tuple(Random(seed).choices(SMALL, k=14))) for seed in range(30)]
 began = time.process_time()
-assert not any(it.failure() for it in runs)
-print(sum(len(it.steps) for it in runs) / (time.process_time() - began))
+assert not any(run.failure() for run in runs)
+print(sum(len(run.steps) for run in runs) / (time.process_time() - began))
 """
 IDLE_SECONDS = 20
 
+RELEASE = "4852325"
 
-def _steps_per_second(root: Path, generator: str) -> float:
-    paths = os.pathsep.join(str(root / it) for it in PACKAGES)
+
+def _steps_per_second(root: Path) -> float:
+    paths = os.pathsep.join(str(root / package) for package in PACKAGES)
     environment = os.environ | {"ICONTRACT_SLOW": "1", "PYTHONPATH": paths}
-    return float(subprocess.check_output([sys.executable, "-c", PROGRAM, generator], env=environment))
+    return float(subprocess.check_output([sys.executable, "-c", PROGRAM], env=environment))
 
 
 def _idle_percent(store: Path) -> float:
@@ -41,16 +46,13 @@ def _idle_percent(store: Path) -> float:
 
 
 def figures() -> Iterator[Figure]:
-    """Run the same random programs on both, and then those that use the network."""
-    local = _steps_per_second(ROOT, "drawn")
-    yield Figure("the release's random programs", local, "steps/CPU-s")
-    yield Figure("random programs of all layouts", _steps_per_second(ROOT, "mixed"), "steps/CPU-s")
+    """Run the same random programs on both."""
+    speed = _steps_per_second(ROOT)
+    yield Figure("random programs of all layouts", speed, "steps/CPU-s")
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
-        if unpack_release(directory, *PACKAGES):
-            yield Figure(
-                f"the first beside {RELEASE}", local / _steps_per_second(directory, "drawn"), "times", at_least=5
-            )
+        if unpack_release(RELEASE, directory, *PACKAGES):
+            yield Figure(f"the same beside {RELEASE}", speed / _steps_per_second(directory), "times", at_least=1.3)
         hammer2_cluster.create(directory / "store").close()
         yield Figure("an idle cluster on images", _idle_percent(directory / "store"), "% of a core", at_most=1)
         with served(directory / "served"):

@@ -46,6 +46,8 @@ RENAMED = {
     "protocol.models": "INGREDIENTS_OF=MECHANISMS_OF",
     "protocol.mutation": "Fate=Trial MutantResult=Trial",
     "schedules.injected_bugs": "Plant=InjectedBug",
+    "stateful.programs": "+stateful._released",
     "stateful.reach": "+stateful._released",
+    "stateful.system": "+stateful._released",
     "support.isolation": "apart=in_subprocess",
 }

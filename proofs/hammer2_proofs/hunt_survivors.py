@@ -35,8 +35,8 @@ from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.status import ExitStatus
 
 SCENARIOS: Final = (*STANDARD, *SHORT, EVERY["a-record-fails"])
-STEPS: Final = 60
-"""Steps per run of the state machine."""
+STEPS: Final = ClusterMachine.rules_per_run
+"""Rules per run of the state machine."""
 MOST_SECONDS: Final = 3600
 """The limit of CPU time per mutant."""
 LOOP_SECONDS = 20.0

@@ -22,10 +22,15 @@ from hammer2_cluster.store.layout import PROMISE_OFFSET
 from hammer2_cluster.store.promises import read_promise
 from hammer2_proofs.schedules.scenarios import STANDARD
 from hammer2_proofs.schedules.search import search
-from hammer2_proofs.stateful.drives import SIZE
-from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, drawn
+from hammer2_proofs.stateful.contents import SIZE, Seen
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, drawn
+from hammer2_proofs.stateful.situations import RULES as _RULES
+from hammer2_proofs.stateful.situations import SHAPES
 from hammer2_proofs.support.progress import progress_display
 
+__all__ = ["SHAPES", "Seen"]
+
+RULES: Final = {rule: tuple(_RULES[rule].values()) for rule, _ in SMALL}
 _SMALL_QUEUE_BYTES: Final = 1 << 15
 """A lagging node overflows such a queue within a few changes."""
 

@@ -1,5 +1,6 @@
 """A store as users deploy it: directories, node processes and client processes, all simulated."""
 
+import os
 import shutil
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
@@ -15,19 +16,16 @@ import hammer2_cluster
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory
-from hammer2_cluster.api.media import Opened
 from hammer2_cluster.api.opening import watch
-from hammer2_cluster.core.retry import RetryPolicy
-from hammer2_cluster.device.device import MAX_BLOCK_BYTES, DeviceError
+from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.device.file import FileDevice
-from hammer2_cluster.filesystem.view import View
 from hammer2_cluster.network import messages as m
 from hammer2_cluster.network.node import ServedNode
-from hammer2_cluster.store.chains import at_once
 from hammer2_cluster.store.images import swap_image
-from hammer2_cluster.store.volume_header import BadVolumeError, generations
-from hammer2_proofs.stateful.clients import CLIENTS
-from hammer2_proofs.stateful.drives import SIZE, Drive, Drives, Stable
+from hammer2_cluster.store.volume_header import BadVolumeError, VolumeHeader
+from hammer2_proofs.stateful.drives import Drive, Drives
+from hammer2_proofs.stateful.events import Events, Exchange
+from hammer2_proofs.stateful.images import Image
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.network import Network, Server
 from hammer2_proofs.stateful.primitives import Queue
@@ -38,11 +36,8 @@ Result = TypeVar("Result")
 
 LAYOUTS: Final = ("local", "network", "mixed")
 """Where the images are: in the client's directory, at served nodes, or both. Local images admit only one client."""
-LONGEST_SECONDS: Final = 3000.0
+LONGEST_SECONDS: Final = 1000.0
 """A call that takes longer hangs."""
-_SMALL_QUEUE_BYTES: Final = 1 << 15
-"""A lagging node overflows such a queue within a few changes."""
-_EMPTY: Final = bytes(MAX_BLOCK_BYTES)
 
 
 def _address(port: int) -> str:
@@ -57,27 +52,9 @@ def _as_version_1(node: ServedNode, frame: bytes) -> bytes:
     return m.encode(m.Reply(m.VERSION, envelope.number, m.Refusal("invalid", "the node speaks protocol version 1")))
 
 
-class _Media(Directory):
-    """A directory whose queues may be short, so that they overflow within a run."""
-
-    limits: Sequence[int | None] = ()
-
-    @contextmanager
-    def open(self) -> Iterator[Opened]:
-        with super().open() as opened:
-            for n, queue in opened.queues().items():
-                queue.limit = self.limits[n] or queue.limit
-            yield opened
-
-
-class _Connection(Connection):
-    """A connection that shows each version to a check before an operation may use it."""
-
-    check: Callable[[int], None]
-
-    def view(self) -> View:
-        self.check((view := super().view()).tid)
-        return view
+def in_turn(cluster: Cluster, work: Callable[[Connection], Result]) -> Result:
+    """Call a function with a cluster's connection, in this thread's turn and with the nodes locked."""
+    return cluster._run(None, lambda operation: work(operation.connection))  # noqa: SLF001 - below the API
 
 
 class Client:
@@ -92,13 +69,18 @@ class Client:
 class Deployment:
     """The processes and files of one store. Must be closed."""
 
-    def __init__(self, images: Sequence[bytes], layout: str, chance: Random, *, auto_resync: bool) -> None:
-        """Write the images, start the nodes, attach them, and open the clients."""
+    def __init__(
+        self, images: Sequence[Image], layout: str, rng: Random, *, auto_resync: bool, clients: int = 2
+    ) -> None:
+        """Write the images, start the nodes, attach them, and start the clients. Local images admit only one."""
         if layout not in LAYOUTS:
             raise ValueError(f"the layout is one of {', '.join(LAYOUTS)}, not {layout!r}")
-        self.scheduler: Final = Scheduler(chance)
+        self.scheduler: Final = Scheduler(rng)
+        self.events: Final = Events(self.scheduler)
         self.network: Final = Network(self.scheduler)
-        self.drives: Final = Drives(chance, is_slow=len(images[0]) > SIZE)
+        self.drives: Final = Drives(rng, self.events)
+        self.drives.on_directory_sync = self._make_names_durable
+        self._numbers: Final = range(len(images))
         self.auto_resync: Final = auto_resync
         self.served: Final = [
             n for n in range(len(images)) if layout == "network" or (layout == "mixed" and n % 3 != 1)
@@ -111,12 +93,10 @@ class Deployment:
         """The port that each client has for each node."""
         self.nodes: Final[dict[int, Process]] = {}
         self.clients: Final[dict[int, Client]] = {}
-        self.client_count: Final = chance.choice((2, 2, 3)) if len(self.served) == len(images) else 1
+        self.client_count: Final = clients if len(self.served) == len(images) else 1
         self._commands: Final[list[Process]] = []
         self._deleted: Final[dict[int, Drive]] = {}
-        self.on_view: Callable[[int], None] = lambda _: None
         self.on_death: Callable[[Process], None] = lambda _: None
-        self._limits: Final = [chance.choice((None, None, None, _SMALL_QUEUE_BYTES)) for _ in images]
         self._root: Final = Path(tempfile.mkdtemp(prefix="hammer2-simulation-"))
         try:
             self._install(images)
@@ -124,16 +104,14 @@ class Deployment:
             self.close()
             raise
 
-    def _install(self, images: Sequence[bytes]) -> None:
+    def _install(self, images: Sequence[Image]) -> None:
         for directory in (self._root / "served", self.directory(0)):
             directory.mkdir()
         for n, image in enumerate(images):
             with self._path(n).open("wb") as file:
-                file.truncate(len(image))
-                for at in range(0, len(image), len(_EMPTY)):
-                    if (block := image[at : at + len(_EMPTY)]) != _EMPTY:
-                        file.seek(at)
-                        file.write(block)
+                file.truncate(image.size)
+            self.drive(n).load(image)
+            self.drive(n).has_durable_name = True
         self.start_nodes()
         self.attach()
         self.start_clients()
@@ -147,27 +125,46 @@ class Deployment:
         """The nodes whose machine is off, or whose disk is unplugged and has not been replaced."""
         return {n for n in self._gone if n in self.served or not (self.directory(0) / f"{n}.img").exists()}
 
+    def _new_process(self, client: int = 0) -> Process:
+        return Process(self.network, self.drives, self.events, client)
+
     def _path(self, n: int) -> Path:
-        is_unplugged = n in self.gone and n not in self.served
+        is_unplugged = n in self._gone and n not in self.served and n in self.gone
         return (self._root / "served" if n in self.served else self.directory(0)) / f"{n}.img{'.away' * is_unplugged}"
 
     def drive(self, n: int) -> Drive:
         """Return the drive that holds a node's present image."""
         return self._deleted[n] if n in self._deleted and not self._path(n).exists() else self.drives.at(self._path(n))
 
+    def is_deleted(self, n: int) -> bool:
+        """Return whether a rule has deleted a node's image under the running processes."""
+        return n in self._deleted
+
+    def node_of(self, drive: Drive) -> int | None:
+        """Return the node whose present image a drive holds, if any."""
+        return next((n for n in self._numbers if self.drive(n) is drive), None)
+
+    def _make_names_durable(self, directory: os.stat_result) -> None:
+        for n in self._numbers:
+            if not self.drive(n).has_durable_name and os.path.samestat(directory, self._path(n).parent.stat()):
+                self.drive(n).has_durable_name = True
+                self.events.replaced(n)
+
     @contextmanager
     def without_image(self, n: int) -> Iterator[None]:
         """Delete an image under the running processes. Put it back afterwards, unless the node has a new one."""
         path, self._deleted[n] = self._path(n), self.drive(n)
         aside = path.replace(self._root / "deleted")
-        yield
-        del self._deleted[n]
-        if not path.exists():
-            aside.replace(path)
+        try:
+            yield
+        finally:
+            del self._deleted[n]
+            if not path.exists():
+                aside.replace(path)
 
     def perform(self, function: Callable[[], Result], client: int = 0) -> Result | None:
         """Call a function in a new process on a client's machine, as a command. Return None if the power fails."""
-        process, results = Process(self.network, self.drives, client), []
+        process, results = self._new_process(client), []
         self._commands.append(process)
         try:
             thread = process.spawn(lambda: results.append(function()))
@@ -176,40 +173,56 @@ class Deployment:
             if process in self._commands:
                 self._commands.remove(process)
             process.kill()
+            self.on_death(process)
         return results[0] if results else None
 
     # ---- nodes
 
-    def start_nodes(self) -> None:
+    def spawn_nodes(self) -> None:
         """Start the nodes that should run and do not. A node with a failing disk may refuse to start."""
         for n in self.served:
-            if n not in self.gone and not self.is_up(n):
-                self.stop_node(n, loses_power=False)
-                self.nodes[n] = process = Process(self.network, self.drives)
+            if n not in self._gone and not self.is_up(n):
+                self.nodes[n] = process = self._new_process()
                 process.spawn(partial(self._serve, n, process))
-        self.scheduler.run(1, lambda: all(not self.is_up(n) or self._listens(n) for n in self.served))
+
+    def await_nodes(self) -> None:
+        """Give the nodes that are starting a second to listen."""
+        self.scheduler.run(1, lambda: all(map(self._listens, self.nodes)))
+
+    def start_nodes(self) -> None:
+        """Start the nodes that should run and do not, and wait for them."""
+        self.spawn_nodes()
+        self.await_nodes()
 
     def _listens(self, n: int) -> bool:
         return _address(self.ports[n]) in self.network.servers
 
     def is_up(self, n: int) -> bool:
         """Return whether a node's process runs."""
-        return n in self.nodes and any(it.owner is self.nodes[n] for it in self.scheduler.threads)
+        return n in self.nodes
 
     def _serve(self, n: int, process: Process) -> None:
         is_old, inbox = n in self.old_nodes, Queue(process)
         with suppress(DeviceError, BadVolumeError), closing(ServedNode(FileDevice(self._path(n)))) as node:
             self.network.servers[_address(self.ports[n])] = Server(n, inbox, process.is_paused)
+            self.events.node_started(n)
             while True:
                 frame, reply = cast("tuple[bytes, Callable[[bytes], None]]", inbox.get())
-                reply(_as_version_1(node, frame) if is_old else node.handle(frame))
+                exchange = Exchange(n, process.newest_drive, frame, process.monotonic())
+                exchange.reply = _as_version_1(node, frame) if is_old else node.handle(frame)
+                exchange.ended = process.monotonic()
+                self.events.exchanged(exchange)
+                reply(exchange.reply)
         process.close_files()
+        del self.nodes[n]
 
     def stop_node(self, n: int, *, loses_power: bool) -> None:
         """Kill a node's process, or cut the power of its machine."""
-        if (process := self.nodes.pop(n, None)) is not None:
+        if (process := self.nodes.get(n)) is not None:
             process.kill()
+            self.nodes.pop(n, None)
             self.network.stop(_address(self.ports[n]), says_so=not loses_power)
+            self.events.node_stopped(n)
         if loses_power:
             self.drive(n).lose_power()
 
@@ -221,15 +234,13 @@ class Deployment:
         if is_gone and n in self.served:
             self.stop_node(n, loses_power=True)
 
-    def reformat(self, n: int) -> None:
+    def reformat(self, n: int, peer: VolumeHeader) -> None:
         """Give a node that cannot start an empty image, as ``detach``, ``replace`` and a copy of the file would."""
-        peer = at_once(generations(Stable(self.drive(int(not n))))).newest
         self.perform(lambda: swap_image(self._path(n), n, peer.size, peer))
 
-    @property
-    def is_attached(self) -> bool:
-        """Whether every client has the present address of every node."""
-        return all(port == self.ports[n] for (_, n), port in self._attached.items())
+    def is_attached(self, client: int, n: int) -> bool:
+        """Return whether a client has the present address of a node."""
+        return self._attached.get((client, n)) == self.ports[n]
 
     def attach(self) -> None:
         """Give every client the present address of every node that answers."""
@@ -249,27 +260,39 @@ class Deployment:
         """Start the clients that do not run. Each opens the store as soon as time passes."""
         for c in range(self.client_count):
             if c not in self.clients:
-                self.clients[c] = Client(Process(self.network, self.drives, c))
-                self.clients[c].process.spawn(partial(self._open, c))
+                self.start_client(c, partial(hammer2_cluster.open, self.directory(c), auto_resync=self.auto_resync))
 
-    def _open(self, c: int) -> None:
-        media = _Media(self.directory(c))
-        media.limits = self._limits
-        connection = _Connection(media, clients=1 + len(CLIENTS))
-        connection.check = lambda tid: self.on_view(tid)  # noqa: PLW0108 - it is set later
-        connection.patience = RetryPolicy(again=False, ticks=10_000)
-        self.clients[c].opened = connection, Cluster(connection, auto_resync=self.auto_resync)
+    def start_client(self, c: int, open_store: Callable[[], Cluster]) -> None:
+        """Start a client that opens the store in its own way."""
+        client = self.clients[c] = Client(self._new_process(c))
 
-    def start_watcher(self) -> None:
-        """Start ``resync --watch`` in place of the first client. It runs until the power is cut."""
+        def run() -> None:
+            cluster = open_store()
+            client.opened = cluster._connection, cluster  # noqa: SLF001 - some rules work below the API
+
+        client.process.spawn(run)
+
+    @contextmanager
+    def watcher(self) -> Iterator[None]:
+        """Run ``resync --watch`` in place of the first client."""
         self.kill_client(0)
-        self._commands.append(process := Process(self.network, self.drives))
-        process.spawn(lambda: watch(Directory(self.directory(0)), process.event()))
+        process = self._new_process()
+        stop = process.event()
+        self._commands.append(process)
+        thread = process.spawn(lambda: watch(Directory(self.directory(0)), stop))
+        yield
+        stop.set()
+        require(self.scheduler.run(LONGEST_SECONDS, lambda: thread.greenlet.dead), "resync --watch does not stop")
+        self._commands.remove(process)
+        process.kill()
+        self.start_clients()
 
     def kill_client(self, c: int) -> None:
         """Kill a client's process."""
         if (client := self.clients.pop(c, None)) is not None:
+            had_links = "links" in client.process.held()
             client.process.kill()
+            self.events.client_killed(c, had_links)
             if client.opened is not None:
                 client.opened[0].reset()  # closes the engine's coroutines
             self.on_death(client.process)

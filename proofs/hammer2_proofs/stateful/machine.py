@@ -1,94 +1,124 @@
-"""The rules of ``System`` as a Hypothesis state machine."""
+"""The situations of the simulation as a Hypothesis state machine."""
 
-from collections.abc import Iterator
+import sys
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from typing import Any, Final
 
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
+from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
-from hammer2_proofs.stateful.deployment import LAYOUTS
-from hammer2_proofs.stateful.programs import RULES, SHAPES, Program, Step
+from hammer2_proofs.stateful import situations
+from hammer2_proofs.stateful.programs import SITUATIONS_PER_PROGRAM, Program
+from hammer2_proofs.stateful.situations import Choose, Setup, Situation, Step, choose_setup, opening_steps, steps_of
 from hammer2_proofs.stateful.system import System
 
+__all__ = ["ClusterMachine", "Program", "Setup"]  # the names in a printed failure
 
-def _steps(*rules: str) -> st.SearchStrategy[Step]:
-    return st.one_of([st.tuples(st.just(name), st.tuples(*map(st.sampled_from, RULES[name]))) for name in rules])
+
+def _chooser(draw: st.DrawFn) -> Choose:
+    return lambda values: draw(st.sampled_from(values))
+
+
+@st.composite
+def _openings(draw: st.DrawFn) -> Program:
+    setup = choose_setup(_chooser(draw))
+    return Program(setup, opening_steps(setup, _chooser(draw)))
+
+
+@st.composite
+def _steps(draw: st.DrawFn, situation: Situation) -> tuple[Step, ...]:
+    machine: ClusterMachine = draw(st.runner())
+    return steps_of(situation, machine.setup, _chooser(draw))
+
+
+def _rule(situation: Situation) -> Callable[..., Any]:
+    """Return the rule that draws the steps of a situation, and takes them."""
+
+    def take_steps(machine: "ClusterMachine", steps: Sequence[Step]) -> None:
+        for step in steps:
+            machine.take(step)
+
+    def is_possible(machine: "ClusterMachine") -> bool:
+        return machine.setup.layout == "network" or situation not in situations.ON_A_NETWORK
+
+    take_steps.__name__ = situation.__name__
+    return precondition(is_possible)(rule(steps=_steps(situation))(take_steps))
 
 
 class ClusterMachine(RuleBasedStateMachine):
     """Interleaves lock, modify, failure and resync on the shipped stack. A failure carries a runnable program."""
 
+    rules_per_run: Final = 1 + SITUATIONS_PER_PROGRAM
+    """For ``stateful_step_count``. Many short programs find more than a few long ones."""
+    setup = Setup()
+    program = Program(setup, ())
+    """The steps so far."""
     _system: System | None = None
 
-    @initialize(shape=st.sampled_from(SHAPES), seed=st.integers(0, 2**16), layout=st.sampled_from(LAYOUTS))
-    def start(self, shape: tuple[int, int], seed: int, layout: str = "local") -> None:
-        """Create a store. In each run, Hypothesis switches a random subset of the rules off."""
-        self._program = Program((*shape, seed, layout), ())
-        self._system = System(*shape, seed, layout)
+    def __init__(self) -> None:
+        """Start without a store."""
+        super().__init__()
+        self.counts: Final = Counter[str]()
+        """The steps of the run, its calls and its rare situations."""
+
+    @initialize(opening=_openings())
+    def open_store(self, opening: Program) -> None:
+        """Create a store, and take the first steps."""
+        self.setup = Setup(*opening.setup)
+        self.program = Program(self.setup, ())
+        self._system = System(*self.setup)
+        for step in opening.steps:
+            self.take(step)
+
+    everyday = _rule(situations.everyday)
+    swarm = _rule(situations.swarm)
+    episode = _rule(situations.episode)
+    crowd = _rule(situations.crowd)
+    absence = _rule(situations.absence)
+    outage = _rule(situations.outage)
+    damage = _rule(situations.damage)
+    backup = _rule(situations.backup)
+    lost_image = _rule(situations.lost_image)
+    long_read = _rule(situations.long_read)
+    broken_write = _rule(situations.broken_write)
+    half_confirmed = _rule(situations.half_confirmed)
+    engine_users = _rule(situations.engine_users)
+    traffic = _rule(situations.traffic)
+    race = _rule(situations.race)
+    partitions = _rule(situations.partitions)
+
+    def take(self, step: Step) -> None:
+        """Call a rule of the system."""
+        if self._system is not None:
+            self.program = self.program._replace(steps=(*self.program.steps, step))
+            self.counts["steps"] += 1
+            with self._reported(self._system):
+                getattr(self._system, step[0])(*step[1])
+
+    def teardown(self) -> None:
+        """Check that the store recovers completely, unless Hypothesis has abandoned the run."""
+        if self._system is not None:
+            with closing(self._system) as system, self._reported(system):
+                if sys.exception() is None:
+                    system.finish()
+                    self.counts.update(system.world.events.counts)
 
     @contextmanager
     def _reported(self, system: System) -> Iterator[None]:
         try:
             yield
         except BaseException as error:
-            error.add_note(f"Reproduce with:\n{self._program}")
+            error.add_note(f"Reproduce with:\n{self.program}")
             self._system = None
             system.close()
             raise
 
-    def _take(self, step: Step) -> None:
-        if self._system is not None:
-            self._program = self._program._replace(steps=(*self._program.steps, step))
-            with self._reported(self._system):
-                getattr(self._system, step[0])(*step[1])
+    # ---- released names
 
-    @rule(step=_steps("lock", "unlock", "read", "download"))
-    def lock(self, step: Step) -> None:
-        """Take or release locks, or read."""
-        self._take(step)
+    def start(self, shape: tuple[int, int], seed: int, layout: str = "local") -> None:
+        """Create a store with so many masters and slaves."""
+        self.open_store(Program(Setup(*shape, seed, layout), ()))
 
-    @rule(step=_steps("change", "burst"))
-    def modify(self, step: Step) -> None:
-        """Change files or snapshots through the API."""
-        self._take(step)
-
-    @rule(step=_steps("begin", "start"))
-    def modify_concurrently(self, step: Step) -> None:
-        """Leave a change of another client or thread half done."""
-        self._take(step)
-
-    @rule(step=_steps("fail", "glitch", "drop", "cut_power", "restart", "slow_disk", "squeeze"))
-    def fail(self, step: Step) -> None:
-        """Break a disk or the power."""
-        self._take(step)
-
-    @rule(step=_steps("link", "echo", "swap", "attach"))
-    def disturb_network(self, step: Step) -> None:
-        """Break a link, or move nodes."""
-        self._take(step)
-
-    @rule(step=_steps("crash", "restart_nodes", "away", "reopen", "pause", "stall", "skew"))
-    def disturb_processes(self, step: Step) -> None:
-        """Restart or pause a process, or change its clock."""
-        self._take(step)
-
-    @rule(step=_steps("status", "command", "idle", "churn"))
-    def operate(self, step: Step) -> None:
-        """Run commands beside the clients, let time pass, or write many times."""
-        self._take(step)
-
-    @rule(step=_steps("rot", "rot_block", "back_up", "restore"))
-    def tamper(self, step: Step) -> None:
-        """Change an image behind the store's back."""
-        self._take(step)
-
-    @rule(step=_steps("heal", "recover", "resync", "replace", "delete_image"))
-    def resync(self, step: Step) -> None:
-        """Repair."""
-        self._take(step)
-
-    def teardown(self) -> None:
-        """Check that the store recovers completely."""
-        if self._system is not None:
-            with closing(self._system) as system, self._reported(system):
-                system.finish()
+    lock = modify = modify_concurrently = fail = tamper = resync = take

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from hammer2_spec.vocabulary import INODE_BYTES
+
 Contents = dict[tuple[str, str], bytes]
 """By snapshot label and file name. The live files have the empty label; the empty name marks a snapshot."""
 
@@ -30,6 +32,13 @@ class Change(NamedTuple):
     kind: str
     name: str
     data: bytes
+    others: tuple[tuple[str, bytes], ...] = ()
+    """The further files of a ``put_many``."""
+
+    @property
+    def size(self) -> int:
+        """The space that it needs, roughly."""
+        return len(self.data) + sum(INODE_BYTES + len(data) for _, data in self.others)
 
     @property
     def other(self) -> str:
@@ -38,15 +47,15 @@ class Change(NamedTuple):
 
     def met(self, contents: Frozen) -> Frozen:
         """Return the part of the contents that this read looks at."""
-        return frozenset(it for it in contents if it[0] == ("", self.name)) if self.name else contents
+        return frozenset(file for file in contents if file[0] == ("", self.name)) if self.name else contents
 
     def applied(self, before: Contents) -> Contents | None:
         """Return the contents after this change, or None if it fails as not found or existing."""
         file, snapshot = ("", self.name), (self.name, "")
         rest = {key: data for key, data in before.items() if key != file}
         match self.kind:
-            case "put":
-                return before | {file: self.data}
+            case "put" | "put_many":
+                return before | {file: self.data} | {("", name): data for name, data in self.others}
             case "overwrite" if file in before:
                 return before | {file: self.data + before[file][len(self.data) :]}
             case "remove" if file in before:
@@ -54,7 +63,8 @@ class Change(NamedTuple):
             case "rename" if file in before and ("", self.other) not in before:
                 return rest | {("", self.other): before[file]}
             case "snapshot" if snapshot not in before:
-                return before | {snapshot: b""} | {(self.name, name): it for (at, name), it in before.items() if not at}
+                copies = {(self.name, name): data for (label, name), data in before.items() if not label}
+                return before | {snapshot: b""} | copies
             case "delete_snapshot" if snapshot in before:
                 return {key: data for key, data in before.items() if key[0] != self.name}
         return None
@@ -93,7 +103,7 @@ class Model:
     def _expand(self) -> None:
         waiting = [*self._states]
         for contents, done in waiting:  # grows meanwhile
-            settled = [it for change, outcome in done if outcome is True for it in self._open.get(change, ())]
+            settled = [earlier for change, outcome in done if outcome is True for earlier in self._open.get(change, ())]
             for change in self._open.keys() - {change for change, _ in done} - {*settled}:
                 if change.kind == READ:
                     state = _State(contents, done | {(change, change.met(contents))})
@@ -115,7 +125,8 @@ class Model:
             self._open.pop(change, None)
             self._unknown.discard(change)
         self._states = {
-            _State(it, frozenset(one for one in done if one[0] not in changes)) for it, done in self._states
+            _State(contents, frozenset(turn for turn in done if turn[0] not in changes))
+            for contents, done in self._states
         }
 
     def answered(self, change: Change, *, succeeded: bool) -> None:
@@ -143,7 +154,9 @@ class Model:
         """Record the result of a read that took time: it must match the contents at some moment since it began."""
 
         def is_possible(state: _State) -> bool:
-            return any(it == read and not isinstance(met, bool) and matches(dict(met)) for it, met in state.done)
+            return any(
+                request == read and not isinstance(met, bool) and matches(dict(met)) for request, met in state.done
+            )
 
         self._keep(is_possible, f"read {seen}, which the acknowledged changes rule out")
         self._close(read)

@@ -63,14 +63,14 @@ class Network:
 
     def carry(self, route: Route, size: int, arrive: Callable[[], None]) -> None:
         """Let a message of this size arrive, after those sent before it."""
-        chance, now = self.scheduler.chance, self.scheduler.now
+        rng, now = self.scheduler.rng, self.scheduler.now
         route.sent += size
-        route.free_at = max(route.free_at, now) + size / route.bytes_per_second + _LATENCY_SECONDS * chance.random()
+        route.free_at = max(route.free_at, now) + size / route.bytes_per_second + _LATENCY_SECONDS * rng.random()
         copies = 1
         if route.fault_rate:
-            copies += (chance.random() < route.fault_rate) - (chance.random() < route.fault_rate)
+            copies += (rng.random() < route.fault_rate) - (rng.random() < route.fault_rate)
         for _ in range(copies):
-            delay = chance.choice((0.01, 0.3, 3)) if route.fault_rate and chance.random() < route.fault_rate else 0
+            delay = rng.choice((0.01, 0.3, 3)) if route.fault_rate and rng.random() < route.fault_rate else 0
             self.scheduler.call_at(route.free_at + delay, arrive)
 
 
@@ -113,7 +113,7 @@ class Link:
             self._network.carry(route, len(frame), arrive := partial(server.inbox.put, (frame, reply)))
             if route.echoes:
                 scheduler = self._network.scheduler
-                scheduler.call_at(route.free_at + 10 ** scheduler.chance.uniform(-3.5, -0.5), arrive)
+                scheduler.call_at(route.free_at + 10 ** scheduler.rng.uniform(-3.5, -0.5), arrive)
         self._network.on_send(self._owner)
 
     def _reply(self, route: Route, inbox: Queue, frame: bytes) -> None:
@@ -144,7 +144,12 @@ class Link:
                 self._server = self._silent_since = None
                 raise DisconnectedError(f"{self.name}: the connection was lost")
 
+    @property
+    def is_open(self) -> bool:
+        """Whether ``close`` is still to be called."""
+        return self in self._network.links
+
     def close(self) -> None:
         """See ``Link``."""
-        if self in self._network.links:
+        if self.is_open:
             self._network.links.remove(self)

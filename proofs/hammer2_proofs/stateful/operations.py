@@ -1,37 +1,34 @@
 """The rules that use the store through its API, and check each answer against the model."""
 
-import io
 import math
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
-import hammer2_cluster
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
-from hammer2_cluster.api.errors import (
-    ClusterError,
-    DamagedError,
-    ExistsError,
-    NoSpaceError,
-    NotFoundError,
-    UnknownOutcomeError,
-)
-from hammer2_cluster.api.health import Status
-from hammer2_cluster.core import host
-from hammer2_cluster.device.faults import Kind
+from hammer2_cluster.api.directory import Directory
+from hammer2_cluster.api.errors import ClusterError, DamagedError, ExistsError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.replication.failures import Cause
-from hammer2_cluster.store.chains import at_once
-from hammer2_cluster.store.promises import EPOCH_BITS, read_promise
-from hammer2_proofs.stateful.clients import Clients
-from hammer2_proofs.stateful.contents import MARKER_BYTES, Seen, alone, data_of, read_all, tid_of
-from hammer2_proofs.stateful.drives import SIZE
+from hammer2_proofs.stateful.checks.groups import check_group
+from hammer2_proofs.stateful.clients import CLIENTS, Clients
+from hammer2_proofs.stateful.contents import data_of
+from hammer2_proofs.stateful.deployment import in_turn
+from hammer2_proofs.stateful.history import Trouble
 from hammer2_proofs.stateful.model import READ, Change, require
-from hammer2_proofs.stateful.run import Run
-from hammer2_spec.protocol.state import SEQUENCES, Phase
+from hammer2_proofs.stateful.reads import Listed, Read
+from hammer2_proofs.stateful.run import Interrupted, Run
+from hammer2_proofs.stateful.streams import source_of
+from hammer2_proofs.stateful.world import Call
+from hammer2_spec.protocol.state import SEQUENCES
 
-_LARGE_FILE_BYTES: Final = 40 << 16
+_MOST_UNDECIDED: Final = 6
+"""No further change begins beyond this many open or unknown requests, because the model tracks all their orders."""
+_MOST_FILES_READ: Final = 7
+"""These include all files but the later ones of a ``put_many``."""
 _SHORT_QUEUE: Final = 60
 """A stalled node overflows a queue of steps of this length."""
 
@@ -39,224 +36,203 @@ _SHORT_QUEUE: Final = 60
 class Operations(Run):
     """Changes, reads and locks."""
 
-    _clients: Clients | None = None
+    _engine_users: Clients | None = None
 
-    def _change(self, kind: str, name: str, size: int) -> Change:
-        number = next(self._numbers)
-        self._has_edited |= kind in ("rename", "overwrite")
-        return Change(
-            number,
-            kind,
-            name,
-            data_of(number, _LARGE_FILE_BYTES if self._size > SIZE and size > 1024 and kind == "put" else size),
-        )
+    # ---- changes
 
-    def change(self, kind: str, name: str, size: int = 700, client: int = 0) -> None:
-        """Call put, remove, snapshot or delete_snapshot, and wait for the answer."""
-        self._request(client, self._change(kind, name, size), math.inf)
+    def change(self, kind: str, name: str, size: int = 700, client: int = 0, source: str = "bytes") -> None:
+        """Call put, remove, snapshot or delete_snapshot, and wait for the answer. A put reads from ``source``."""
+        self._request(client, self._new_change(kind, name, size), source=source)
 
     def start(self, client: int, kind: str, name: str, size: int, wait: float, timeout: float | None = None) -> None:
         """Make such a call, or "get", with a timeout in a further thread, and go on after ``wait`` seconds."""
         if kind == "get":
-            self._download(client, name, 0, wait, timeout)
+            self._look(client, Read("get", "", name), wait, timeout)
         else:
-            self._request(client, self._change(kind, name, size), wait, timeout)
+            self._request(client, self._new_change(kind, name, size), wait=wait, timeout=timeout)
 
-    def burst(self, client: int, size: int, wait: float) -> None:
-        """Let three threads of one client put at once, so that two of them share a commit."""
-        for name, seconds in (("cc", 0), ("aa", 0), ("bb", wait)):
-            self._request(client, self._change("put", name, size), seconds)
+    def burst(self, client: int, size: int, wait: float, timeout: float | None = None, last: str = "dd") -> None:
+        """Let four threads of one client put at once, the second with a timeout, so that they share commits."""
+        world, changes = self.world, [self._new_change("put", name, size) for name in ("cc", "aa", "bb", last)]
+        began, was_idle = world.now, not world.calls
+        outcomes = [
+            self._request(client, change, wait=0, timeout=timeout if change is changes[1] else None)
+            for change in changes
+        ]
+        if world.wait(wait, lambda: not world.calls) and was_idle and all(it == [None] for it in outcomes):
+            check_group(world, changes, has_timeout=timeout is not None, is_calm=not self.history.since(began))
+
+    def put_many(self, client: int, files: int, size: int, wait: float, timeout: float | None = None) -> None:
+        """Put "aa", "bb" and so many small files in one commit, and go on after ``wait`` seconds."""
+        others = [self._new_change("put", "bb", size), *(self._new_change("put", f"m{n}", 8) for n in range(files))]
+        change = self._new_change("put_many", "aa", 700)._replace(others=tuple((put.name, put.data) for put in others))
+        self._request(client, change, wait=wait, timeout=timeout)
 
     def churn(self, client: int) -> None:
         """Put so often in a row that the session must renumber its tids."""
         for _ in range(SEQUENCES + 2):
-            if self._request(client, self._change("put", "cc", 8), math.inf) != [True]:
+            if self._request(client, self._new_change("put", "cc", 8)) != [None]:
                 break
 
-    def _request(self, client: int, change: Change, wait: float, timeout: float | None = None) -> list[bool]:
-        """Start a change. The list that is returned will hold whether it was acknowledged, unless space was short."""
-        must_work, outcome = timeout is None and self._must_work(), []
+    def _new_change(self, kind: str, name: str, size: int) -> Change:
+        number = next(self._numbers)
+        return Change(number, kind, name, data_of(number, size) if kind in ("put", "put_many", "overwrite") else b"")
 
-        def perform(connection: Connection, cluster: Cluster) -> None:
-            try:
-                getattr(cluster, change.kind)(change.name, *[change.data] * (change.kind == "put"), timeout=timeout)
-            except (NotFoundError, ExistsError):
-                self._model.answered(change, succeeded=False)
-            except ClusterError as error:
-                if not isinstance(error, NoSpaceError):
-                    outcome.append(False)
-                    self._require_excuse(must_work, f"{change.kind} failed with a quorum", error, connection)
-                (self._model.unknown if isinstance(error, UnknownOutcomeError) else self._model.refused)(change)
+    def _request(
+        self,
+        client: int,
+        change: Change,
+        *,
+        wait: float = math.inf,
+        timeout: float | None = None,
+        source: str = "bytes",
+    ) -> list[ClusterError | None]:
+        """Start a change. The list that is returned will hold its error, or None if it is acknowledged."""
+        world = self.world
+        outcomes: list[ClusterError | None] = []
+        if world.model.undecided >= _MOST_UNDECIDED:
+            world.end_calls()
+            if world.model.undecided >= _MOST_UNDECIDED and self.history.since(world.now):
+                return outcomes
+
+        def make(cluster: Cluster) -> None:
+            if change.kind == "put":
+                cluster.put(change.name, source_of(change.data, source), timeout=timeout)
+            elif change.kind == "put_many":
+                cluster.put_many({change.name: change.data, **dict(change.others)}, timeout=timeout)
             else:
-                self._model.answered(change, succeeded=True)
-                outcome.append(True)
-                self._check_durable(connection)
-                self._is_restored = False
+                getattr(cluster, change.kind)(change.name, timeout=timeout)
 
-        self._call(client, perform, change, wait)
-        return outcome
+        def perform(call: Call, cluster: Cluster) -> None:
+            call.is_slow |= source == "slow"
+            error = self._attempt(call, cluster, partial(make, cluster))
+            outcomes.append(error)
+            if error is None:
+                world.model.answered(change, succeeded=True)
+                self.history.restored.clear()
+                world.events.answered(change)
+            elif isinstance(error, NotFoundError | ExistsError):
+                world.model.answered(change, succeeded=False)
+                world.events.answered(change._replace(kind=READ))
+            elif isinstance(error, UnknownOutcomeError | Interrupted):
+                world.model.unknown(change)
+            else:
+                world.model.refused(change)
 
-    def _require_excuse(self, must_work: bool, what: str, error: ClusterError, connection: Connection) -> None:
-        # A node that was evicted for its lag, while the others had a quorum, is one more failure.
-        queues = connection.nodes.queues.values()
-        is_evicted = isinstance(error, UnknownOutcomeError) and any(
-            it.problem and not it.has_lost_writes for it in queues
-        )
-        require(not (must_work and self._must_work()) or is_evicted, f"{what}: {error}")
+        world.call(self._client(client), perform, change, wait=wait, timeout=timeout)
+        return outcomes
+
+    # ---- reads
+
+    def look(self, client: int, method: str, label: str, name: str) -> None:
+        """Call one method that reads, on the live files or a snapshot."""
+        self._look(client, Read(method, label, name))
 
     def download(self, client: int, name: str, pause: float, wait: float) -> None:
         """Read a file into a consumer that takes ``pause`` seconds for each piece, and go on after ``wait``."""
-        self._download(client, name, pause, wait, None)
-
-    def _download(self, client: int, name: str, pause: float, wait: float, timeout: float | None) -> None:
-        read, must_work = Change(next(self._numbers), READ, name, b""), timeout is None and self._must_work()
-
-        def perform(connection: Connection, cluster: Cluster) -> None:
-            seen, target = Seen({}, set()), io.BytesIO()
-            try:
-                cluster.download(name, target, timeout=timeout, progress=lambda _: host.current().sleep(pause))
-                seen.files["", name] = target.getvalue()
-            except NotFoundError:
-                pass
-            except DamagedError:
-                seen.incomplete.add("")
-            except ClusterError as error:
-                self._require_excuse(must_work and not pause, "a get failed with a quorum", error, connection)
-                self._model.unknown(read)
-                return
-            self._model.returned(read, partial(seen.matches, self._may_be_unreadable), seen)
-
-        self._call(client, perform, read, wait)
-
-    def _may_be_unreadable(self, marker: bytes) -> bool:
-        kinds = {fault.kind for drive in self.site.drives.all() for fault in drive.faults}
-        is_flaky = self._has_had_read_faults
-        return marker in self._rotted or bool(is_flaky or self._worn or kinds & {Kind.READ_ERROR, Kind.CORRUPTION})
+        self._look(client, Read("download", "", name, pause), wait)
 
     def read(self, client: int = 0) -> None:
         """Read every file and snapshot. Nothing acknowledged is missing, and nothing refused is there (C97)."""
-        read, must_work = Change(next(self._numbers), READ, "", b""), self._must_work()
-        if self._present() < self._majority and (status := self._status(client)):
-            require(not status.writable, "status says writable without a majority of the masters")
+        for labels in self._look(client, Read("snapshots")):
+            for label in ("", *labels) if isinstance(labels, list) else ():
+                for listed in self._look(client, Read("listing", label)):
+                    names = [name for name, size in listed.sizes.items() if size] if isinstance(listed, Listed) else []
+                    for name in names[:_MOST_FILES_READ]:
+                        self._look(client, Read("get", label, name))
 
-        def perform(connection: Connection, cluster: Cluster) -> None:
-            try:
-                seen = cluster._read(None, read_all)  # noqa: SLF001 - the API reads one file at a time
-            except ClusterError as error:
-                is_damage = isinstance(error, DamagedError) and self._may_be_unreadable(b"")
-                self._require_excuse(must_work and not is_damage, "a read failed with a quorum", error, connection)
-                self._model.unknown(read)
-                return
-            require(self._present() >= self._majority, "a read succeeded without a majority of the masters")
-            require(not seen.incomplete or self._may_be_unreadable(b""), "sound directories are called damaged")
-            self._model.returned(read, partial(seen.matches, self._may_be_unreadable), seen)
-            is_whole = not any(it.problem for it in connection.nodes.queues.values())  # an evicted node lends no block
-            if must_work and is_whole and len(self._calls) == 1 and not self._may_be_unreadable(b""):
-                self._check_damage_is_real(seen)
+    def _look(self, client: int, read: Read, wait: float = math.inf, timeout: float | None = None) -> list[object]:
+        """Start a read. The list that is returned will hold its answer or error."""
+        answers: list[object] = []
+        self.world.call(
+            self._client(client),
+            lambda call, cluster: answers.append(self._answer(read, call, cluster)),
+            self._new_read(read),
+            wait=wait,
+            timeout=timeout,
+        )
+        return answers
 
-        self._call(client, perform, read)
+    def _new_read(self, read: Read) -> Change:
+        return Change(
+            next(self._numbers),
+            READ,
+            "" if read.label or read.method in ("names", "listing", "snapshots") else read.name,
+            b"",
+        )
 
-    def _check_damage_is_real(self, seen: Seen) -> None:
-        for key in (key for key, data in seen.files.items() if data is None):
-            held = {alone(self._disk(n)).files.get(key) for n in self._sound()}
-            # A repair in the background may have made a copy since, but only from another good one.
-            require(any(it.get(key, b"") not in held for it in self._model.possible()), f"a good {key} was not read")
-
-    def _status(self, client: int) -> Status | None:
-        """Return the status that a monitor on a client's machine sees, or None if the power fails."""
-        client %= self.site.client_count
-
-        def look() -> Status:
-            with suppress(hammer2_cluster.StoreError):  # no image is left
-                return hammer2_cluster.status(self.site.directory(client))
-            return Status(False, False, [])
-
-        status = self.site.perform(look, client)
-        self._pass(0)
-        return status
-
-    def status(self, client: int = 0) -> None:
-        """Ask another client for the status between two puts. If these agree, the status agrees with them."""
-        self._end_calls()
-        faults = [fault for drive in self.site.drives.all() for fault in drive.faults]
-        is_steady = all(it.times > 1 and not it.after and it.kind is not Kind.READ_ERROR for it in faults)
-        is_calm = not (self._is_disturbed or self._has_network_faults() or self._worn or self.site.drives.fuse)
-        first = self._request(client, self._change("put", "cc", 8), math.inf)
-        self._pass(0.1)
-        status = self._status(client + 1)
-        second = self._request(client, self._change("put", "cc", 8), math.inf)
-        if is_steady and is_calm and status and first and first == second and not self.site.old_nodes:
-            is_full = any(node.free < self._size // 4 for node in status.nodes if node.tid)
-            require(status.writable == first[0] or is_full, f"puts {'work' if first[0] else 'fail'}, but {status}")
+    def _answer(self, read: Read, call: Call, cluster: Cluster) -> object:
+        """In the thread of a call: read, and check the answer."""
+        world, request = self.world, deref(call.request)
+        call.is_slow |= bool(read.pause)
+        answer = self._attempt(call, cluster, partial(read.perform, cluster, call.timeout))
+        if isinstance(answer, ClusterError) and not isinstance(answer, NotFoundError | DamagedError):
+            world.model.unknown(request)
+            return answer
+        present = {*world.masters} - self.history.absent_nodes(call.began)
+        require(len(present) >= world.majority, "a read has succeeded without a majority of the masters")
+        may_be_damaged = partial(self.checks.answers.may_be_unreadable, call)
+        world.model.returned(request, partial(read.fits, answer, may_be_damaged), read.describe(answer))
+        world.events.answered(request)
+        return answer
 
     def idle(self, seconds: float) -> None:
         """Let time pass."""
-        self._pass(seconds)
+        self.world.wait(seconds)
 
-    # ---- clients inside one engine, which can be paused between two steps of an operation
+    # ---- further users of one engine, which can be paused between two steps of an operation
 
     def begin(self, kind: str, name: str, events: int, size: int = 700) -> None:
-        """Let another client of the first cluster's engine begin a change, and pause it after so many events."""
-        if self._model.undecided < 4:
-            self._concurrently(lambda clients: clients.modify(self._change(kind, name, size)), events)
+        """Let another user of the first client's engine begin a change, and pause it after so many events."""
+        if self.world.model.undecided < 4:
+            self.history.has_copied_files |= kind in ("rename", "overwrite")
+            self._concurrently(lambda users: users.modify(self._new_change(kind, name, size)), events)
 
     def lock(self, shared: bool, events: int = 30) -> None:
-        """Let such a client lock the root directory, and keep it."""
-        self._concurrently(lambda clients: clients.lock(shared=shared), events)
+        """Let such a user lock the root directory, and keep it."""
+        self._concurrently(lambda users: users.lock(shared=shared), events)
 
     def unlock(self, cancel: bool = False) -> None:
-        """Let these clients release their locks and finish, or cancel them."""
-        self._concurrently(lambda clients: clients.finish(cancel=cancel), 0)
+        """Let these users release their locks and finish, or cancel them."""
+        self._concurrently(lambda users: users.finish(cancel=cancel), 0)
 
     def drop(self, node: int, stall: bool, events: int) -> None:
         """Stall a node's steps, or take it out of service for a moment, in the middle of whatever they do."""
 
-        def strike(clients: Clients) -> None:
+        def strike(users: Clients) -> None:
             if stall:
-                clients.engine.runner.stalled.add(node % len(self._nodes))
+                users.engine.runner.stalled.add(self._node(node))
             else:
-                clients.engine.failures.disconnected(node % len(self._nodes), Cause.STALL)
+                users.engine.failures.disconnected(self._node(node), Cause.STALL)
 
         self._concurrently(strike, events)
 
     def _concurrently(self, act: Callable[[Clients], None], events: int) -> None:
-        def perform(connection: Connection, cluster: Cluster) -> None:
-            def work(_: object) -> None:
-                engine = connection.engine
-                if self._clients is None or self._clients.engine is not engine:
-                    self._clients = Clients(engine, self._model, self._chance)
-                    for node in engine.runner.nodes if self._chance.random() < 0.25 else ():
-                        node.limit = _SHORT_QUEUE
-                act(self._clients)
-                self._clients.advance(events)
+        if self.history.restored:
+            return
+        if not self.history.is_lasting(Trouble.INTERFERENCE):
+            self.site.kill_client(0)
+            self.site.start_client(0, self._open_for_several_users)
+            self.history.begin(Trouble.INTERFERENCE, client=0)
+        rng = self.world.scheduler.rng
 
+        def work(connection: Connection) -> None:
+            engine = connection.engine
+            if self._engine_users is None or self._engine_users.engine is not engine:
+                self._engine_users = Clients(engine, self.world.model, rng)
+                for node in engine.runner.nodes if rng.random() < 0.25 else ():
+                    node.limit = _SHORT_QUEUE
+            act(self._engine_users)
+            self._engine_users.advance(events)
+
+        def perform(_: Call, cluster: Cluster) -> None:
             with suppress(ClusterError):
-                cluster._run(None, work)  # noqa: SLF001 - the API has no such clients
+                in_turn(cluster, work)
 
-        if not self._is_restored:
-            self._is_disturbed = True
-            self._call(0, perform)
+        self.world.call(0, perform)
 
-    # ---- durability
-
-    def _check_durable(self, connection: Connection) -> None:
-        """Check that the session's last write and its promise are synced on a majority of the masters."""
-        engine = connection.nodes.engine
-        if engine is None or len(self._calls) > 1 or self._worn:
-            return
-        state, _, tids = engine.control.now
-        if state.clients[0].phase is Phase.READY:
-            tid, disks = tids[state.clients[0].tid], [self._disk(n) for n in range(self._masters)]
-            require(sum(tid_of(it) >= tid for it in disks) >= self._majority, "acknowledged, and synced on no majority")
-            promises = sum(at_once(read_promise(it)) >= tid >> EPOCH_BITS for it in disks)
-            require(promises >= self._majority, "acknowledged, and promised durably by no majority")
-            self._has_lost_media = False
-        if not self._is_disturbed and len(self._sound()) == len(self._nodes):
-            promised = [self.site.drive(n).promises for n in self._nodes]
-            require(all(len({*it}) == len(it) for it in promised), "a node has promised the same epoch twice")
-
-    def _note_losses(self) -> None:
-        if not self._rotted:
-            return
-        held = {data[:MARKER_BYTES] for n in self._nodes for data in alone(self._disk(n)).files.values() if data}
-        self._doomed.update(self._rotted - held)
+    def _open_for_several_users(self) -> Cluster:
+        """``open`` gives an engine only one user."""
+        connection = Connection(Directory(self.site.directory(0)), clients=1 + len(CLIENTS))
+        connection.patience = RetryPolicy(again=False, ticks=10_000)
+        return Cluster(connection, auto_resync=self.site.auto_resync)

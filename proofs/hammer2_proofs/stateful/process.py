@@ -1,33 +1,49 @@
 """A simulated process: the ``Host`` on which the shipped code runs."""
 
+import errno
 import math
 import os
-from collections.abc import Callable, Collection
-from concurrent.futures import Future
+from collections.abc import Callable
+from enum import Enum
 from pathlib import Path
 from typing import Any, Final, cast
 
 from hammer2_cluster.core.host import Host, Link
+from hammer2_cluster.device.crash import SECTOR_BYTES
+from hammer2_cluster.store.layout import NODE_OFFSET
 from hammer2_proofs.stateful import network, primitives
 from hammer2_proofs.stateful.drives import Drive, Drives
+from hammer2_proofs.stateful.events import Events, Rare
 from hammer2_proofs.stateful.scheduler import Killed, Thread
+
+
+class Resource(Enum):
+    """Something that a process can run out of."""
+
+    THREADS = "threads"
+    DESCRIPTORS = "descriptors"
 
 
 class Process(Host):
     """Its clock has an origin and a rate of its own. Once it is dead, it has no further effect."""
 
-    def __init__(self, net: network.Network, drives: Drives, client: int = 0) -> None:
+    def __init__(self, net: network.Network, drives: Drives, events: Events, client: int = 0) -> None:
         """Start on the machine of a client, which decides its routes."""
         self.scheduler = net.scheduler
         self._network: Final = net
         self._drives: Final = drives
+        self._events: Final = events
         self._client: Final = client
         self._files: Final[dict[int, Drive]] = {}
         self._links: Final[list[network.Link]] = []
-        chance = self.scheduler.chance
-        self._origin, self._rate, self._since = chance.uniform(0, 1000), 1.0, self.scheduler.now
-        self._wall_seconds: Final = 1.8e9 + chance.uniform(-3600, 3600)
+        self._origin = self.scheduler.rng.uniform(0, 1000)
+        self._rate = 1.0
+        self._since = self.scheduler.now
+        self._wall_seconds: Final = 1.8e9 + self.scheduler.rng.uniform(-3600, 3600)
         self._paused_until = 0.0
+        self.lacks_until: Final[dict[Resource, float]] = {}
+        self.interrupts: Final[dict[Thread | None, int]] = {}
+        """For each thread that is to get Ctrl-C: the waits that it completes first."""
         self.is_dead = False
 
     # ---- for the simulation
@@ -36,6 +52,12 @@ class Process(Host):
         """Wait for so long by this process's clock, or until woken."""
         if self.is_dead:
             raise Killed
+        if self.interrupts and (thread := self.scheduler.running) in self.interrupts:
+            self.interrupts[thread] -= 1
+            if self.interrupts[thread] < 0:
+                del self.interrupts[thread]
+                self._events.met(Rare.INTERRUPT)
+                raise KeyboardInterrupt
         self.scheduler.block(seconds / self._rate)
 
     def set_rate(self, rate: float) -> None:
@@ -45,9 +67,12 @@ class Process(Host):
     def pause(self, seconds: float) -> None:
         """Stop all threads for a time, as SIGSTOP does."""
         self._paused_until = self.scheduler.now + seconds
-        for thread in self.scheduler.threads:
-            if thread.owner is self:
-                thread.paused_until = self._paused_until
+        self.scheduler.pause(self)
+        self.scheduler.call_at(self._paused_until, self._end_pause)
+
+    def _end_pause(self) -> None:
+        if not self.is_paused():
+            self.scheduler.resume(self)
 
     def is_paused(self) -> bool:
         """Return whether it is stopped."""
@@ -55,9 +80,30 @@ class Process(Host):
 
     def spawn(self, function: Callable[[], None]) -> Thread:
         """Start a thread."""
-        thread = self.scheduler.spawn(self, function)
-        thread.paused_until = self._paused_until
-        return thread
+        return self.scheduler.spawn(self, function)
+
+    def held(self) -> dict[str, int]:
+        """Return how many threads, images and links it has, without the kinds of which it has none."""
+        counts = {
+            "threads": sum(thread.owner is self for thread in self.scheduler.threads),
+            "open images": len(self._files),
+            "links": sum(link.is_open for link in self._links),
+        }
+        return {kind: number for kind, number in counts.items() if number}
+
+    @property
+    def newest_drive(self) -> Drive:
+        """The drive of the image that it has opened last."""
+        return next(reversed(self._files.values()))
+
+    def _lacks(self, resource: Resource) -> bool:
+        if is_short := self.scheduler.now < self.lacks_until.get(resource, 0):
+            self._events.met(Rare.SHORTAGE)
+        return is_short
+
+    def _take_descriptor(self) -> None:
+        if self._lacks(Resource.DESCRIPTORS):
+            raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
 
     def kill(self) -> None:
         """End all threads, and close all files and links."""
@@ -84,16 +130,18 @@ class Process(Host):
 
     def sleep(self, seconds: float) -> None:
         """See ``Host``."""
-        primitives.wait_for(self, self.block, bool, seconds)
+        self.block(seconds)
 
     def random_bytes(self, count: int) -> bytes:
         """See ``Host``."""
-        return self.scheduler.chance.randbytes(count)
+        return self.scheduler.rng.randbytes(count)
 
     def start_thread(self, function: Callable[[], None], name: str) -> None:  # noqa: ARG002 - a program names the thread
         """See ``Host``."""
         if self.is_dead:
             raise Killed
+        if self._lacks(Resource.THREADS):
+            raise RuntimeError("can't start new thread")
         self.spawn(function)
 
     def thread_id(self) -> int:
@@ -104,25 +152,9 @@ class Process(Host):
         """See ``Host``."""
         return primitives.Lock(self)
 
-    def condition(self, lock: Any = None) -> Any:  # noqa: ANN401 - as above
-        """See ``Host``."""
-        return primitives.Condition(self, lock or primitives.Lock(self))
-
-    def event(self) -> Any:  # noqa: ANN401 - as above
+    def event(self) -> primitives.Event:
         """See ``Host``."""
         return primitives.Event(self)
-
-    def queue(self) -> Any:  # noqa: ANN401 - as above
-        """See ``Host``."""
-        return primitives.Queue(self)
-
-    def wait(self, pending: Collection[Future[Any]], seconds: float) -> None:
-        """See ``Host``."""
-        if not any(it.done() for it in pending):
-            waiters = primitives.Waiters(self)
-            for future in pending:
-                future.add_done_callback(lambda _: waiters.wake())
-            waiters.wait(seconds)
 
     # ---- disks and the network
 
@@ -130,6 +162,7 @@ class Process(Host):
         """See ``Host``."""
         if self.is_dead:
             raise Killed
+        self._take_descriptor()
         file = os.open(path, flags)
         self._files[file] = self._drives.at(path)
         return file
@@ -139,41 +172,53 @@ class Process(Host):
         if self._files.pop(file, None) is not None:
             os.close(file)
 
-    def _drive(self, file: int, seconds: float = 0, *, writes: bool = True) -> Drive:
+    def _drive(self, file: int, seconds: float = 0) -> Drive:
         """Return a file's drive, once it is ready for a call that takes so long."""
         if self.is_dead:
             raise Killed
         drive, scheduler = self._files[file], self.scheduler
         if self._drives.access_seconds:
-            seconds += self._drives.access_seconds * scheduler.chance.random()
+            seconds += self._drives.access_seconds * scheduler.rng.random()
         if seconds or drive.hangs_until > scheduler.now:
             end = scheduler.now + seconds
             while (left := max(end, drive.hangs_until) - scheduler.now) > 0:
                 scheduler.block(min(left, 1))
         else:
             scheduler.preempt()
-        if writes and not self._drives.has_power():
-            scheduler.call_at(scheduler.now, lambda: self._drives.on_power_cut(self))
+        return drive
+
+    def _draw_power(self, *, concerns_header: bool) -> None:
+        """Never return if the fuse blows at this write or sync."""
+        if (fuse := self._drives.fuse) is not None and not fuse.holds(concerns_header=concerns_header):
+            self._drives.fuse = None
+            self.scheduler.call_at(self.scheduler.now, lambda: fuse.blow(self))
             while True:
                 self.block(math.inf)
-        return drive
 
     def read(self, file: int, length: int, offset: int) -> bytes:
         """See ``Host``."""
-        return self._drive(file, writes=False).read(length, offset)
+        return self._drive(file).read(length, offset)
 
     def write(self, file: int, data: memoryview, offset: int) -> int:
         """See ``Host``."""
-        if not self.is_dead:
-            os.pwrite(file, b"", offset)  # raises if the file is open for reading only
-        self._drive(file).write(bytes(data), offset)
+        drive, rng = self._drive(file), self.scheduler.rng
+        os.pwrite(file, b"", offset)  # raises if the file is open for reading only
+        self._draw_power(concerns_header=offset < NODE_OFFSET)
+        if len(data) > SECTOR_BYTES and rng.random() < self._drives.short_write_rate:
+            self._events.met(Rare.SHORT_WRITE)
+            data = data[: SECTOR_BYTES * rng.randrange(1, len(data) // SECTOR_BYTES)]
+        drive.write(bytes(data), offset)
         return len(data)
 
-    def sync(self, file: int, *, data_only: bool) -> None:  # noqa: ARG002 - only images are modelled
-        """See ``Host``. Names in directories and the small files beside the images are durable at once."""
+    def sync(self, file: int, *, data_only: bool) -> None:  # noqa: ARG002 - the size of an image never changes
+        """See ``Host``. The small files beside the images are durable at once."""
         if file in self._files:
-            usual = self._drives.sync_seconds * self.scheduler.chance.random()
-            self._drive(file, usual + self._files[file].sync_seconds).sync()
+            usual = self._drives.sync_seconds * self.scheduler.rng.random()
+            drive = self._drive(file, usual + self._files[file].sync_seconds)
+            self._draw_power(concerns_header=drive.has_unsynced_header)
+            drive.sync()
+        elif not self.is_dead:
+            self._drives.on_directory_sync(os.fstat(file))
 
     def link(self, address: str, seconds: float, real: Callable[[], Link]) -> Link:  # noqa: ARG002 - no sockets
         """See ``Host``."""

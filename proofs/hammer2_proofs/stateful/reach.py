@@ -1,10 +1,10 @@
-"""Compare the lines of hammer2_cluster that the simulation runs with those that real use runs."""
+"""Check that random programs meet every rare situation, and run the lines of the store that real use runs."""
 
 import inspect
 import sys
 import tempfile
 import threading
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from pathlib import Path
 from types import FrameType
@@ -14,7 +14,8 @@ import click
 
 import hammer2_cluster
 from hammer2_proofs.stateful import workload
-from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, mixed
+from hammer2_proofs.stateful.events import Rare
+from hammer2_proofs.stateful.programs import RESYNC_WITHOUT_SPACE, drawn
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 
@@ -65,10 +66,10 @@ def lines_run_by(work: Callable[[], object], among: set[Line] | None = None) -> 
     return lines if among is None else lines & among
 
 
-def _simulate(runs: int) -> None:
+def _simulate(runs: int, counts: Counter[str]) -> None:
     with progress_display("programs", 1 + runs) as update:
-        for program in (RESYNC_WITHOUT_SPACE, *map(mixed, range(runs))):
-            if (error := program.failure()) is not None:
+        for program in (RESYNC_WITHOUT_SPACE, *map(drawn, range(runs))):
+            if (error := program.outcome(counts=counts).error) is not None:
                 raise click.ClickException(f"{error!r}\nReproduce with:\n{program}")
             update(1)
 
@@ -76,18 +77,25 @@ def _simulate(runs: int) -> None:
 @click.command(help=__doc__)
 @click.option("--runs", type=click.IntRange(0, 10**6), default=150, show_default=True, help="Random programs.")
 def main(runs: int) -> None:
-    """List the lines that are missed, and exit with status 1 if they are too many."""
+    """List the lines that are missed, and exit with status 1 if they are too many or a situation never occurs."""
+    counts = Counter[str]()
     with tempfile.TemporaryDirectory() as root:
         real = lines_run_by(lambda: workload.run(Path(root)))
     missed: defaultdict[str, list[int]] = defaultdict(list)
-    for file, line, function in sorted(real - lines_run_by(lambda: _simulate(runs), real)):
+    for file, line, function in sorted(real - lines_run_by(lambda: _simulate(runs, counts), real)):
         missed[f"{file} {function}"].append(line)
     for place, lines in missed.items():
         reason = next((why for start, why in REASONS.items() if place.startswith(start)), "no random program got there")
         print(f"{place}, line{'s' * (len(lines) > 1)} {', '.join(map(str, lines))}: {reason}")
     percent = 100 - 100 * sum(map(len, missed.values())) / len(real)
-    print(f"reach: {runs} random programs run {percent:.1f}% of the {len(real):,} lines that real use runs")
-    sys.exit(ExitStatus.AGREE if percent >= LEAST_PERCENT else ExitStatus.DIFFER)
+    for situation in Rare:
+        print(f"{counts[situation.value]:>7,} times: {situation.value}")
+    met = sum(counts[situation.value] > 0 for situation in Rare)
+    print(
+        f"reach: {runs} random programs meet {met} of {len(Rare)} rare situations, "
+        f"and run {percent:.1f}% of the {len(real):,} lines that real use runs"
+    )
+    sys.exit(ExitStatus.AGREE if percent >= LEAST_PERCENT and met == len(Rare) else ExitStatus.DIFFER)
 
 
 if __name__ == "__main__":

@@ -3,19 +3,28 @@
 import heapq
 import math
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from itertools import count
 from random import Random
-from typing import Final
+from typing import Final, ParamSpec
 
 from greenlet import getcurrent, greenlet
 
 from hammer2_cluster.core import host
-from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.model import Violation
 
+Arguments = ParamSpec("Arguments")
+
+MOST_TURNS: Final = 300_000
+"""Threads that take more turns within one wait of the simulation are in a livelock."""
 _SHORTEST_SECONDS: Final = 1e-7
 """A wait for less could round to no time at all."""
-_MOST_SWITCHES: Final = 200_000
-"""Threads that take more turns while no time passes are spinning."""
+_REAL_HOST: Final = host.Host()
+
+
+def never() -> bool:
+    """Return False, as the condition of a wait that only time ends."""
+    return False
 
 
 class Killed(BaseException):
@@ -25,80 +34,133 @@ class Killed(BaseException):
 class Thread:
     """A simulated thread."""
 
-    def __init__(self, owner: host.Host, function: Callable[[], None], due: float, number: int) -> None:
+    def __init__(self, owner: host.Host, function: Callable[[], None], number: int) -> None:
         """Prepare to call a function on a host."""
         self.owner: Final = owner
         self.number: Final = number
         self.greenlet: Final = greenlet(function)
-        self.due = due
-        """When it can run next."""
-        self.paused_until = 0.0
+        self.wait: int | None = None
+        """The number of its present wait, or None if it can run."""
 
 
 class Scheduler:
     """The clock, the threads and the timers of one simulation."""
 
-    def __init__(self, chance: Random) -> None:
-        """Draw all schedules from ``chance``."""
-        self.chance: Final = chance
+    def __init__(self, rng: Random) -> None:
+        """Draw all schedules from ``rng``."""
+        self.rng: Final = rng
         self.now = 0.0
         self.threads: Final[list[Thread]] = []
-        self._running: Thread | None = None
-        self._timers: Final[list[tuple[float, int, Callable[[], None]]]] = []
-        self._numbers: Final = count(1)
-        self._hub = getcurrent()
-        self._preemption: Final = chance.choice((0, 0.02, 0.2))
-
-    @property
-    def running(self) -> Thread | None:
+        self.running: Thread | None = None
         """The thread that runs, or None between threads."""
-        return self._running
+        self.preemption: Final = rng.choice((0, 0.02, 0.2))
+        """The probability that another thread runs first, at a lock or a disk call."""
+        self._ready: Final[list[Thread]] = []
+        self._paused: Final[dict[host.Host, list[Thread]]] = {}
+        """For each paused host, the threads that could run otherwise."""
+        self._timers: Final[list[tuple[float, int, Thread | Callable[[], None]]]] = []
+        self._numbers: Final = count(1)
+        self.surroundings: Callable[[], AbstractContextManager[None]] = nullcontext
+        """Gives the context in which the threads run."""
+        self._hub = getcurrent()
+        self._failure: Exception | None = None
+
+    # ---- for threads
+
+    def block(self, seconds: float) -> None:
+        """Let other threads run for so long, or until ``wake``."""
+        if (thread := self.running) is None:
+            raise RuntimeError("only a simulated thread can wait")
+        if seconds > 0:
+            self._ready.remove(thread)
+            thread.wait = next(self._numbers)
+            if seconds != math.inf:
+                heapq.heappush(self._timers, (self.now + max(seconds, _SHORTEST_SECONDS), thread.wait, thread))
+        self._hub.switch()
+
+    def wake(self, thread: Thread) -> None:
+        """End a thread's wait."""
+        if thread.wait is not None:
+            thread.wait = None
+            self._ready.append(thread)
+
+    def preempt(self) -> None:
+        """Sometimes let another thread run first."""
+        if self.preemption and self.running is not None and self.rng.random() < self.preemption:
+            self.block(0)
+
+    def check(self, checker: Callable[Arguments, None], *given: Arguments.args, **named: Arguments.kwargs) -> None:
+        """Call a checker outside the simulated machine. ``run`` raises its failure, so the store cannot catch it."""
+        before = host.substitute(_REAL_HOST)
+        try:
+            checker(*given, **named)
+        except Exception as error:  # noqa: BLE001 - a crash of a checker is a failure too
+            self._failure = self._failure or error
+        finally:
+            host.substitute(before)
+
+    # ---- for the simulation
 
     def spawn(self, owner: host.Host, function: Callable[[], None]) -> Thread:
         """Start a thread. An exception that ends it is raised by ``run``."""
-        self.threads.append(thread := Thread(owner, function, self.now, next(self._numbers)))
+        thread = Thread(owner, function, next(self._numbers))
+        self.threads.append(thread)
+        self._ready.append(thread)
         return thread
 
     def call_at(self, time: float, function: Callable[[], None]) -> None:
         """Call a function between two turns of threads, once the time has come."""
         heapq.heappush(self._timers, (time, next(self._numbers), function))
 
-    def block(self, seconds: float) -> None:
-        """Let other threads run for so long, or until ``wake``."""
-        if (thread := self._running) is None:
-            raise RuntimeError("only a simulated thread can wait")
-        thread.due = self.now + (max(seconds, _SHORTEST_SECONDS) if seconds > 0 else 0)
-        self._hub.switch()
+    def pause(self, owner: host.Host) -> None:
+        """Keep the threads of a host from running."""
+        self._paused.setdefault(owner, [])
 
-    def wake(self, thread: Thread) -> None:
-        """End a thread's wait."""
-        thread.due = self.now
+    def resume(self, owner: host.Host) -> None:
+        """End the pause of a host, if it is paused."""
+        self._ready.extend(self._paused.pop(owner, ()))
 
-    def preempt(self) -> None:
-        """Sometimes let another thread run first."""
-        if self._preemption and self._running is not None and self.chance.random() < self._preemption:
-            self.block(0)
-
-    def run(self, seconds: float, until: Callable[[], bool] = bool) -> bool:
+    def run(self, seconds: float, until: Callable[[], bool] = never) -> bool:
         """Run the threads for so many seconds, or until a condition holds. Return whether it does."""
-        end, switches, timers, self._hub = self.now + seconds, 0, self._timers, getcurrent()
-        while not until():
-            now = self.now
-            if timers and timers[0][0] <= now:
-                heapq.heappop(timers)[2]()
-            elif ready := [it for it in self.threads if it.due <= now >= it.paused_until]:
-                switches += 1
-                require(switches < _MOST_SWITCHES, "threads keep running, and no time passes")
-                self._resume(ready[0] if len(ready) == 1 else self.chance.choice(ready))
-            elif now >= end:
-                return False
-            else:
-                times = [max(it.paused_until, it.due) for it in self.threads]
-                self.now, switches = min(end, timers[0][0] if timers else math.inf, *times), 0
-        return True
+        with self.surroundings():
+            return self._run(seconds, until)
 
-    def _resume(self, thread: Thread, error: type[BaseException] | None = None) -> None:
-        self._running, thread.greenlet.parent = thread, getcurrent()
+    def _run(self, seconds: float, until: Callable[[], bool]) -> bool:
+        self._hub = getcurrent()
+        end, turns = self.now + seconds, 0
+        timers, ready = self._timers, self._ready
+        while self._failure is None:
+            if until():
+                return True
+            if timers and timers[0][0] <= (self.now if ready else end):
+                self._fire(*heapq.heappop(timers))
+            elif ready:
+                turns += 1
+                if turns > MOST_TURNS:
+                    raise Violation(
+                        f"livelock: the threads have taken {MOST_TURNS:,} turns, and the step has not ended"
+                    )
+                self._give_turn(ready[0] if len(ready) == 1 else ready[int(self.rng.random() * len(ready))])
+            else:
+                self.now = end
+                return until()
+        failure, self._failure = self._failure, None
+        raise failure
+
+    def _fire(self, time: float, number: int, target: Thread | Callable[[], None]) -> None:
+        self.now = max(self.now, time)
+        if not isinstance(target, Thread):
+            target()
+        elif target.wait == number:
+            self.wake(target)
+
+    def _give_turn(self, thread: Thread, error: type[BaseException] | None = None) -> None:
+        if self._paused and thread.owner in self._paused:
+            self._ready.remove(thread)
+            self._paused[thread.owner].append(thread)
+            return
+        self.running = thread
+        thread.greenlet.parent = getcurrent()
         before = host.substitute(thread.owner)
         try:
             if error is None:
@@ -107,14 +169,17 @@ class Scheduler:
                 thread.greenlet.throw(error)
         finally:
             host.substitute(before)
-            self._running = None
+            self.running = None
             if thread.greenlet.dead:
                 self.threads.remove(thread)
+                self._ready.remove(thread)
 
     def kill(self, owner: host.Host) -> None:
         """Unwind the threads of a host that refuses all further calls."""
-        for thread in [it for it in self.threads if it.owner is owner]:
+        self.resume(owner)
+        for thread in [thread for thread in self.threads if thread.owner is owner]:
+            self.wake(thread)
             try:
-                self._resume(thread, Killed)
+                self._give_turn(thread, Killed)
             except (Killed, Exception):  # noqa: BLE001, S112 - a dead process has no cleanup that could fail
                 continue

@@ -13,9 +13,8 @@ from hammer2_cluster.core import host
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.filesystem.fsck import problems_of
 from hammer2_cluster.store.chains import at_once
-from hammer2_proofs.stateful.contents import alone, first_images
+from hammer2_proofs.stateful.contents import first_images
 from hammer2_proofs.stateful.deployment import Deployment
-from hammer2_proofs.stateful.drives import Stable
 
 LARGE = Random(0).randbytes(600_000)
 
@@ -25,11 +24,7 @@ class Store:
 
     def __init__(self, slaves=0, auto_resync=True, layout="network"):
         self.site = site = Deployment(first_images(3, slaves, False), layout, Random(1), auto_resync=auto_resync)
-        site.drives.access_seconds, site.drives.sync_seconds = 0, 0.001
-        self.wait(0.1)
-        for client in site.clients.values():
-            for queue in client.opened[0].nodes.queues.values():  # the simulation shortens some
-                queue.limit = 1 << 24
+        site.scheduler.run(0.1)
 
     def close(self):
         self.site.close()
@@ -67,7 +62,7 @@ class Store:
         self.site.start_nodes()
 
     def files_on(self, node):
-        return {name for _, name in alone(Stable(self.site.drive(node))).files}
+        return {name for _, name in self.site.drive(node).disk.version.seen.files}
 
 
 @pytest.fixture
@@ -132,7 +127,7 @@ def test_damage_that_a_read_has_met_is_repaired(store):
     assert "check code" in store.status().nodes[1].problem
     store.wait(10)
     assert store.status().healthy
-    assert b"#000000>" not in store.site.drive(1).stable()
+    assert not store.site.drive(1).disk.problem
 
 
 def test_a_copy_advances_while_two_clients_take_turns(store, monkeypatch):
@@ -353,7 +348,7 @@ def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
     store.site.nodes[2].pause(1e6)
     store.wait(16)
     assert (len(times) > 8, max(times) < 2) == (True, True)
-    assert b"#000000>" not in store.site.drive(0).stable()
+    assert not store.site.drive(0).disk.problem
 
 
 def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeypatch):

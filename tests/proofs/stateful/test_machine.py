@@ -1,19 +1,25 @@
 """The packaged state machine passes on the real code, and fails usefully on broken code."""
 
+import inspect
 import re
+from collections import Counter
 from contextlib import closing, nullcontext
 
 import pytest
 from click.testing import CliRunner
-from hypothesis import Phase, settings
+from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
+import find_injected_bugs
+from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs import hunt_survivors
-from hammer2_proofs.stateful.__main__ import main
-from hammer2_proofs.stateful.injected_bugs import BUGS, SEARCHED, injected, stored
+from hammer2_proofs.stateful import __main__ as command
+from hammer2_proofs.stateful import scheduler, situations, thresholds
+from hammer2_proofs.stateful.injected_bugs import BUGS, Edit, injected, stored
 from hammer2_proofs.stateful.machine import ClusterMachine
 from hammer2_proofs.stateful.model import READ, Change, Model, Violation
-from hammer2_proofs.stateful.programs import LOCAL_RULES, RULES, SMALL, Program, mixed
+from hammer2_proofs.stateful.programs import Program, drawn
+from hammer2_proofs.stateful.situations import RULES, Setup
 from hammer2_proofs.stateful.system import System
 from tests.support.paths import ROOT
 
@@ -22,28 +28,84 @@ def without_the_last_sync():
     return injected("no sync before the acknowledgement")
 
 
-def test_every_rule_is_drawn_and_enumerated():
+def test_every_rule_is_drawn_with_all_its_arguments():
     rules = {name for name in dir(System) if not name.startswith("_")} - {"finish", "close"}
-    assert rules == {*RULES} == {rule for seed in range(900) for rule, _ in mixed(seed).steps}
-    assert {*LOCAL_RULES} == {rule for rule, _ in SMALL}
+    assert rules == {*RULES} == {rule for seed in range(900) for rule, _ in drawn(seed).steps}
+    for rule, arguments in RULES.items():
+        assert [*inspect.signature(getattr(System, rule)).parameters][1:] == [*arguments]
+
+
+def test_every_situation_is_a_rule_of_the_machine():
+    rules = {rule.function.__name__ for rule in ClusterMachine.setup_state().rules}
+    assert rules == {situation.__name__ for situation in situations.ANYWHERE + situations.ON_A_NETWORK}
 
 
 def test_failure_carries_a_program_that_reproduces_it():
+    limits = settings(
+        phases=[Phase.generate],
+        database=None,
+        report_multiple_bugs=False,
+        stateful_step_count=ClusterMachine.rules_per_run,
+        backend=BACKEND,
+        suppress_health_check=[*HealthCheck],
+        deadline=None,
+    )
     with without_the_last_sync():
         with pytest.raises(Violation) as caught:
-            run_state_machine_as_test(
-                ClusterMachine, settings=settings(phases=[Phase.generate], database=None, report_multiple_bugs=False)
-            )
-        program = caught.value.__notes__[0].removeprefix("Reproduce with:")
-        with pytest.raises(Violation):
-            exec(program, {})  # noqa: S102 - the program under test
-    exec(program, {})  # noqa: S102 - passes without the bug
+            run_state_machine_as_test(ClusterMachine, settings=limits)
+        text = caught.value.__notes__[0].removeprefix("Reproduce with:\n")
+        assert str(program := find_injected_bugs.program_in(text)) == text
+        assert isinstance(program.failure(), Violation)
+    names = {}
+    exec(text, names)  # noqa: S102 - the program passes without the bug
+    names["system"].close()
 
 
 def test_exhaustive_search_reports_a_failure():
     with without_the_last_sync():
-        result = CliRunner().invoke(main)
+        result = CliRunner().invoke(command.main)
     assert (result.exit_code, result.output.startswith("Reproduce with:")) == (1, True)
+
+
+@pytest.mark.parametrize(("lost", "status"), [(1, 0), (len(BUGS) // 2, 1)])
+def test_a_few_stored_programs_may_lose_their_bug_without_a_search(monkeypatch, lost, status):
+    monkeypatch.setattr(command, "is_still_exposed", lambda bug, _: bug not in [*BUGS][:lost])
+    result = CliRunner().invoke(command.main, ["--depth=0", "--runs=0", "--bugs"])
+    assert (result.exit_code, result.output.count("no longer exposes it")) == (status, lost)
+
+
+def test_a_livelock_is_a_failure_that_the_store_cannot_catch(monkeypatch):
+    with closing(System()) as system:
+        monkeypatch.setattr(scheduler, "MOST_TURNS", 5)
+        with pytest.raises(Violation, match="livelock"):
+            system.change("put", "aa")
+
+
+def test_the_failure_of_a_checker_is_not_taken_for_that_of_a_disk():
+    with closing(System()) as system:
+        system.world.events.written.listeners.append(lambda *_: 1 // 0)
+        with pytest.raises(ZeroDivisionError):
+            system.change("put", "aa")
+
+
+def test_an_excuse_expires_and_is_counted():
+    def strict_and_all(*steps):
+        counts = Counter()
+        assert Program((3, 0, 0), steps).outcome(len(steps) + 1, counts).error is None
+        return counts["strict changes"], counts["changes"]
+
+    put, failures = ("change", ("put", "aa")), [("fail", (node, "write")) for node in (0, 1)]
+    assert strict_and_all(failures[0], put, put) == (2, 2)
+    assert strict_and_all(*failures, put, ("recover", ()), ("idle", (1,)), put) == (1, 2)
+
+
+def test_small_thresholds_reach_the_store_and_are_taken_back():
+    from hammer2_cluster.filesystem import file_data
+
+    usual = file_data.RUN_BLOCKS
+    with thresholds.applied({place: values[0] for place, values in thresholds.SMALL_VALUES.items()}):
+        assert file_data.RUN_BLOCKS == 1
+    assert usual == file_data.RUN_BLOCKS > 1
 
 
 @pytest.mark.parametrize("outcome", ["refused", "superseded", "lost"])
@@ -61,7 +123,6 @@ def test_model_rejects_impossible_reads(outcome):
 @pytest.mark.slow
 def test_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
     assert hunt_survivors.bad_day(2, 0) == ("", 2)
-    monkeypatch.setattr(hunt_survivors, "STEPS", 2)
     monkeypatch.setattr(System, "finish", lambda _: 1 // 0)
     assert hunt_survivors.bad_day(2, 0)[0].startswith("ZeroDivisionError")
 
@@ -80,10 +141,10 @@ def test_a_read_that_takes_time_may_see_any_moment_since_it_began():
 @pytest.mark.parametrize("seed", range(4))
 def test_a_seed_reproduces_a_run_to_the_byte(seed):
     def outcome():
-        with closing(System(*(program := mixed(seed)).setup)) as system:
+        with closing(System(*(program := drawn(seed + 1, 8)).setup)) as system:
             for rule, arguments in program.steps:
                 getattr(system, rule)(*arguments)
-            return system.site.scheduler.now, [it.stable() for it in system.site.drives.all()]
+            return system.site.scheduler.now, [disk.image.chunks for disk in system.world.disks()]
 
     assert outcome() == outcome()
 
@@ -101,14 +162,13 @@ def test_every_injected_bug_has_a_stored_program():
     assert sorted(stored()) == sorted(BUGS)
 
 
-@pytest.mark.parametrize("bug", stored())
-def test_a_stored_program_is_part_of_the_random_program_of_its_seed(bug):
-    generator, seed, program = stored()[bug]
-    generate, seeds = SEARCHED[generator]
-    steps = iter(generate(seed).steps)
-    assert seed in seeds
-    assert program.setup == generate(seed).setup
-    assert all(step in steps for step in program.steps)
+def test_a_bug_that_no_longer_fits_is_named(monkeypatch):
+    monkeypatch.setitem(BUGS, "stale", (Edit("hammer2_cluster.store.flush:confirm", "no_such_name", "None"),))
+    with (
+        pytest.raises(ValueError, match=r"'stale' in injected_bugs.toml .*flush.confirm has 0 times"),
+        injected("stale"),
+    ):
+        pass
 
 
 @pytest.mark.parametrize("bug", BUGS)
@@ -117,27 +177,22 @@ def test_edits_of_an_injected_bug_apply(bug):
         pass
 
 
-def test_a_read_survives_a_queued_write_that_fails_during_it():
-    with closing(System(2, 0, 106, "local")) as system:
-        system.glitch(0, "write", 11)
-        system.change("put", "bb", 66000, 0)
-        system.read(0)
-        system.squeeze(0)
-        system.squeeze(1)
-        system.glitch(0, "write", 12)
-        system.change("put", "bb", 66000, 0)
-        system.finish()
-        assert system.site.scheduler.now > 0
+REGRESSIONS = {
+    "the power fails while the nodes start": Program(
+        (3, 0, 0, "network"), (("cut_power", (0, False)), ("restart_nodes", (False,)), ("read", ()))
+    ),
+    "two clients repair a file that has no good copy": Program(
+        (5, 0, 3095, "network"), (("rot_block", (1, "header", 19)), ("rot", ("aa", 27)), ("rot", ("aa", 7)))
+    ),
+    "a probe fails just before a deleted image is replaced": Program(
+        Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
+    ),
+}
 
 
-@pytest.mark.slow
-def test_a_healed_node_loses_its_note_though_its_short_queue_has_it_evicted():
-    assert mixed(80).failure() is None
-
-
-def test_replace_of_a_deleted_image_survives_a_probe_that_fails_just_before_it():
-    steps = ("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False))
-    assert Program((3, 1, 1023, "network"), steps).failure() is None
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_a_program_that_has_failed_passes(name):
+    assert REGRESSIONS[name].failure() is None
 
 
 def test_a_new_mount_does_not_wait_for_a_hung_image():

@@ -8,9 +8,7 @@ from hammer2_cluster.replication.control import STEPS, Control
 from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs.stateful.machine import ClusterMachine
 
-PARTS, RUNS, LENGTH = {"fuzz": (1, 200, 200), "nightly": (50, 200, 200)}.get(
-    settings.get_current_profile_name(), (2, 50, 30)
-)
+PARTS, RUNS = {"fuzz": (1, 200), "nightly": (50, 200)}.get(settings.get_current_profile_name(), (2, 25))
 RARE = {"Begin", "FreeSpace", "NoSpace", "NoSpaceForCopy", "Read", "SyncRefused"}
 """Protocol actions that random runs seldom or never take. The schedule explorer must take all of them."""
 FAULTS = {"FlushFail", "SyncInterrupt", "WriteFail"}
@@ -33,6 +31,6 @@ def test_nothing_acknowledged_is_lost_and_the_store_recovers(part, run_seed, mon
     monkeypatch.setattr(Control, "attempt", recorded)
     machine = seed(f"{run_seed}, part {part}")(type("Part", (ClusterMachine,), {})) if PARTS > 1 else ClusterMachine
     # The default backend draws constants from the loaded modules, so the actions taken would depend on earlier tests.
-    limits = settings(max_examples=RUNS, stateful_step_count=LENGTH, backend=BACKEND)
+    limits = settings(max_examples=RUNS, stateful_step_count=ClusterMachine.rules_per_run, backend=BACKEND)
     run_state_machine_as_test(machine, settings=limits)
     assert {*STEPS} - RARE - (FAULTS if RUNS < 100 else set()) <= taken

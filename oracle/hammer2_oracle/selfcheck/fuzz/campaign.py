@@ -2,14 +2,15 @@
 
 import shlex
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import click
 
 from hammer2_oracle.selfcheck.fuzz import machines, pytest_rounds, remote
 from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, REPRODUCE, UNFINISHED, Campaign
-from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
+from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, WEIGHTS
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_proofs.support.dask_cluster import DaskCluster
@@ -31,6 +32,8 @@ def fuzz(
     """Run a campaign over the named machines, or over the tests that its arguments select, and fill in its record."""
     started, names = time.monotonic(), names or [*MACHINES]
 
+    weights = [WEIGHTS[name] for name in names]
+
     def left() -> float:
         return max(0, 60 * minutes - (time.monotonic() - started))
 
@@ -43,16 +46,15 @@ def fuzz(
         repeated = campaign.passed
         while not campaign.failing:
             seed = campaign.seed + campaign.rounds
+            seconds = min(left(), TURN_SECONDS * sum(weights) / max(weights))
             print(f"round {campaign.rounds + 1}, seed {seed}", flush=True)
             if campaign.arguments:
                 pytest_rounds.run_round(seed, campaign, left())
             elif cluster:
-                remote.run_rounds(cluster, names, seed, campaign, min(left(), TURN_SECONDS * len(names)))
+                remote.run_rounds(cluster, names, seed, campaign, seconds)
             else:
-                with remote.beside(
-                    names, range(seed + 1, seed + jobs), campaign, min(left(), TURN_SECONDS * len(names))
-                ):
-                    _run_round(names, seed, campaign, left)
+                with remote.beside(names, range(seed + 1, seed + jobs), campaign, seconds):
+                    _run_round(names, seed, campaign, seconds)
             if not left() or campaign.outcome != "passed":
                 break
         if campaign.passed == repeated or UNFINISHED in campaign.repeated.values():
@@ -67,21 +69,28 @@ def fuzz(
     return STATUS.get(campaign.outcome, ExitStatus.UNDECIDED)
 
 
-def _run_round(names: Sequence[str], seed: int, campaign: Campaign, left: Callable[[], float]) -> None:
+def _run_round(names: Sequence[str], seed: int, campaign: Campaign, seconds: float) -> None:
+    end = time.monotonic() + seconds
     for number, name in enumerate(names):
-        _take_turn(machines.Turn(name, seed), campaign, min(TURN_SECONDS, left() / (len(names) - number)))
+        share = WEIGHTS[name] / sum(WEIGHTS[later] for later in names[number:])
+        _take_turn(machines.Turn(name, seed), campaign, share * (end - time.monotonic()))
     campaign.rounds += not campaign.failing
 
 
 def _take_turn(turn: machines.Turn, campaign: Campaign, seconds: float) -> None:
     began = time.monotonic()
     try:
-        with progress_display(turn.name):
-            turn.run(seconds)
+        with progress_display(turn.name) as update:
+            turn.generate(seconds)
+            if turn.failure:
+                update(text=f"{turn.name}: shrinking a failure")
+                turn.shrink()
     finally:
         campaign.passed += turn.passed
         campaign.runs[turn.name] = campaign.runs.get(turn.name, 0) + turn.passed
         campaign.steps[turn.name] = campaign.steps.get(turn.name, 0) + turn.steps
+        counts = {name: number for name, number in turn.counts.items() if name != "steps"}
+        campaign.counts = dict(Counter(campaign.counts) + Counter(counts))
         speed = f"{turn.steps / (time.monotonic() - began):,.0f} steps per second"
         print(f"  {turn.name}: {counted(turn.passed, 'run')} passed, {speed}", flush=True)
         if turn.failure:
@@ -118,6 +127,10 @@ def _conclusion(campaign: Campaign) -> Iterator[str]:
         yield f"fuzz: {'fixed' if result == FIXED else result}: {command}"
     if campaign.outcome == "undecided":
         yield "fuzz: a round or the replay of a kept failure did not finish"
+    totals = {calls: campaign.counts[calls] for calls in ("changes", "reads", "repairs") if calls in campaign.counts}
+    shares = [f"{campaign.counts.get(f'strict {calls}', 0) / n:.0%} of {n:,} {calls}" for calls, n in totals.items()]
+    if shares:
+        yield f"fuzz: calls of the store that had to succeed, because no fault excused them: {', '.join(shares)}"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
     if steps := sum(campaign.steps.values()):
         counts += f", steps per second: {steps / max(campaign.seconds, 0.1):,.0f}"

@@ -4,6 +4,7 @@ import re
 import sys
 import time
 import traceback
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from pkgutil import resolve_name
@@ -19,11 +20,12 @@ from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.conform.searching import BACKEND
+from hammer2_oracle.selfcheck.fuzz.interrupts import insistent_interrupts
 from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
-from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
+from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart_cpu_limit
 
-LEAST_RUNS: Final = 3
+LEAST_RUNS: Final = 2
 """Runs in every turn, however short. The first one that Hypothesis draws is trivial."""
 SHRINK_SECONDS: Final = 30
 RUN_CPU_SECONDS: Final = 60
@@ -50,6 +52,10 @@ class Failure(NamedTuple):
     """Reproduces it."""
 
 
+class EndlessLoopError(Exception):
+    """A run has used its CPU time. A TimeoutError would pass for the OSError of a disk."""
+
+
 class _TurnOver(BaseException):
     """Ends a turn between two runs. Hypothesis would take an Exception for a failure."""
 
@@ -59,11 +65,24 @@ class Turn:
 
     def __init__(self, name: str, seed: int) -> None:
         self.name, self.seed = name, seed
-        self.passed = self.steps = 0
+        self.passed = 0
+        self.counts: Final = Counter[str]()
+        """The steps, and whatever else the machine counts."""
         self.failure: Failure | None = None
         """Set as soon as one is found, so that Ctrl-C during shrinking does not lose it."""
 
+    @property
+    def steps(self) -> int:
+        """Of all runs so far."""
+        return self.counts["steps"]
+
     def run(self, seconds: float) -> None:
+        """Generate runs until one fails or the time is up, and shrink a failure."""
+        self.generate(seconds)
+        if self.failure:
+            self.shrink()
+
+    def generate(self, seconds: float) -> None:
         """Generate runs until one fails or the time is up."""
         deadline = time.monotonic() + seconds
 
@@ -71,28 +90,20 @@ class Turn:
             self.passed = passed
             return passed >= LEAST_RUNS and time.monotonic() >= deadline
 
-        def count_step() -> None:
-            self.steps += 1
+        self._search(is_over, self.counts, Phase.generate)
 
-        self._search(is_over, Phase.generate, on_step=count_step)
-        if self.failure:
-            # Hypothesis has no setting for this limit, and would warn of "five minutes" when it is reached.
-            limit = patch("hypothesis.internal.conjecture.engine.MAX_SHRINKING_SECONDS", SHRINK_SECONDS)
-            with limit, with_reporter(lambda _: None):
-                self._search(lambda passed: passed > self.passed, Phase.generate, Phase.shrink)
+    def shrink(self) -> None:
+        """Repeat the runs up to the failure, and shrink it."""
+        # Hypothesis has no setting for this limit, and would warn of "five minutes" when it is reached.
+        limit = patch("hypothesis.internal.conjecture.engine.MAX_SHRINKING_SECONDS", SHRINK_SECONDS)
+        with limit, with_reporter(lambda _: None):
+            self._search(lambda passed: passed > self.passed, Counter(), Phase.generate, Phase.shrink)
 
-    def _search(
-        self, is_over: Callable[[int], bool], *phases: Phase, on_step: Callable[[], None] = lambda: None
-    ) -> None:
+    def _search(self, is_over: Callable[[int], bool], counts: Counter[str], *phases: Phase) -> None:
         try:
             with suppress(_TurnOver):
-                _run(
-                    self.name,
-                    hypothesis.seed(self.seed),
-                    settings(SETTINGS, phases=phases, backend=BACKEND),
-                    is_over,
-                    on_step,
-                )
+                limits = settings(SETTINGS, phases=phases, backend=BACKEND)
+                _run(self.name, hypothesis.seed(self.seed), limits, is_over, counts)
         except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
             self.failure = _failure(self.name, error, f"--seed={self.seed}")
 
@@ -102,7 +113,7 @@ def replay(name: str, blob: str) -> tuple[str, Failure | None]:
     try:
         # A run that failed in a step lacks the last choice, "stop here", which it needs once it passes.
         example = encode_failure([*decode_failure(blob.encode()), True])
-        _run(name, hypothesis.reproduce_failure(hypothesis.__version__, example), SETTINGS, lambda _: False)
+        _run(name, hypothesis.reproduce_failure(hypothesis.__version__, example), SETTINGS, lambda _: False, Counter())
     except (DidNotReproduce, InvalidArgument) as error:
         return FIXED if "completed successfully" in str(error) else CHANGED, None
     except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
@@ -115,11 +126,14 @@ def _run(
     source: Callable[[Any], Any],
     limits: settings,
     is_over: Callable[[int], bool],
-    on_step: Callable[[], None] = lambda: None,
+    counts: Counter[str],
 ) -> None:
+    """Run a machine. It may set its own ``rules_per_run``, and keep ``counts`` of its own, with those of its steps."""
     machine_class, passed, failed = resolve_name(MACHINES[name]), 0, False
+    limits = settings(limits, stateful_step_count=getattr(machine_class, "rules_per_run", limits.stateful_step_count))
 
     def make() -> RuleBasedStateMachine:
+        check_interrupts()
         if not failed and is_over(passed):
             raise _TurnOver
         restart_cpu_limit()
@@ -127,7 +141,9 @@ def _run(
         teardown, check_invariants = machine.teardown, machine.check_invariants
 
         def after_step(*arguments: object, **options: object) -> None:
-            on_step()
+            check_interrupts()
+            check_cpu_limit()
+            counts["steps"] += not hasattr(machine, "counts")
             check_invariants(*arguments, **options)
 
         def finish() -> None:
@@ -135,8 +151,12 @@ def _run(
             error = sys.exception()
             failed_so_far, failed = failed, True  # teardown checks too
             try:
+                if error is not None:
+                    restart_cpu_limit()
                 teardown()
+                check_cpu_limit()
             finally:
+                counts.update(getattr(machine, "counts", ()))
                 if isinstance(error, KeyboardInterrupt):  # it leaves the machine in the middle of a step
                     raise error
             failed = failed_so_far or (isinstance(error, Exception) and not isinstance(error, UnsatisfiedAssumption))
@@ -145,7 +165,7 @@ def _run(
         machine.teardown, machine.check_invariants = finish, after_step
         return cast("RuleBasedStateMachine", machine)
 
-    with cpu_limit(RUN_CPU_SECONDS):
+    with insistent_interrupts() as check_interrupts, cpu_limit(RUN_CPU_SECONDS, EndlessLoopError):
         run_state_machine_as_test(source(make), settings=limits)
 
 

@@ -43,6 +43,8 @@ class Campaign(msgspec.Struct):
     """Passed runs per machine."""
     steps: dict[str, int] = {}
     """Steps per machine."""
+    counts: dict[str, int] = {}
+    """The calls of the simulated store, those that had to succeed, and the rare situations."""
 
 
 def read_campaigns(kept: Path) -> list[Campaign]:

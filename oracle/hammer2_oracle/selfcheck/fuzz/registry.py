@@ -9,3 +9,5 @@ MACHINES: Final = {
     "operations": "hammer2_proofs.operations.machine:OperationsMachine",
     "cluster": "hammer2_proofs.stateful.machine:ClusterMachine",
 }
+WEIGHTS: Final = dict.fromkeys(MACHINES, 1) | {"cluster": 12}
+"""The shares of a round's time. The store has the most code, and the least of it is proved."""

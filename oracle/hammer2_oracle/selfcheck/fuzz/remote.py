@@ -73,4 +73,5 @@ def _add(result: Result, campaign: Campaign) -> None:
     campaign.failed += part.failed
     campaign.runs = dict(Counter(campaign.runs) + Counter(part.runs))
     campaign.steps = dict(Counter(campaign.steps) + Counter(part.steps))
+    campaign.counts = dict(Counter(campaign.counts) + Counter(part.counts))
     campaign.failing += [pasted(*shlex.split(it)[1:]) for it in part.failing]

@@ -2,8 +2,10 @@
 
 import json
 import shlex
+import signal
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -29,6 +31,13 @@ class Counter(RuleBasedStateMachine):
             assert self.fault != "step"
             while self.fault == "loop":
                 pass
+            if self.fault == "swallowed loop":
+                with suppress(Exception):
+                    while True:
+                        pass
+            if self.fault == "swallowed signal":
+                with suppress(KeyboardInterrupt):
+                    signal.raise_signal(signal.SIGTERM)
             if self.fault == "interrupt":
                 raise KeyboardInterrupt
 
@@ -65,15 +74,17 @@ def test_a_failure_is_shrunk_kept_and_replayed_until_it_is_fixed(monkeypatch, fa
     assert (fixed.exit_code, f"fixed: {command}" in fixed.stdout, record.failing_before(KEPT)) == (0, True, [])
 
 
-def test_ctrl_c_inside_a_step_is_recorded_and_is_no_failure(monkeypatch):
-    monkeypatch.setattr(Counter, "fault", "interrupt")
+@pytest.mark.parametrize("fault", ["interrupt", "swallowed signal"])
+def test_ctrl_c_inside_a_step_is_recorded_and_is_no_failure(monkeypatch, fault):
+    monkeypatch.setattr(Counter, "fault", fault)
     assert fuzz(1).exit_code == 3
     assert [(it.outcome, it.failing) for it in record.read_campaigns(KEPT)] == [("stopped", [])]
 
 
 @pytest.mark.slow
-def test_an_endless_loop_is_a_failure(monkeypatch):
-    monkeypatch.setattr(Counter, "fault", "loop")
+@pytest.mark.parametrize("fault", ["loop", "swallowed loop"])
+def test_an_endless_loop_is_a_failure(monkeypatch, fault):
+    monkeypatch.setattr(Counter, "fault", fault)
     monkeypatch.setattr(machines, "RUN_CPU_SECONDS", 0.5)
     monkeypatch.setattr(machines, "SHRINK_SECONDS", 0)
     result = fuzz(1)
@@ -93,5 +104,6 @@ def test_the_shortest_campaign_runs_every_machine_with_contracts_on():
         [sys.executable, "-c", code, "fuzz", "--minutes=1e-6", "--seed=1", "--jobs=2", "--json"]
     )
     report, contracts = printed.splitlines()
-    assert (json.loads(report)["runs"], contracts) == (dict.fromkeys(MACHINES, 6), b"True")
+    assert (json.loads(report)["runs"], contracts) == (dict.fromkeys(MACHINES, 4), b"True")
     assert json.loads(report)["steps"].keys() == MACHINES.keys()
+    assert 0 < json.loads(report)["counts"]["strict reads"] <= json.loads(report)["counts"]["reads"]

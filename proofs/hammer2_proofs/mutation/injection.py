@@ -1,0 +1,100 @@
+"""Inject a bug into running code by replacing a piece of its syntax tree. Comments and layout do not matter.
+
+A piece is an expression, one or more statements, or the first line of a compound statement, such as ``if done:``.
+"""
+
+import ast
+import inspect
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from textwrap import dedent
+from typing import Final
+
+_BODIES: Final = ("body", "orelse", "finalbody", "handlers")
+
+
+def _shape(node: ast.AST) -> str:
+    return ast.dump(node).replace("ctx=Store()", "ctx=Load()")
+
+
+def _head(node: ast.AST) -> dict[str, object]:
+    return {name: value for name, value in ast.iter_fields(node) if name not in _BODIES}
+
+
+def _head_shape(node: ast.AST) -> object:
+    """Return a value that is equal for statements of one kind with the same first line."""
+    parts = (value if isinstance(value, list) else [value] for value in _head(node).values())
+    return [[_shape(part) if isinstance(part, ast.AST) else part for part in field] for field in parts]
+
+
+def _slots(tree: ast.AST) -> Iterator[tuple[ast.AST, Callable[[ast.AST], None]]]:
+    """Yield each node below a tree's root, with the function that replaces it."""
+    for parent in ast.walk(tree):
+        for name, value in ast.iter_fields(parent):
+            if isinstance(value, ast.AST):
+                yield value, partial(setattr, parent, name)
+            elif isinstance(value, list):
+                nodes = ((at, node) for at, node in enumerate(value) if isinstance(node, ast.AST))
+                yield from ((node, partial(value.__setitem__, at)) for at, node in nodes)
+
+
+def _replacements(tree: ast.AST, old: str, new: str) -> Iterator[Callable[[], object]]:
+    """For each place where ``old`` occurs, yield the function that puts ``new`` there. Raises SyntaxError."""
+    if old.endswith(":"):
+        before, after = (ast.parse(f"{piece} ...").body[0] for piece in (old, new))
+        places = (
+            node for node in ast.walk(tree) if type(node) is type(before) and _head_shape(node) == _head_shape(before)
+        )
+        yield from (partial(vars(node).update, _head(after)) for node in places)
+        return
+    olds, news = ast.parse(old).body, ast.parse(new).body
+    match olds, news:
+        case [ast.Expr(value=expression)], [ast.Expr(value=replacement)]:
+            yield from (partial(put, replacement) for node, put in _slots(tree) if _shape(node) == _shape(expression))
+        case _:
+            for body in (getattr(node, name, None) for node in ast.walk(tree) for name in _BODIES):
+                for at in range(len(body) if isinstance(body, list) else 0):
+                    if body and [*map(_shape, body[at : at + len(olds)])] == [*map(_shape, olds)]:
+                        yield partial(body.__setitem__, slice(at, at + len(olds)), news)
+
+
+def rewritten(source: str, old: str, new: str) -> str:
+    """Return source code with one piece replaced. Raises ValueError unless that piece occurs exactly once."""
+    tree = ast.parse(source)
+    try:
+        replacements = [*_replacements(tree, old, new)]
+    except SyntaxError:
+        raise ValueError(f"no expression, statements or first line of one: {old!r} or {new!r}") from None
+    if len(replacements) != 1:
+        raise ValueError(f"{len(replacements)} times, and not once: {old}")
+    replacements[0]()
+    return ast.unparse(tree)
+
+
+@contextmanager
+def with_source(owner: object, name: str, change: Callable[[str], str]) -> Iterator[None]:
+    """Change the source of a function of a class or module, for the duration of a ``with`` block. Raises ValueError.
+
+    The function's own contracts are off meanwhile, so that a checker has to find the bug.
+    """
+    decorated = inspect.getattr_static(owner, name)
+    function = inspect.unwrap(getattr(decorated, "fget", decorated))
+    code = function.__code__
+    try:
+        source = change(dedent(inspect.getsource(function)))
+    except ValueError as error:
+        raise ValueError(f"{function.__module__}.{function.__qualname__} has {error}") from None
+    module = compile(ast.increment_lineno(ast.parse(source), code.co_firstlineno - 1), code.co_filename, "exec")
+    function.__code__ = next(inner for inner in module.co_consts if inspect.iscode(inner) and inner.co_name == name)
+    if isinstance(decorated, property | staticmethod | classmethod):
+        setattr(owner, name, type(decorated)(function))
+    elif inspect.isgeneratorfunction(function) and not inspect.isgeneratorfunction(decorated):
+        setattr(owner, name, contextmanager(function))
+    else:
+        setattr(owner, name, function)
+    try:
+        yield
+    finally:
+        function.__code__ = code
+        setattr(owner, name, decorated)

@@ -1,0 +1,30 @@
+"""The checkers of the simulation. Each one judges one promise of the store, by its disks and its messages."""
+
+from typing import Final
+
+from hammer2_proofs.stateful.checks.answers import Answers
+from hammer2_proofs.stateful.checks.freemap import Freemaps
+from hammer2_proofs.stateful.checks.headers import Headers
+from hammer2_proofs.stateful.checks.healing import Healing
+from hammer2_proofs.stateful.checks.locks import NodeLocks
+from hammer2_proofs.stateful.checks.majorities import Majorities
+from hammer2_proofs.stateful.checks.queues import Queues
+from hammer2_proofs.stateful.checks.reports import Reports
+from hammer2_proofs.stateful.checks.versions import Versions
+from hammer2_proofs.stateful.checks.views import Views
+from hammer2_proofs.stateful.history import FaultHistory
+from hammer2_proofs.stateful.world import World
+
+
+class Checks:
+    """All checkers of one run. Most follow the world's events; rules call the others."""
+
+    def __init__(self, world: World, history: FaultHistory) -> None:
+        """Let the checkers follow a world."""
+        for follower in (Headers, Freemaps, Versions, NodeLocks, Views):
+            follower(world, history)
+        self.queues: Final = Queues(world)
+        self.majorities: Final = Majorities(world, history)
+        self.answers: Final = Answers(world, history)
+        self.reports: Final = Reports(world, history)
+        self.healing: Final = Healing(world, history)

@@ -1,0 +1,127 @@
+"""The promise of a call: it succeeds unless a fault explains its failure, and it ends within its timeout."""
+
+from typing import Final
+
+from hammer2_cluster.api.errors import (
+    ClusterError,
+    DamagedError,
+    NoQuorumError,
+    NoSpaceError,
+    StoreError,
+    TimedOutError,
+    UnknownOutcomeError,
+)
+from hammer2_proofs.stateful.events import Rare
+from hammer2_proofs.stateful.history import FaultHistory, Trouble
+from hammer2_proofs.stateful.images import CHUNK_BYTES
+from hammer2_proofs.stateful.model import READ, require
+from hammer2_proofs.stateful.thresholds import MOST_VIEWS, QUEUE_BYTES
+from hammer2_proofs.stateful.world import Call, World
+
+LONGEST_CALL_SECONDS: Final = 40
+"""Beside a sound majority, a call that is alone ends within this time, whatever the other nodes do."""
+TIMEOUT_SLACK_SECONDS: Final = 0.25
+
+
+class Answers:
+    """Judges the outcome of each call, and counts the calls that had to succeed."""
+
+    def __init__(self, world: World, history: FaultHistory) -> None:
+        """Judge the calls in a world."""
+        self._world: Final = world
+        self._history: Final = history
+
+    def judge(self, call: Call, error: ClusterError | None) -> None:
+        """Judge a call that has ended, with an error or with an answer such as "not found"."""
+        world, request = self._world, call.request
+        name = request.kind if request else "repair"
+        seconds, is_strict = world.now - call.began, self.must_succeed(call)
+        group = "reads" if name == READ else "changes" if request else "repairs"
+        world.events.counts.update([group, f"strict {group}"] if is_strict else [group])
+        has_timed_out = call.timeout is not None and seconds >= call.timeout - 1e-6
+        if call.timeout is not None and self._can_keep_time(call):
+            is_in_time = seconds <= call.timeout + TIMEOUT_SLACK_SECONDS
+            require(is_in_time, f"a {name} with a timeout of {call.timeout} s took {seconds:.2f} s")
+        if is_strict and call.is_alone and request and not call.is_slow:
+            require(seconds <= LONGEST_CALL_SECONDS, f"a {name} beside a sound majority took {seconds:.0f} s")
+        for kind, situation in _SITUATIONS.items():
+            if isinstance(error, kind):
+                world.events.met(situation)
+        if error is not None and is_strict:
+            is_timeout = has_timed_out and isinstance(error, TimedOutError | UnknownOutcomeError)
+            require(is_timeout or self._explains(call, error), f"a {name} failed beside a sound majority: {error!r}")
+
+    def _can_keep_time(self, call: Call) -> bool:
+        """A single image has no thread that could wait for it."""
+        return len(self._world.nodes) > 1 and not self._history.is_client_impaired(call.client, call.began)
+
+    def must_succeed(self, call: Call) -> bool:
+        """Return whether a majority of the masters was usable for the whole of a call."""
+        world, history = self._world, self._history
+        if history.is_client_impaired(call.client, call.began):
+            return False
+        usable = {n for n in world.masters if call.disks[n].tid and world.disk(n).tid and self._has_room(call, n)}
+        impaired = history.impaired_nodes(call.client, call.began)
+        if call.replaces in impaired.intersection(world.site.served):
+            return False
+        usable -= impaired | {call.replaces}
+        if self._could_fail_midway(call) - usable:
+            # The call may have relied on such a node, and so need not have brought another one up to date.
+            newest = max((disk.prepared or disk.version).tid for disk in call.disks)
+            usable = {n for n in usable if call.disks[n].tid == newest} - call.left_out
+        return len(usable) >= world.majority
+
+    def _could_fail_midway(self, call: Call) -> set[int]:
+        return {*self._world.masters} - self._history.absent_nodes(call.began)
+
+    def _has_room(self, call: Call, n: int) -> bool:
+        size = sum(other.request.size for other in {call, *self._world.calls} if other.request)
+        needs_space = call.request is not None and call.request.kind in ("put", "put_many", "snapshot")
+        new_bytes = size + CHUNK_BYTES * (call.request.kind == "snapshot") if call.request and needs_space else None
+        for disks in (call.disks, self._world.disks()):
+            newest = max((disk.version for disk in disks), key=lambda version: version.tid)
+            if not disks[n].version.has_room_for(newest, new_bytes):
+                return False
+        return True
+
+    def _explains(self, call: Call, error: ClusterError) -> bool:
+        """Return whether a fault can cause this error even beside a usable majority."""
+        history = self._history
+        thresholds, masters = self._world.thresholds, self._world.masters
+        has_full_node = not all(self._has_room(call, n) for n in masters)
+        has_failed_node = bool(history.impaired_nodes(call.client, call.began) & self._could_fail_midway(call))
+        has_failed_client = any(episode.client not in (None, call.client) for episode in history.since(call.began))
+        may_have_left_a_node_out = QUEUE_BYTES in thresholds or has_failed_client or call.is_slow
+        match error:
+            case UnknownOutcomeError() | NoSpaceError() if has_full_node:
+                return may_have_left_a_node_out or history.has_had_faults
+            case UnknownOutcomeError() | NoSpaceError():
+                return has_failed_node and may_have_left_a_node_out
+            case NoQuorumError():  # the healers of other clients have taken the views of a slow download
+                return call.is_slow and MOST_VIEWS in thresholds and history.has_had_faults and not call.is_alone
+            case TimedOutError():  # another client has held the locks for too long
+                return not call.is_alone and history.has_had(
+                    call.began, Trouble.DISK_DELAY, Trouble.PAUSE, Trouble.LINK
+                )
+            case DamagedError() | StoreError() if call.request is None:  # replace protects the last good copies
+                versions = (disk.version for disk in call.disks)
+                return history.has_damage or any(version.missing_snapshots for version in versions)
+        return False
+
+    def may_be_unreadable(self, call: Call, key: tuple[str, str], data: bytes) -> bool:
+        """Return whether a call may report a file as damaged: only if no node that it could use has a good copy."""
+        history, versions = self._history, [disk.version for disk in call.disks]
+        is_dropped = any(key[0] in version.missing_snapshots for version in versions)
+        if not (history.may_be_damaged(data) or is_dropped or history.has_had(call.began, Trouble.READS)):
+            return False
+        usable = {*self._world.nodes} - history.impaired_nodes(call.client, call.began) - call.left_out
+        newest = max(disk.tid for disk in self._world.disks())
+        has_good_copy = any(versions[n].tid == newest and versions[n].seen.files.get(key) == data for n in usable)
+        return not (has_good_copy and call.is_alone and self.must_succeed(call))
+
+
+_SITUATIONS: Final = {
+    NoSpaceError: Rare.NO_SPACE,
+    UnknownOutcomeError: Rare.UNKNOWN_OUTCOME,
+    TimedOutError: Rare.TIMEOUT,
+}

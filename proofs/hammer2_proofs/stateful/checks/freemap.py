@@ -1,0 +1,38 @@
+"""The promises of the freemap: it counts exactly the references of its tree, and no block in use is overwritten."""
+
+from typing import Final
+
+from hammer2_cluster.device.crash import Write
+from hammer2_cluster.store.layout import NODE_OFFSET, ZONE_BYTES
+from hammer2_proofs.stateful.audit import Version
+from hammer2_proofs.stateful.drives import Drive
+from hammer2_proofs.stateful.events import Rare
+from hammer2_proofs.stateful.history import FaultHistory
+from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.world import World
+
+
+class Freemaps:
+    """Follows every write, and every new version."""
+
+    def __init__(self, world: World, history: FaultHistory) -> None:
+        """Follow a world."""
+        self._world: Final = world
+        self._history: Final = history
+        world.events.written.listeners.append(self._written)
+        world.events.prepared.listeners.append(self._prepared)
+
+    def _written(self, drive: Drive, write: Write) -> None:
+        start, end = write.offset, write.offset + len(write.data)
+        if start < NODE_OFFSET or write.data == drive.disk.image.get(start, len(write.data)):
+            return
+        for version in filter(None, (drive.disk.version, drive.disk.prepared)):
+            if any(start < extent.stop and extent.start < end for extent in version.good_extents):
+                n = self._world.site.node_of(drive)
+                require(n in self._history.worn, f"block {start:#x} of node {n} is overwritten while it is in use")
+
+    def _prepared(self, n: int, version: Version) -> None:
+        if max(version.blocks, default=0) >= ZONE_BYTES:
+            self._world.events.met(Rare.SECOND_ZONE)
+        problem = version.undercount or ("" if n in self._history.leaky else version.leak)
+        require(not problem, f"node {n} gets a wrong freemap: {problem}")

@@ -1,0 +1,22 @@
+"""The promise of group commit: small puts that wait together share a commit.
+
+That each of them is durable when it returns, and fails only for its own reasons, is checked as for any other put.
+"""
+
+from collections.abc import Sequence
+
+from hammer2_cluster.store.inode_data import InodeData
+from hammer2_proofs.stateful.events import Rare
+from hammer2_proofs.stateful.model import Change, require
+from hammer2_proofs.stateful.world import World
+
+
+def check_group(world: World, puts: Sequence[Change], *, has_timeout: bool, is_calm: bool) -> None:
+    """Check the commits of puts that one client began at once, and that were all acknowledged."""
+    version = world.newest_version()
+    names = {put.name.encode() for put in puts}
+    inodes = [inode for label, inode in version.files() if not label and InodeData.read(inode.data).name in names]
+    if len({inode.entry.mirror_tid for inode in inodes}) < len(names):
+        world.events.met(Rare.TIMEOUT_IN_GROUP if has_timeout else Rare.SHARED_COMMIT)
+    elif is_calm and not has_timeout and version.has_room_for(version, sum(put.size for put in puts)):
+        require(len(names) < len(puts), f"no two of {len(puts)} small puts that began at once share a commit")

@@ -1,0 +1,71 @@
+"""The promise of a flush: a header reaches a disk only after its whole tree, and follows the header before it."""
+
+from typing import Final
+
+from hammer2_cluster.device.crash import Write
+from hammer2_cluster.store.layout import HEADER_BYTES, HEADER_COUNT, NODE_OFFSET, PROMISE_OFFSET, header_offset
+from hammer2_cluster.store.promises import promised_in
+from hammer2_cluster.store.volume_header import VolumeHeader
+from hammer2_proofs.stateful.audit import Disk, Version
+from hammer2_proofs.stateful.drives import Drive
+from hammer2_proofs.stateful.events import Rare
+from hammer2_proofs.stateful.history import FaultHistory
+from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.world import World
+
+
+class Headers:
+    """Follows the writes of volume headers and promises, and announces each new version as ``prepared``."""
+
+    def __init__(self, world: World, history: FaultHistory) -> None:
+        """Follow a world."""
+        self._world: Final = world
+        self._history: Final = history
+        world.events.written.listeners.append(self._written)
+        world.events.synced.listeners.append(self._synced)
+        world.events.struck.listeners.append(lambda drive, _: self._struck(drive))
+
+    def _written(self, drive: Drive, write: Write) -> None:
+        if write.offset == PROMISE_OFFSET:
+            self._check_promise(drive, promised_in(write.data))
+        elif write.offset < NODE_OFFSET:
+            place = write.offset // HEADER_BYTES
+            block = drive.cache.get(header_offset(place), HEADER_BYTES)
+            header = VolumeHeader.unpack(block)
+            if header and (n := self._world.site.node_of(drive)) is not None and n not in self._history.worn:
+                self._check_copies(n, drive, place)
+                if all(block != drive.disk.image.get(header_offset(it), HEADER_BYTES) for it in range(HEADER_COUNT)):
+                    self._check_new_header(n, drive, header)
+
+    def _check_promise(self, drive: Drive, epoch: int) -> None:
+        n, before = self._world.site.node_of(drive), drive.disk.promise or 0
+        if before and n not in self._history.suspects:  # a promise whose write has failed binds no node
+            least = before if self._history.has_had_faults else before + 1
+            require(epoch >= least, f"node {n} has promised epoch {before}, and promises {epoch}")
+
+    def _check_copies(self, n: int, drive: Drive, place: int) -> None:
+        other = header_offset(place ^ 1)
+        is_other_safe = drive.cache.get(other, HEADER_BYTES) == drive.disk.image.get(other, HEADER_BYTES)
+        require(is_other_safe, f"a power loss could tear both copies of a header of node {n}")
+
+    def _check_new_header(self, n: int, drive: Drive, header: VolumeHeader) -> None:
+        last = drive.disk.headers.newest.generation if drive.disk.headers else 0
+        require(header.generation == last + 1, f"node {n} gets generation {header.generation} after {last}")
+        version = Version(drive.disk.image, header)
+        require(drive.has_durable_name or not version.tid, f"node {n} is filled before its file name is durable")
+        for block in version.damaged:
+            is_excused = self._history.has_damage and block.data == drive.cache.get(block.entry.offset, len(block.data))
+            require(is_excused, f"node {n} gets a header before block {block.entry.offset:#x} of its tree is synced")
+        self._world.events.prepared(n, version)
+
+    def _synced(self, drive: Drive, before: Disk) -> None:
+        if before.image.get(0, NODE_OFFSET) != drive.disk.image.get(0, NODE_OFFSET):
+            old, new = before.headers, drive.disk.headers
+            if old and new and new.newest.generation < old.newest.generation:
+                self._world.events.met(Rare.ROLLBACK)
+            elif old and new and len(new.bad) > len(old.bad):
+                self._world.events.met(Rare.TORN_HEADER)
+
+    def _struck(self, drive: Drive) -> None:
+        if drive.disk.headers and not drive.disk.headers.is_confirmed:
+            self._world.events.met(Rare.FAULT_WHILE_PREPARED)

@@ -1,0 +1,117 @@
+"""The promise of the store: every majority of the masters' disks, alone, yields each known file and each snapshot."""
+
+from collections import Counter
+from collections.abc import Hashable
+from contextlib import closing
+from functools import partial
+from itertools import combinations
+from operator import attrgetter
+from typing import Final
+
+from hammer2_cluster.api.connection import Connection
+from hammer2_cluster.api.errors import ClusterError
+from hammer2_cluster.api.media import Devices
+from hammer2_cluster.store.promises import EPOCH_BITS
+from hammer2_proofs.stateful.audit import Disk, Version
+from hammer2_proofs.stateful.contents import Seen, read_all
+from hammer2_proofs.stateful.events import Rare
+from hammer2_proofs.stateful.history import FaultHistory
+from hammer2_proofs.stateful.images import Image
+from hammer2_proofs.stateful.model import READ, Change, Violation, require
+from hammer2_proofs.stateful.world import World
+
+
+def mount_cold(images: list[Image | None]) -> Seen:
+    """Open copies of these disks as a store, and read everything. Raises ClusterError."""
+    with closing(Connection(Devices([image and image.copy() for image in images]))) as connection:
+        return read_all(connection.view())
+
+
+def _rescued(versions: list[Version]) -> Seen:
+    """Return the files of the last version, and the snapshots that it lacks from the earlier ones."""
+    newest = versions[-1]
+    files = {key: data for version in versions for key, data in version.seen.files.items()}
+    lent = {key: data for key, data in files.items() if key[0] in newest.missing_snapshots}
+    return Seen(newest.seen.files | lent, newest.seen.incomplete)
+
+
+def _summary(disk: Disk) -> Hashable:
+    """Return the facts about a disk that decide what a mount makes of it."""
+    version, prepared = disk.version, disk.prepared
+    damaged = frozenset(key for key, data in version.seen.files.items() if data is None)
+    return version.tid, prepared and prepared.tid, version.missing_snapshots, damaged
+
+
+class Majorities:
+    """Checks the synced content of the disks after each acknowledgement and read, also while other calls run."""
+
+    def __init__(self, world: World, history: FaultHistory) -> None:
+        """Follow a world."""
+        self._world: Final = world
+        self._history: Final = history
+        self._yields: Final[dict[Hashable, Seen]] = {}
+        """The result of each mount, by the summaries of its disks."""
+        world.events.answered.listeners.append(self._answered)
+        world.events.prepared.listeners.append(self._prepared)
+
+    def _answered(self, request: Change) -> None:
+        self.check()
+        if request.kind != READ:
+            self._check_promises()
+
+    def _prepared(self, n: int, version: Version) -> None:
+        before = self._world.disk(n).version
+        if before.tid == version.tid and version.missing_snapshots > before.missing_snapshots:
+            self._world.events.met(Rare.DROPPED_SNAPSHOT)
+
+    def _trusted_masters(self) -> dict[int, Disk]:
+        """Return the disks of the masters, without those that are new, restored from a backup or worn."""
+        disks = {n: self._world.disk(n) for n in self._world.masters}
+        return {
+            n: disk for n, disk in disks.items() if disk.tid and n not in self._history.restored | self._history.worn
+        }
+
+    def check(self) -> None:
+        """Require that each majority yields contents which the answers so far allow."""
+        disks, possible = self._trusted_masters(), self._world.model.possible()
+        summaries = {n: _summary(disk) for n, disk in disks.items()}
+        checked: set[Hashable] = set()
+        for masters in combinations(disks, self._world.majority):
+            if (kinds := frozenset(Counter(summaries[n] for n in masters).items())) not in checked:
+                checked.add(kinds)
+                majority = {n: disks[n] for n in masters}
+                seen = self._yield_of(majority, kinds)
+                may_be_damaged = partial(self._may_be_damaged, [*majority.values()])
+                if not any(seen.matches(may_be_damaged, contents) for contents in possible):
+                    raise Violation(f"the disks of masters {masters} yield {seen}, which the answers rule out")
+
+    def _yield_of(self, majority: dict[int, Disk], kinds: frozenset[Hashable]) -> Seen:
+        """Return the files that a mount of these disks reads. If it has no space to recover, rescue them."""
+        first = next(iter(majority.values()))
+        if len(kinds) == 1 and first.prepared is None:
+            return first.version.seen
+        if kinds not in self._yields:
+            self._world.events.met(Rare.UNEQUAL_MAJORITY)
+            try:
+                self._yields[kinds] = mount_cold(
+                    [majority[n].image if n in majority else None for n in self._world.nodes]
+                )
+            except ClusterError as error:
+                versions = sorted((disk.prepared or disk.version for disk in majority.values()), key=attrgetter("tid"))
+                is_full = not all(version.has_room_for(versions[-1]) for version in versions)
+                require(is_full, f"the disks of masters {tuple(majority)} cannot be mounted: {error}")
+                return _rescued(versions)
+        return self._yields[kinds]
+
+    def _may_be_damaged(self, disks: list[Disk], key: tuple[str, str], data: bytes) -> bool:
+        newest = max(disk.tid for disk in disks)
+        has_good_copy = any(disk.tid == newest and disk.version.seen.files.get(key) == data for disk in disks)
+        return self._history.may_be_damaged(data) and not has_good_copy
+
+    def _check_promises(self) -> None:
+        """No later session may reuse the epoch of a version that a majority holds."""
+        disks = [*self._trusted_masters().values()]
+        if len(disks) == len(self._world.masters):
+            epoch = sorted(disk.tid for disk in disks)[-self._world.majority] >> EPOCH_BITS
+            promises = sum((disk.promise or 0) >= epoch for disk in disks)
+            require(promises >= self._world.majority, f"acknowledged, and no majority has promised epoch {epoch}")

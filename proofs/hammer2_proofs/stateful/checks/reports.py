@@ -1,0 +1,84 @@
+"""The promise of ``status``, ``fsck`` and ``resync``: they report every fault of the disks, and no other."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from hammer2_cluster.api.health import Status
+from hammer2_cluster.api.repair import NodeReport
+from hammer2_proofs.stateful.audit import Disk
+from hammer2_proofs.stateful.history import FaultHistory
+from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.world import Call, World
+
+
+class Reports:
+    """Compares reports with the disks, as far as those have not changed during the call."""
+
+    def __init__(self, world: World, history: FaultHistory) -> None:
+        """Judge the reports in a world."""
+        self._world: Final = world
+        self._history: Final = history
+        world.events.replaced.listeners.append(self._replaced)
+
+    def _replaced(self, n: int) -> None:
+        require(n in self._history.to_replace, f"node {n} was emptied, and never meant")
+
+    def still_disks(self, call: Call) -> dict[int, Disk]:
+        """Return the disks that a call could read without faults, or none if any disk has changed meanwhile."""
+        world, history = self._world, self._history
+        drives = [world.site.drive(n) for n in world.nodes]
+        is_still = all(drive.disk is disk for drive, disk in zip(drives, call.disks, strict=True))
+        is_settled = not any(drive.has_unsynced_header or drive.disk.prepared for drive in drives)
+        if not (is_still and is_settled) or history.is_client_impaired(call.client, call.began):
+            return {}
+        impaired = history.impaired_nodes(call.client, call.began)
+        return {n: disk for n, disk in enumerate(call.disks) if n not in impaired}
+
+    def check_status(self, call: Call, status: Status) -> None:
+        """Compare a status with the disks."""
+        world, history = self._world, self._history
+        absent, disks = history.absent_nodes(call.began), self.still_disks(call)
+        for row in status.nodes:
+            require(row.problem or row.node not in absent, f"status misses that node {row.node} is absent: {status}")
+        if len({*world.masters} - absent) < world.majority:
+            require(not (status.writable or status.readable), f"status finds a quorum without a majority: {status}")
+        newest = max(call.disks[: len(world.masters)], key=lambda disk: disk.tid).version
+        reached = max((disk.tid for n, disk in disks.items() if n in world.masters), default=0)
+        for n, disk in disks.items():
+            row, version = status.nodes[n], disk.version
+            require((row.tid or 0) == disk.tid, f"node {n} has tid {disk.tid}, and status says {row}")
+            if not disk.problem:
+                require(row.free == version.free_bytes, f"node {n} has {version.free_bytes} free bytes, not {row}")
+            if disk.tid < reached or (disk.tid == newest.tid and version.missing_snapshots):
+                require(row.problem, f"status misses that node {n} is behind: {status}")
+            elif disk.tid == newest.tid == reached and n not in history.suspects and version.has_room_for(newest, 0):
+                require(not row.problem, f"status blames the sound node {n}: {status}")
+        writers = [n for n in disks.keys() & world.masters if n not in history.suspects and disks[n].tid]
+        if sum(disks[n].version.has_room_for(newest, 0) for n in writers) >= world.majority and not history.restored:
+            require(status.writable and status.readable, f"status misses a sound majority: {status}")
+
+    def check_fsck(self, call: Call, problems: dict[int, Sequence[object]]) -> None:
+        """Compare the problems that fsck has found on each node that it has read with the disks."""
+        for n, disk in self.still_disks(call).items():
+            if n in problems:
+                found = [*map(str, problems[n])]
+                require(bool(found) == bool(disk.problem), f"fsck of node {n} finds {found}, not {disk.problem!r}")
+
+    def check_resync(self, call: Call, reports: list[NodeReport], *, had_to_succeed: bool) -> None:
+        """Require that exactly the sound nodes with the last version and all snapshots are called in sync."""
+        world, history = self._world, self._history
+        if not call.is_alone or history.is_client_impaired(call.client, call.began):
+            return
+        impaired = history.impaired_nodes(call.client, call.began)
+        newest = world.newest_version()
+        for report in reports:
+            n, disk = report.node, world.disk(report.node)
+            if report.in_step:
+                version = disk.version
+                require(not disk.problem, f"node {n} is called in sync, and {disk.problem}")
+                require(not version.missing_snapshots, f"node {n} is called in sync, and lacks a snapshot")
+                require(not version.stray_roots, f"node {n} is called in sync, and keeps a deleted snapshot")
+                world.model.observed(version.seen.files.__eq__, f"{version.seen} on node {n}, which is called in sync")
+                require(history.has_copied_files or version.shares_files, f"node {n} holds a file twice")
+            elif had_to_succeed and not (impaired or history.lost):
+                require(not history.has_room(n, newest), f"resync has left node {n} behind: {report.why}")

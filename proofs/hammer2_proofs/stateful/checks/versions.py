@@ -1,0 +1,63 @@
+"""The promise of resync and its checkpoints: a tid means the same content on every disk, at all times."""
+
+from collections.abc import Hashable
+from typing import Final
+
+from hammer2_cluster.filesystem import file_data
+from hammer2_cluster.replication.tree_diff import UNDER_WAY
+from hammer2_cluster.store.inode_data import InodeData
+from hammer2_proofs.stateful.audit import Block, Version
+from hammer2_proofs.stateful.events import Rare
+from hammer2_proofs.stateful.history import FaultHistory
+from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.world import World
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE
+
+
+class Versions:
+    """Compares each new version with all that any disk has held."""
+
+    def __init__(self, world: World, history: FaultHistory) -> None:
+        """Follow a world."""
+        self._world: Final = world
+        self._history: Final = history
+        self._known: Final[dict[Hashable, object]] = {}
+        world.events.prepared.listeners.append(self._prepared)
+        for n in world.masters[:1]:
+            self._prepared(n, world.disk(n).version)
+
+    def _agrees(self, identity: Hashable, value: object) -> bool:
+        return self._known.setdefault(identity, value) == value
+
+    def _prepared(self, n: int, version: Version) -> None:
+        if version.live is not None and version.tid:
+            self._check_directory(n, version.live)
+            require(self._agrees(version.tid, {*version.snapshots}), f"node {n} gets other snapshots for a known tid")
+        for root in filter(None, version.snapshots.values()):
+            self._check_directory(n, root)
+        if version.checkpoint is not None:
+            self._check_checkpoint(n, version.checkpoint)
+
+    def _check_directory(self, n: int, root: Block) -> None:
+        files = {key: inode for key, inode in root.inodes().items() if key & DIRHASH_VISIBLE}
+        tids, name = {key: inode.entry.mirror_tid for key, inode in files.items()}, InodeData.read(root.data).name
+        is_same = self._history.worn or self._agrees((name, root.entry.mirror_tid), tids)
+        require(is_same, f"node {n} gets other files for {name!r} at tid {root.entry.mirror_tid} than another disk has")
+        for inode in files.values():
+            self._check_file(n, inode)
+
+    def _check_file(self, n: int, inode: Block) -> None:
+        if (content := inode.content()) is not None:
+            name, tid = InodeData.read(inode.data).name, inode.entry.mirror_tid
+            is_same = self._agrees((inode.entry.key, tid), (name, content))
+            require(is_same, f"node {n} gets another content for {name!r} at tid {tid} than another disk has")
+            if len(content) > file_data.RUN_BLOCKS * file_data.BLOCK_BYTES:
+                self._world.events.met(Rare.SEVERAL_RUNS)
+
+    def _check_checkpoint(self, n: int, checkpoint: Block) -> None:
+        """A resync skips the files that a checkpoint calls complete."""
+        for key, inode in checkpoint.inodes().items():
+            if inode.entry.mirror_tid == UNDER_WAY:
+                self._world.events.met(Rare.CHECKPOINT_IN_FILE)
+            elif key & DIRHASH_VISIBLE:
+                self._check_file(n, inode)

@@ -1,0 +1,435 @@
+"""The generator of programs. A situation is a few steps that meet on one file and two nodes, which most bugs need.
+
+Every choice goes through one function, so that Hypothesis can draw and shrink it.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final, NamedTuple, TypeVar
+
+from hammer2_proofs.stateful.contents import TWIN_OF_AA
+from hammer2_proofs.stateful.reads import METHODS
+from hammer2_proofs.stateful.streams import SOURCES
+from hammer2_proofs.stateful.tampering import ZONES
+
+Value = TypeVar("Value")
+Choose = Callable[[Sequence[Any]], Any]
+"""Returns one of the values. The first is the simplest."""
+Step = tuple[str, tuple[object, ...]]
+"""A method of ``System``, and its arguments."""
+
+
+class Setup(NamedTuple):
+    """The arguments of ``System``."""
+
+    masters: int = 3
+    slaves: int = 0
+    seed: int = 0
+    layout: str = "local"
+    disks: str = "equal"
+    schedule: int = 0
+
+
+SHAPES: Final = ((3, 0), (3, 0), (3, 0), (3, 1), (3, 1), (3, 1), (2, 0), (2, 1), (4, 0), (5, 0), (3, 2), (1, 1), (1, 0))
+"""Masters and slaves."""
+_FOREVER: Final = 1e9
+_BLOCK: Final = 1 << 16
+_EITHER: Final = (False, True)
+_CLIENTS: Final = range(3)
+_NODES: Final = range(5)
+_NAMES: Final = ("aa", "aa", "bb", "bb", TWIN_OF_AA)
+_KINDS: Final = ("put", "put", "put", "snapshot", "remove", "delete_snapshot")
+_SIZES: Final = (700, 8, 0, 512, 513, 3000, _BLOCK, _BLOCK + 1, 70_000, 2 * _BLOCK, 140_000)
+_LARGE_SIZES: Final = (70_000, 140_000, 140_000, 200_000)
+_WAITS: Final = (0, 0.0005, 0.002, 0.01, 0.05, 0.3, 30)
+_TIMEOUTS: Final = (None, None, 0.003, 0.02, 0.1, 1)
+
+RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
+    "change": {"kind": _KINDS, "name": _NAMES, "size": _SIZES, "client": _CLIENTS, "source": ("bytes", *SOURCES)},
+    "start": {
+        "client": _CLIENTS,
+        "kind": (*_KINDS, "get"),
+        "name": _NAMES,
+        "size": _SIZES,
+        "wait": _WAITS,
+        "timeout": _TIMEOUTS,
+    },
+    "burst": {
+        "client": _CLIENTS,
+        "size": (700, 8, _BLOCK),
+        "wait": (30, 30, *_WAITS),
+        "timeout": _TIMEOUTS,
+        "last": ("dd", "dd", "aa"),
+    },
+    "put_many": {
+        "client": _CLIENTS,
+        "files": (0, 2, 7, 70),
+        "size": _SIZES,
+        "wait": (30, 30, *_WAITS),
+        "timeout": _TIMEOUTS,
+    },
+    "blocks": {"client": _CLIENTS, "writes": (0, 1, 4, 12), "freezes": _EITHER, "wait": (30, 30, 0.002)},
+    "churn": {"client": _CLIENTS},
+    "read": {"client": _CLIENTS},
+    "look": {"client": _CLIENTS, "method": METHODS, "label": ("", "", "aa", "bb"), "name": _NAMES},
+    "download": {"client": _CLIENTS, "name": _NAMES, "pause": (0, 0.01, 3), "wait": _WAITS},
+    "idle": {"seconds": (0.001, 0.1, 2.5, 5)},
+    "begin": {
+        "kind": (*_KINDS, "overwrite", "rename"),
+        "name": ("aa", "bb"),
+        "events": range(200),
+        "size": (700, 8, 70_000),
+    },
+    "lock": {"shared": _EITHER, "events": range(40)},
+    "unlock": {"cancel": _EITHER},
+    "drop": {"node": _NODES, "stall": _EITHER, "events": range(80)},
+    "fail": {"node": _NODES, "how": ("gone", "write", "full", "read"), "after": (0, 0, 0, *range(0, 30, 2))},
+    "glitch": {"node": _NODES, "how": ("write", "write", "full", "read", "flip"), "after": range(30)},
+    "slow_disk": {"node": _NODES, "seconds": (0.04, 0.7, 12, 100), "hangs": _EITHER},
+    "cut_power": {"after": range(60), "kills": _EITHER, "at_header": (False,)},
+    "restart": {},
+    "crash": {"node": _NODES, "how": ("power", "power", "kill", "protocol"), "seconds": (0, 0, 0.002, 3)},
+    "restart_nodes": {"loses_power": _EITHER},
+    "away": {"node": _NODES},
+    "reopen": {"client": _CLIENTS, "kill": _EITHER},
+    "pause": {"which": _NODES, "is_node": _EITHER, "seconds": (0.3, 2.5, 2.5, 15)},
+    "stall": {"client": _CLIENTS, "after": range(48), "seconds": (0.3, 2.5, 5, 15)},
+    "skew": {"which": _NODES, "is_node": _EITHER, "rate": (0.9, 0.25, 4)},
+    "starve": {"client": _CLIENTS, "resource": ("threads", "descriptors"), "seconds": (0.1, 3, 7)},
+    "interrupt": {"client": _CLIENTS, "after": range(40)},
+    "link": {
+        "client": _CLIENTS,
+        "nodes": (1, 2, 4, 1, 2, 4, 3, 6, 31),
+        "how": ("requests", "replies", "lossy", "slow"),
+    },
+    "partition": {"nodes": (0b00011, 0b01001, 0b01100, 0b00110, 0b10101)},
+    "echo": {"client": _CLIENTS},
+    "swap": {"node": _NODES, "other": _NODES},
+    "attach": {},
+    "rot": {"name": _NAMES, "nodes": (1, 2, 4, 0b11110, 0b11101, 0b11011, 0b11111), "block": range(3)},
+    "rot_block": {"node": _NODES, "zone": (*ZONES, "tree"), "which": range(64)},
+    "back_up": {"node": _NODES},
+    "restore": {"node": _NODES},
+    "status": {"client": _CLIENTS, "is_open": _EITHER},
+    "status_between_puts": {"client": _CLIENTS},
+    "command": {"client": _CLIENTS, "name": ("get", "fsck", "rescue"), "file": _NAMES, "node": _NODES},
+    "resync": {"client": _CLIENTS, "wait": (_FOREVER, _FOREVER, _FOREVER, *_WAITS)},
+    "replace": {"node": _NODES, "client": _CLIENTS, "wait": (_FOREVER, _FOREVER, _FOREVER, *_WAITS)},
+    "delete_image": {"node": _NODES, "client": _CLIENTS, "writes": _EITHER},
+    "recover": {},
+    "heal": {},
+}
+"""The methods of ``System``, with the values of their arguments."""
+_WORK: Final = ("change", "change", "change", "start", "start", "burst", "put_many", "look", "read", "download")
+_UPKEEP: Final = ("status", "status", "status_between_puts", "command", "resync", "replace")
+_LOCAL_FAULTS: Final = (
+    "fail",
+    "fail",
+    "glitch",
+    "slow_disk",
+    "cut_power",
+    "restart",
+    "reopen",
+    "pause",
+    "starve",
+    "interrupt",
+)
+_NETWORK_FAULTS: Final = ("crash", "restart_nodes", "away", "link", "link", "swap", "attach", "stall", "skew", "echo")
+_KEPT: Final = (False, *[True] * 31)
+"""Any step may be left out, which is how a program shrinks."""
+
+
+def choose_setup(choose: Choose) -> Setup:
+    """Return the store of a program."""
+    layout = choose(("local", "local", "network", "network", "network", "mixed"))
+    disks = choose(("equal",) * 8 + ("zoned",) * 4 + ("unequal", "unequal", "slow"))
+    masters, slaves = choose(((3, 1), (3, 1), (3, 0), (4, 1)) if disks == "unequal" else SHAPES)
+    return Setup(masters, slaves, choose(range(256)) * 256 + choose(range(256)), layout, disks)
+
+
+class Scene:
+    """The steps of one situation. Unless a step says otherwise, they use the same file, client and node."""
+
+    def __init__(self, setup: Setup, choose: Choose) -> None:
+        """Choose the file, two clients and two nodes."""
+        self.setup: Final = setup
+        self._choose: Final = choose
+        self.nodes: Final = range(setup.masters + setup.slaves)
+        self.name: Final = self.pick(_NAMES)
+        self.client: Final = self.pick((0, 1))
+        self.other_client: Final = 1 - self.client
+        self.node: Final = self.pick(self.nodes)
+        self.other_node: Final = self.pick([n for n in self.nodes if n != self.node] or self.nodes)
+        self.faults: Final = _LOCAL_FAULTS + (_NETWORK_FAULTS if setup.layout != "local" else ())
+        self.steps: Final[list[Step]] = []
+
+    def pick(self, values: Sequence[Value]) -> Value:
+        """Return one of the values."""
+        chosen: Value = self._choose(values)
+        return chosen
+
+    def add(self, *rules: str, **given: object) -> None:
+        """Add one of these rules, with those of the given arguments that it takes. The others are chosen."""
+        rule = self.pick(rules)
+        usual = {"client": self.client, "node": self.node, "other": self.other_node, "file": self.name}
+        fixed = usual | ({} if rule == "command" else {"name": self.name}) | given
+        arguments = {name: fixed[name] if name in fixed else self.pick(values) for name, values in RULES[rule].items()}
+        if arguments.get("kind") in ("snapshot", "delete_snapshot") and arguments["name"] == TWIN_OF_AA:
+            arguments["name"] = "aa"  # the store refuses a label that has the hash of another
+        if self.pick(_KEPT):
+            self.steps.append((rule, tuple(arguments.values())))
+
+    def add_anywhere(self, *rules: str) -> None:
+        """Add one of these rules, on any file, client and node."""
+        rule = self.pick(rules)
+        self.add(rule, **{name: self.pick(values) for name, values in RULES[rule].items()})
+
+    def put(self, sizes: Sequence[int] = _SIZES, **given: object) -> None:
+        """Add a put."""
+        self.add("change", kind="put", size=self.pick(sizes), **given)
+
+    def take_node_away(self, node: int) -> None:
+        """Add a fault after which a node misses writes."""
+        how = self.pick(
+            ("gone", "write", "write") if self.setup.layout == "local" else ("gone", "write", "away", "away")
+        )
+        if how == "away":
+            self.add("away", node=node)
+        else:
+            self.add("fail", node=node, how=how, after=0)
+
+    def end_faults(self) -> None:
+        """Add the end of all faults, after which the store must heal."""
+        self.add("recover", "recover", "recover", "heal")
+
+
+def everyday(scene: Scene) -> None:
+    """Clients use every method on a few files, without a fault."""
+    for _ in range(5):
+        scene.add_anywhere("change", "change", "change", "change", "start", "burst", "put_many")
+        scene.add_anywhere("look", "look", "look", "read", "download", "command", "status", "reopen")
+    scene.add("idle", "idle", "idle", "resync", "replace", "churn")
+
+
+def swarm(scene: Scene) -> None:
+    """Two kinds of fault and one of upkeep come at any moment."""
+    rules = scene.pick(scene.faults), scene.pick(scene.faults), scene.pick(_UPKEEP)
+    for _ in range(4):
+        scene.add_anywhere(*rules)
+        scene.add_anywhere(*_WORK)
+    scene.end_faults()
+
+
+def episode(scene: Scene) -> None:
+    """A fault strikes between the work of two clients on one file."""
+    scene.add("read", "change", "download", "start")
+    if is_early := scene.pick(_EITHER):
+        scene.add(*scene.faults)
+    scene.add("change", "change", "start", "burst", client=scene.other_client)
+    if not is_early:
+        scene.add(*scene.faults)
+    scene.add("read", "look", "change")
+    scene.add("change", "idle", *_UPKEEP)
+    scene.end_faults()
+
+
+def crowd(scene: Scene) -> None:
+    """Threads put at once and time out, while a fault strikes."""
+    scene.add("burst", "change")
+    for _ in range(2):
+        scene.add("glitch", "slow_disk", "cut_power", *scene.faults)
+        scene.add("burst", "burst", "put_many")
+    scene.add("read")
+    scene.end_faults()
+
+
+def absence(scene: Scene) -> None:
+    """A node misses changes, and its resync meets writes or a fault."""
+    scene.put(_LARGE_SIZES)
+    scene.add("change", kind="snapshot", name="aa")
+    scene.take_node_away(scene.node)
+    for _ in range(3):
+        scene.add("change", name=scene.pick(("aa", "bb")), size=scene.pick((8, 700, *_LARGE_SIZES)))
+    scene.add("status", "status_between_puts", "command", "idle")
+    if scene.pick(_EITHER):
+        scene.add("fail", "away", node=scene.other_node, how="write", after=0)
+        scene.add("idle", seconds=5)
+    elif scene.pick(_EITHER):
+        scene.add("away")
+        scene.add("cut_power", "glitch", "idle")
+        scene.add("resync", "replace", "idle")
+        scene.add(*_WORK, client=scene.other_client)
+    scene.end_faults()
+
+
+def outage(scene: Scene) -> None:
+    """Disks fail in the same way on top of another fault, and an operator attends to both nodes."""
+    scene.add("rot", "slow_disk", *("swap", "swap", "echo") * (scene.setup.layout != "local"), nodes=~(1 << scene.node))
+    scene.add("read", "change")
+    how = scene.pick(("read", "read", "write", "full"))
+    for node in (scene.node, scene.other_node)[: scene.pick((0, 1, 1, 2))]:
+        scene.add("fail", node=node, how=how)
+    scene.add("status_between_puts", "replace", "replace", wait=_FOREVER)
+    scene.add("status", "replace", node=scene.other_node, wait=_FOREVER)
+    scene.end_faults()
+
+
+def damage(scene: Scene) -> None:
+    """Blocks rot, and are read, copied or repaired."""
+    scene.put((8, 700, *_LARGE_SIZES))
+    scene.add("change", "idle", kind="snapshot", name="aa")
+    scene.add("idle", seconds=0.1)
+    for _ in range(scene.pick((1, 2))):
+        scene.add("rot", "rot", "rot_block")
+    scene.add("command", "read", "download", "fail")
+    scene.add("resync", "replace", "change", "status", "idle", node=scene.other_node)
+    scene.end_faults()
+
+
+def backup(scene: Scene) -> None:
+    """A disk is restored from a backup."""
+    scene.add("back_up")
+    scene.add("fail", "idle", node=scene.other_node, how="gone")
+    scene.add("change")
+    scene.put()
+    scene.add("restore")
+    scene.add("read", "command", "status")
+    scene.add("change", "resync")
+
+
+def lost_image(scene: Scene) -> None:
+    """An image is deleted under a client that has it open, just after a call, whose writes may still be queued."""
+    scene.add("read", "change", "start", client=scene.other_client)
+    scene.add("delete_image")
+    scene.add("read", client=scene.other_client)
+    scene.end_faults()
+
+
+def long_read(scene: Scene) -> None:
+    """Slow downloads last while their file is changed many times, or a node is repaired."""
+    scene.put(_LARGE_SIZES)
+    for _ in range(scene.pick((1, 1, 3))):
+        scene.add("download", pause=3, wait=0.3)
+    for _ in range(scene.pick((1, 3, 4))):
+        scene.put((140_000,), client=scene.other_client, source="bytes")
+    scene.add("idle", "resync", "replace", "change")
+    scene.add("idle", seconds=13)
+
+
+def broken_write(scene: Scene) -> None:
+    """A put is cut short, ever later, and the store is read at once."""
+    fault, first = scene.pick(("cut_power", "glitch", "start")), scene.pick(range(16))
+    if scene.pick(_EITHER):
+        scene.add("slow_disk", "fail", node=scene.other_node, seconds=0.7, hangs=False, how="gone")
+    for attempt in range(4):
+        if fault == "start":
+            scene.add("start", kind="put", wait=30, timeout=0.001 * (1 + first) * 3**attempt)
+        else:
+            scene.add(fault, after=first + attempt * (1 if fault == "glitch" else 7), how="write")
+            scene.put(source="bytes")
+        scene.add("look", method="get", label="")
+    scene.end_faults()
+
+
+def half_confirmed(scene: Scene) -> None:
+    """Without one node, a writer dies between the copies of a header. Another disk then fails during a read."""
+    scene.add("fail", node=scene.other_node, how="gone")
+    scene.put((700,), source="bytes")
+    scene.add("cut_power", after=scene.pick(range(4 * scene.setup.masters)), at_header=True)
+    scene.put((700,), source="bytes")
+    scene.add("fail", how=scene.pick(("write", "full")), after=0)
+    if scene.pick(_EITHER):
+        scene.add("command", name="get")
+    else:
+        scene.add("look", method="get", label="")
+    scene.end_faults()
+
+
+def engine_users(scene: Scene) -> None:
+    """Users of one engine take locks and change files, and are paused or cancelled between any two steps."""
+    for _ in range(4):
+        scene.add_anywhere("begin", "begin", "lock", "drop", "unlock", "glitch")
+    scene.add("change", "read", client=0)
+    scene.end_faults()
+
+
+def traffic(scene: Scene) -> None:
+    """The queues and node locks work without the tree, under two kinds of fault."""
+    faults = [
+        scene.pick(("glitch", "glitch", "slow_disk", "pause", *_NETWORK_FAULTS, "restart_nodes")) for _ in range(2)
+    ]
+    for _ in range(6):
+        scene.add_anywhere(*faults)
+        for _ in range(3):
+            scene.add_anywhere("blocks")
+    scene.end_faults()
+
+
+def race(scene: Scene) -> None:
+    """One client stalls in the middle of a change, while another changes the same file."""
+    kind = scene.pick(("put", "remove", *_KINDS))
+    scene.put((700,))
+    scene.add("read")
+    scene.add("stall", after=scene.pick(range(scene.pick((2, 3, 8)) * len(scene.nodes))), seconds=4)
+    scene.add("start", kind=kind, wait=0.3, timeout=None)
+    scene.add("change", kind=scene.pick((kind, kind, *_KINDS)), client=scene.other_client)
+    scene.add("idle", seconds=4)
+    scene.add("read", client=scene.other_client)
+
+
+def partitions(scene: Scene) -> None:
+    """Two clients with warm caches lose different nodes, and both go on."""
+    scene.add("change")
+    scene.add("read")
+    scene.add("partition", "link", client=scene.other_client, nodes=scene.pick((0b00001, 0b00110, 0b01001, 0b01100)))
+    scene.add("change", client=scene.other_client)
+    scene.add("restart_nodes", "idle", "idle", "status")
+    scene.add("look", method="get", label="")
+    scene.add("change")
+    scene.end_faults()
+
+
+def filling(scene: Scene) -> None:
+    """A snapshot keeps a large file, while further files fill the smaller disks in turn."""
+    scene.put([blocks * _BLOCK for blocks in (9, 8, 9, 6)], name="cc", source="bytes")
+    scene.add("resync", wait=_FOREVER)
+    scene.add("change", kind="snapshot", name="aa")
+    scene.add("change", kind="remove", name="cc")
+    for name in ("aa", "bb", "cc")[: scene.pick((2, 3))]:
+        scene.put([blocks * _BLOCK for blocks in (3, 2, 4)], name=name, source="bytes")
+        scene.add("resync", "resync", "idle", wait=_FOREVER, seconds=5)
+    scene.add("status")
+    scene.add("change", kind="delete_snapshot", name="aa")
+    scene.add("change", kind="remove", name="bb")
+    scene.end_faults()
+
+
+Situation = Callable[[Scene], None]
+ANYWHERE: Final = (
+    everyday,
+    swarm,
+    episode,
+    crowd,
+    absence,
+    outage,
+    damage,
+    backup,
+    lost_image,
+    long_read,
+    broken_write,
+    half_confirmed,
+    engine_users,
+    traffic,
+)
+ON_A_NETWORK: Final = (race, partitions)
+"""These need several clients."""
+
+
+def steps_of(situation: Situation, setup: Setup, choose: Choose) -> tuple[Step, ...]:
+    """Return the steps of a situation."""
+    situation(scene := Scene(setup, choose))
+    return tuple(scene.steps)
+
+
+def opening_steps(setup: Setup, choose: Choose) -> tuple[Step, ...]:
+    """Return the steps with which a program begins. Unequal disks are there to be filled."""
+    return steps_of(filling, setup, choose) if setup.disks == "unequal" else ()

@@ -1,0 +1,84 @@
+"""Run `fuzz --machine cluster` with each injected bug of the simulation, and store the program that exposes it.
+
+By default it searches only for the bugs that their stored program no longer exposes. The exit status is 1 if one is
+not found in its time.
+"""
+
+import os
+
+os.environ["ICONTRACT_SLOW"] = "1"  # as in fuzz; icontract reads it when it is first imported
+
+import ast
+import logging
+import math
+import sys
+import time
+from collections.abc import Sequence
+from functools import partial
+from itertools import count
+
+import click
+
+from hammer2_oracle.selfcheck.fuzz.campaign import TURN_SECONDS
+from hammer2_oracle.selfcheck.fuzz.machines import Turn
+from hammer2_proofs.stateful.injected_bugs import BUGS, Exposure, exposes, injected, is_still_exposed, store, stored
+from hammer2_proofs.stateful.programs import Program
+from hammer2_proofs.stateful.situations import Setup
+from hammer2_proofs.support.isolation import in_subprocess
+from hammer2_proofs.support.options import seed_option
+from hammer2_proofs.support.status import ExitStatus
+
+
+def program_in(report: str) -> Program:
+    """Return the program that a failure of the machine prints."""
+    lines = report.splitlines()
+    start = next(at for at, line in enumerate(lines) if line.startswith("system = System("))
+    calls = (line.removeprefix("system.").partition("(") for line in lines[start : lines.index("system.finish()")])
+    (_, setup), *steps = ((name, tuple(ast.literal_eval(f"[{rest[:-1]}]"))) for name, _, rest in calls)
+    return Program(Setup(*setup), tuple(steps))
+
+
+def search(bug: str, seed: int, cpu_seconds: int) -> Exposure | None:
+    """Run the rounds of a campaign with a bug until one fails, and shrink its program."""
+    began = time.process_time()
+    with injected(bug):
+        for number in count(seed):
+            if (left := cpu_seconds - (time.process_time() - began)) <= 0:
+                return None
+            turn = Turn("cluster", number)
+            turn.generate(min(left, TURN_SECONDS))
+            if turn.failure:
+                return Exposure(seed, math.ceil(time.process_time() - began), program_in(turn.failure.report).shrunk())
+    return None
+
+
+@click.command(help=__doc__)
+@click.argument("bugs", metavar="[BUG]...", nargs=-1, type=click.Choice([*BUGS]))
+@click.option("--seconds", type=click.IntRange(1), default=300, show_default=True, help="CPU time for each bug.")
+@click.option("--all", "searches_all", is_flag=True, help="Also search for those that a stored program exposes.")
+@seed_option(1)
+def main(bugs: Sequence[str], seconds: int, searches_all: bool, seed: int) -> None:
+    """Search for the named bugs, or for all."""
+    logging.disable()
+    missed = 0
+    for bug in bugs or BUGS:
+        known = stored().get(bug)
+        if known and not searches_all and is_still_exposed(bug, known.program):
+            continue
+        found = in_subprocess(partial(search, bug, seed, seconds))
+        if found is None:
+            print(f"not found in {seconds} CPU-seconds: {bug}", flush=True)
+        elif not exposes(found.program, bug):
+            print(f"this program fails without its bug too: {bug}\nReproduce with:\n{found.program}", flush=True)
+        else:
+            print(f"found in {found.cpu_seconds} CPU-seconds, with {len(found.program.steps)} steps: {bug}", flush=True)
+            store(stored() | {bug: found})
+            continue
+        missed += 1
+    total = len(bugs or BUGS)
+    print(f"injected bugs: fuzz finds {total - missed} of {total} in the simulated store (seed {seed})")
+    sys.exit(ExitStatus.DIFFER if missed else ExitStatus.AGREE)
+
+
+if __name__ == "__main__":
+    main()
