@@ -52,12 +52,12 @@ class Cluster(Reader):
         # Neither the finalizer nor the healer may refer to the cluster, or a dropped one would never be collected.
         close = partial(_close, shared, self._closing)
         self._cancel_finalizer: Final = close_when_dropped(self, close) if connection.media.is_shared else None
-        try:
-            if auto_resync and _may_need_healing(connection):
+        if auto_resync and _may_need_healing(connection):
+            try:
                 Healer(connection.media, lambda: nullcontext(shared), self._closing).start()
-        except BaseException:
-            self.close()
-            raise
+            except BaseException:
+                self.close()
+                raise
 
     def close(self) -> None:
         """Wait for running operations and for nodes that make progress, and release the images.

@@ -10,7 +10,7 @@ from hammer2_cluster.api.diagnosis import Diagnosis, agreed_version
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, TimedOutError, UnknownOutcomeError
 from hammer2_cluster.api.media import Media
 from hammer2_cluster.api.nodes import Mode, NodeSet
-from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.deadline import always, check_deadline
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import Device, DeviceError
@@ -77,12 +77,12 @@ class Connection:
 
     def close(self) -> None:
         """Release the media. A node whose queued writes cannot be completed gets a warning."""
-        try:
-            lagging = {n: queue for n, queue in self.nodes.queues.items() if queue.backlog and not queue.problem}
-            self.nodes.flush()
-            self.diagnosis.left_behind({n: str(queue.problem) for n, queue in lagging.items() if queue.problem})
-        finally:
-            self.nodes.release_media()
+        always(self._flush, self.nodes.release_media)
+
+    def _flush(self) -> None:
+        lagging = {n: queue for n, queue in self.nodes.queues.items() if queue.backlog and not queue.problem}
+        self.nodes.flush()
+        self.diagnosis.left_behind({n: str(queue.problem) for n, queue in lagging.items() if queue.problem})
 
     def begin(self, mode: Mode) -> None:
         """Begin an operation, and lock the remote nodes."""

@@ -16,7 +16,6 @@ from hammer2_cluster.api.media import Media, Opened
 from hammer2_cluster.api.store_files import IMAGE, images
 from hammer2_cluster.api.timed_device import TimedDevice, Timeouts, is_seconds
 from hammer2_cluster.core import timing
-from hammer2_cluster.core.deadline import always
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import BusyError, Device, DeviceError, DisconnectedError, ShortageError, WriteError
 from hammer2_cluster.device.file import FileDevice
@@ -96,6 +95,11 @@ def _awaited(queue: QueuedDevice, call: Future[None]) -> Future[None]:
     return call
 
 
+def _make_room(opened: Opened, nodes: int) -> None:
+    opened.trouble.extend([""] * (nodes - len(opened.trouble)))
+    opened.devices.extend([None] * (nodes - len(opened.devices)))
+
+
 def _close_node(opened: Opened, n: int) -> None:
     if (device := opened.devices[n]) is not None:
         device.close()
@@ -158,8 +162,8 @@ class Directory(Media):
     @contextmanager
     def open(self) -> Iterator[Opened]:
         """See ``Media``."""
-        with self._all_nodes(_Use.QUEUED) as opened:
-            self._opened = opened
+        self._opened = Opened([], [])
+        with self._all_nodes(_Use.QUEUED, self._opened) as opened:
             nodes = [queue.below for queue in opened.queues().values()]
             clusters = {node.cluster for node in nodes if isinstance(node, RemoteNode)}
             if self.cluster_id is None and len(clusters) == 1:
@@ -169,7 +173,7 @@ class Directory(Media):
     @contextmanager
     def observe(self) -> Iterator[Members]:
         """See ``Media``."""
-        with self._all_nodes(_Use.OBSERVED) as opened:
+        with self._all_nodes(_Use.OBSERVED, Opened([], [])) as opened:
             nodes = enumerate(map(_innermost, opened.devices))
             self._reported = {n: node.faults for n, node in nodes if isinstance(node, RemoteNode) and node.faults}
             members = opened.members()
@@ -177,10 +181,10 @@ class Directory(Media):
             yield members
 
     @contextmanager
-    def _all_nodes(self, use: _Use) -> Iterator[Opened]:
-        """Open every node. Raises StoreError if an image is in use, or if the process is short of a resource."""
+    def _all_nodes(self, use: _Use, opened: Opened) -> Iterator[Opened]:
+        """Open every node into an empty ``opened``. Raises StoreError if an image is in use, or in a shortage."""
         paths = images(self._own_path())
-        opened = Opened([None] * len(paths), [""] * len(paths))
+        _make_room(opened, len(paths))
         try:
             try:
                 if self.cluster_id is None:  # later, an invalid file must not stop the open cluster
@@ -191,7 +195,11 @@ class Directory(Media):
                 raise StoreError(str(error)) from None
             yield opened
         finally:
-            always(lambda: _close_all(opened), lambda: _close_all(opened))
+            _close_all(opened)
+
+    def release(self) -> None:
+        """See ``Media``."""
+        _close_all(self._opened)
 
     def reopen(self, nodes: Collection[int]) -> bool:
         """See ``Media``. Raises StoreError."""
@@ -200,9 +208,7 @@ class Directory(Media):
         paths += [None] * (len(opened.devices) - len(paths))
         if len(opened.devices) == 1:  # it has no queue, which it needs once there are more nodes
             return False
-        for _ in paths[len(opened.devices) :]:
-            opened.trouble.append("")
-            opened.devices.append(None)
+        _make_room(opened, len(paths))
         for n in sorted({*nodes} & {*range(len(paths))}):
             self._postponed.add(n)
             _close_node(opened, n)
@@ -371,7 +377,8 @@ def members_in(directory: Path, *, must_write: bool, observing: bool = False) ->
     must_write: False admits images that can only be read.
     """
     media = Directory(directory, must_write=must_write)
-    with media._all_nodes(_Use.OBSERVED if observing else _Use.LOCKED) as opened:  # noqa: SLF001 - of this module
+    use = _Use.OBSERVED if observing else _Use.LOCKED
+    with media._all_nodes(use, Opened([], [])) as opened:  # noqa: SLF001 - of this module
         queues = opened.queues()
         for queue in queues.values():
             queue.writes_through = True

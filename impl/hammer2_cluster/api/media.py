@@ -72,6 +72,10 @@ class Media(ABC):
         """Open some nodes again, in the result of ``open``. Return False if all must be closed and opened instead."""
         return False
 
+    def release(self) -> None:
+        """Close whatever the last ``open`` has left open, because Ctrl-C interrupted its beginning or its end."""
+        return
+
     def disown(self) -> None:
         """In a forked child, release the inherited copies of the open devices without affecting the parent."""
         return

@@ -51,7 +51,8 @@ class NodeSet:
         self._new_engine: Final = partial(
             Engine, clients=clients, semantics=semantics, must_settle=not read_only, manages_queues=False
         )
-        self._stack: Final = ExitStack()
+        self._stack: ExitStack | None = None
+        """Not None from the beginning of ``open`` until the media are released."""
         self._opened: Opened | None = None
         self._locks = NodeLocks({})
         self._members: Members | None = None
@@ -69,6 +70,7 @@ class NodeSet:
         self.close()
         self._followed_at = host.now()
         self._settings = self.media.settings() or {}
+        self._stack = ExitStack()
         self._opened = self._stack.enter_context(self.media.open())
         self._adopt_queues()
 
@@ -117,7 +119,9 @@ class NodeSet:
         self.queues = {}
         self._locks = NodeLocks({})
         self._probes.clear()
-        self._stack.close()
+        if self._stack is not None:
+            always(self._stack.close, self.media.release)
+            self._stack = None
 
     # ---- an operation
 

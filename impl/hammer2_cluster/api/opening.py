@@ -80,7 +80,12 @@ def open(  # noqa: A001 - like gzip.open
     media = Directory(
         Path(os.path.realpath(path)), must_write=not read_only, answer_timeout=answer_timeout, sync_timeout=sync_timeout
     )
-    return Cluster(Connection(media, read_only=read_only), timeout=timeout, auto_resync=auto_resync)
+    connection = Connection(media, read_only=read_only)
+    try:
+        return Cluster(connection, timeout=timeout, auto_resync=auto_resync)
+    except BaseException:
+        connection.close()
+        raise
 
 
 def watch(media: Media, stop: host.Event) -> None:
