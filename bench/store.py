@@ -7,7 +7,6 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Coroutine
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -32,6 +31,8 @@ SEED = 20150330
 SIZES = (100, 1_000, 10_000, 100_000)
 SAMPLES = 20
 FILES = 10_000
+BATCH_FILES = 100
+BATCHES = 5
 VOLUME_BYTES = 1 << 28
 MIB = 1 << 20
 
@@ -214,12 +215,32 @@ def memory() -> list[Figure]:
 def listing() -> list[Figure]:
     """Measure `store ls` of many small files."""
     with tempfile.TemporaryDirectory() as directory:
-        with hammer2_cluster.create(directory) as cluster, ThreadPoolExecutor(32) as pool:
-            [*pool.map(lambda n: cluster.put(f"file{n}", b"x" * 100), range(FILES))]
+        with hammer2_cluster.create(directory) as cluster:
+            for first in range(0, FILES, BATCH_FILES):
+                cluster.put_many({f"file{n}": b"x" * 100 for n in range(first, first + BATCH_FILES)})
         cost = cost_of([sys.executable, "-m", "hammer2_oracle", "store", "ls", directory], runs=3)
     return [Figure(f"store ls of {FILES:,} files", cost.cpu_seconds, "CPU-s", at_most=2.6)]
 
 
+def batches() -> list[Figure]:
+    """Measure the CPU time of a small file in `put_many` beside a lone put, on three images. The two take turns."""
+    files = {f"file{n}": b"x" * 100 for n in range(BATCH_FILES)}
+    alone = together = 0.0
+    with tempfile.TemporaryDirectory() as directory, hammer2_cluster.create(directory) as cluster:
+        cluster.put_many(files)
+        for _ in range(BATCHES):
+            started = time.process_time()
+            for name, content in files.items():
+                cluster.put(name, content)
+            switched = time.process_time()
+            cluster.put_many(files)
+            alone += switched - started
+            together += time.process_time() - switched
+    return [
+        Figure(f"store: a file in put_many of {BATCH_FILES}, of a lone put's CPU", together / alone, "x", at_most=0.25)
+    ]
+
+
 def figures() -> list[Figure]:
     """Return all figures."""
-    return [*growth(), *speed(), *memory(), *listing()]
+    return [*growth(), *speed(), *batches(), *memory(), *listing()]

@@ -89,7 +89,8 @@ def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:
         name for name in others if inspect.iscoroutinefunction(inspect.unwrap(resolve_name(f"hammer2_cluster.{name}")))
     }
     of_whole_trees = {"decision.sync.thread.insert", "decision.sync.thread.replace"}  # their paths have no bound
-    assert len(others - coroutines - of_whole_trees) < len(listed().keys() - others) / 2
+    of_the_client = {name for name in others if name.startswith(("api.", "device.queued."))}  # they need threads
+    assert len(others - coroutines - of_whole_trees - of_the_client) < len(listed().keys() - others) / 2
     assert {name for name in others - coroutines if name.startswith(("operations.", "store.", "filesystem."))} == {
         "operations.accessors.setmethod_check",
         "operations.data.load_async",

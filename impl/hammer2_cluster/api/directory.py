@@ -38,6 +38,8 @@ class _Use(Enum):
     LOCKED = auto()
     QUEUED = auto()
     """Locked, and each image behind a queue."""
+    QUEUED_UNLESS_SLOW = auto()
+    """The same, but an image that is slow to open goes on opening in the background."""
 
 
 def _file(path: Path, must_write: bool, observing: bool) -> FileDevice:
@@ -137,6 +139,8 @@ class Directory(Media):
         self._failures: dict[int, notes.How] = {}
         """The injected failures, as of the last time that their file could be read."""
         self._postponed: Final[set[int]] = set()
+        self._opening: Final[dict[Path, TimedDevice]] = {}
+        """The images that are still being opened for this client."""
         self._reported: dict[int, Faults] = {}
         """The faults of the nodes that keep their own, as of the last ``observe``."""
 
@@ -200,8 +204,11 @@ class Directory(Media):
     def release(self) -> None:
         """See ``Media``."""
         _close_all(self._opened)
+        for path, device in [*self._opening.items()]:
+            device.close()
+            del self._opening[path]
 
-    def reopen(self, nodes: Collection[int]) -> bool:
+    def reopen(self, nodes: Collection[int], *, patient: bool) -> bool:
         """See ``Media``. Raises StoreError."""
         opened = self._opened
         paths = images(self._own_path())
@@ -213,7 +220,7 @@ class Directory(Media):
             self._postponed.add(n)
             _close_node(opened, n)
             try:
-                self._open_node(opened, n, paths, _Use.QUEUED)
+                self._open_node(opened, n, paths, _Use.QUEUED if patient else _Use.QUEUED_UNLESS_SLOW)
                 self._postponed.remove(n)
             except (BusyError, ShortageError) as error:
                 opened.trouble[n] = str(error)
@@ -246,12 +253,25 @@ class Directory(Media):
                 yield QueuedDevice(remote, remote.name)
         elif is_alone:
             yield _file(path, self._must_write, is_observed)  # no thread (C08)
+        elif use in (_Use.OBSERVED, _Use.LOCKED):
+            yield self._timed(path, is_observed=is_observed, waits=True)
         else:
-            limits = {"answer_seconds": self.timeouts.answer, "sync_seconds": self.timeouts.sync}
-            yield (timed := TimedDevice(partial(_file, path, self._must_write, is_observed), str(path), **limits))
-            if use is _Use.QUEUED:
-                yield (file := timed.unwrap())
-                yield QueuedDevice(file, str(path), **limits)
+            if path not in self._opening:
+                self._opening[path] = self._timed(path, is_observed=False, waits=False)
+            timed = self._opening[path]
+            if use is _Use.QUEUED_UNLESS_SLOW and not timed.opens_within(timing.LATE_SECONDS):
+                raise BusyError(f"{path}: it is slow to open")
+            timed.opens_within(self.timeouts.answer)  # a deadline that ends this wait leaves it to a later attempt
+            yield timed
+            del self._opening[path]
+            timed.await_opening()
+            yield (file := timed.unwrap())
+            yield QueuedDevice(file, str(path), answer_seconds=self.timeouts.answer, sync_seconds=self.timeouts.sync)
+
+    def _timed(self, path: Path, *, is_observed: bool, waits: bool) -> TimedDevice:
+        make = partial(_file, path, self._must_write, is_observed)
+        answer, sync = self.timeouts
+        return TimedDevice(make, str(path), answer_seconds=answer, sync_seconds=sync, waits=waits)
 
     def settings(self) -> dict[int, Hashable] | None:
         """See ``Media``: the images, the addresses, the keys and the injected failures."""
@@ -263,7 +283,7 @@ class Directory(Media):
             return None
 
     def postponed(self) -> set[int]:
-        """See ``Media``: their images were in use, or the process was short of a resource."""
+        """See ``Media``: their images were slow or in use, or the process was short of a resource."""
         return self._postponed.copy()
 
     def replaced(self) -> set[int]:

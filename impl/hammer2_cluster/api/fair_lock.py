@@ -7,7 +7,7 @@ from typing import Final
 
 from hammer2_cluster.api.content import File
 from hammer2_cluster.api.errors import StoreError, TimedOutError, UnknownOutcomeError
-from hammer2_cluster.core import host, slow_contracts, timing
+from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import CURRENT, Deadline, Signal, wait_for
 
 GROUP_FILE_BYTES: Final = 1 << 16
@@ -39,8 +39,8 @@ class Ticket:
     thread: int = field(default_factory=lambda: host.current().thread_id())
 
 
-@slow_contracts.ensure(lambda first, result: result[0] is first)
-@slow_contracts.ensure(lambda result: len(result) == 1 or all(ticket.may_join for ticket in result))
+@contracts.ensure(lambda first, result: result[0] is first)
+@contracts.ensure(lambda result: len(result) == 1 or all(ticket.may_join for ticket in result))
 def group_of(first: Ticket, waiting: Sequence[Ticket]) -> list[Ticket]:
     """Return a ticket, and the earliest others that can share its commit. No two of them write the same name."""
     group = [first]
@@ -105,8 +105,8 @@ class FairLock:
                 raise UnknownOutcomeError(f"unknown outcome, the change may still take effect: {timeout}") from None
             raise TimedOutError(f"{timeout} while another thread used the cluster") from None
 
-    @slow_contracts.require(lambda self, leader: self.holder is leader)
-    @slow_contracts.ensure(
+    @contracts.require(lambda self, leader: self.holder is leader)
+    @contracts.ensure(
         lambda leader: all(ticket.deadline.end <= leader.deadline.end for ticket in leader.followers),
         "no put depends on an earlier deadline than its own",
     )

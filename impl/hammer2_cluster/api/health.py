@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, DivergedError
 from hammer2_cluster.api.media import Media
-from hammer2_cluster.core.deadline import never, wait_for
+from hammer2_cluster.core import deadline
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import shown
 from hammer2_cluster.filesystem.file_data import room_on
@@ -126,7 +126,7 @@ def observed(
             except BadVolumeError:
                 status = Status(False, False, [NodeHealth(n, None, 0, why) for n, why in enumerate(members.trouble)])
             if left and not status.healthy:
-                wait_for(never, seconds=pause)
+                deadline.pause(pause)
                 if _generations(at_once(members_of(members.devices))) != _generations(members):
                     continue
             yield store, status

@@ -70,12 +70,14 @@ def catch_up(turn: Turn, worked: Worked = lambda _: None) -> None:
     """
     connection = turn.connection
     rest = timing.COPY_SLICE_SECONDS
+    was_ended = False
     for _ in range(2):  # the first round mounts new media, which the second records and fills
         while True:
             connection.open_session()
             own_tid = connection.confirmed_tid()
-            if copy_in_slices(turn, worked):
+            if copy_in_slices(turn, worked, must_save=was_ended):
                 break
+            was_ended = True
             if _is_rival_copy(own_tid, connection.confirmed_tid()):
                 rest = min(2 * rest, timing.REPAIR_PAUSE_SECONDS)
                 turn.leave()
@@ -89,14 +91,18 @@ def _is_rival_copy(own_tid: int, tid: int) -> bool:
     return tid > own_tid and tid % (1 << EPOCH_BITS) == 0
 
 
-def copy_in_slices(turn: Turn, worked: Worked) -> bool:
-    """Run the resync workers to their end, and return False if the engine was dropped between two slices."""
+def copy_in_slices(turn: Turn, worked: Worked, *, must_save: bool = False) -> bool:
+    """Run the resync workers to their end, and return False if the engine was dropped between two slices.
+
+    must_save: end a slice only at a checkpoint, from which another engine can go on. That may take longer.
+    """
     nodes = turn.connection.nodes
     engine = turn.connection.engine
     rest = timing.COPY_SLICE_SECONDS if nodes.mode is Mode.HEALING else 0
+    copy_slice = _copy_to_checkpoint if must_save else _copy_briefly
     turn.is_copying = True
     try:
-        while not _copy_slice(engine, worked):
+        while not copy_slice(engine, worked):
             turn.leave()
             await_queues(engine)
             pause(rest)
@@ -108,8 +114,20 @@ def copy_in_slices(turn: Turn, worked: Worked) -> bool:
     return True
 
 
-def _copy_slice(engine: Engine[Inline], worked: Worked) -> bool:
-    """Run the workers for a slice, and return whether they are done.
+def _copy_briefly(engine: Engine[Inline], worked: Worked) -> bool:
+    """Run the workers for a slice, and return whether they are done."""
+    end = host.now() + timing.COPY_SLICE_SECONDS
+    for _ in engine.runner.rounds():
+        worked(engine)
+        if host.now() >= end:
+            save_progress(engine, timing.COPY_SLICE_SECONDS)
+            worked(engine)
+            return False
+    return True
+
+
+def _copy_to_checkpoint(engine: Engine[Inline], worked: Worked) -> bool:
+    """The same, but copy something, and save it.
 
     After another client's write, they first compare the directories again. A slice copies for at least that long.
     """

@@ -68,8 +68,11 @@ class Media(ABC):
         """Return the nodes that ``reopen`` could not open, for a reason that passes."""
         return set()
 
-    def reopen(self, nodes: Collection[int]) -> bool:  # noqa: ARG002 - for subclasses
-        """Open some nodes again, in the result of ``open``. Return False if all must be closed and opened instead."""
+    def reopen(self, nodes: Collection[int], *, patient: bool) -> bool:  # noqa: ARG002 - for subclasses
+        """Open some nodes again, in the result of ``open``. Return False if all must be closed and opened instead.
+
+        patient: False postpones an image that is slow to open.
+        """
         return False
 
     def release(self) -> None:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.api.media import Media, Opened
-from hammer2_cluster.core import host, slow_contracts, timing
+from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import always
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
@@ -74,7 +74,7 @@ class NodeSet:
         self._opened = self._stack.enter_context(self.media.open())
         self._adopt_queues()
 
-    def reopen(self, nodes: Collection[int]) -> None:
+    def reopen(self, nodes: Collection[int], *, patient: bool = False) -> None:
         """Open some nodes again. The others stay open, and with them the frozen views of running downloads."""
         self.readmit(())
         self.unlock()
@@ -83,10 +83,9 @@ class NodeSet:
         settings = self.media.settings() or self._settings
         for n in nodes:
             self._probes.pop(n, None)
-            self._settings[n] = object()  # unlike any settings, so that an interrupted attempt is repeated
-        if self._opened is not None and always(lambda: self.media.reopen(nodes), self._adopt_queues):
-            self._settings.update({n: settings.get(n) for n in nodes})
-        else:
+            self._settings[n] = settings.get(n)
+        patient = patient or self.mode is Mode.PATIENT
+        if not (self.is_open and always(lambda: self.media.reopen(nodes, patient=patient), self._adopt_queues)):
             self.open()
 
     @property
@@ -112,6 +111,7 @@ class NodeSet:
         self.unlock()
         self.settle()
 
+    @contracts.ensure(lambda self: not self.queues and not self.is_open)
     def release_media(self) -> None:
         """Close the media at once."""
         self._opened = None
@@ -222,7 +222,7 @@ class NodeSet:
             self._setup = self.engine.control.setup
         return self.engine
 
-    @slow_contracts.ensure(lambda self: self.engine is None)
+    @contracts.ensure(lambda self: self.engine is None)
     def unmount(self) -> None:
         """Drop the engine and the cached blocks, as a crash would."""
         if (engine := self.engine) is not None:
@@ -243,7 +243,7 @@ class NodeSet:
         """Let the next mount try every node that may answer now. Return False if that would change nothing."""
         stale = self.changed() | self.media.postponed()
         if stale:
-            self.reopen(stale)
+            self.reopen(stale, patient=True)
         if failed := self.failed():
             self.readmit(failed)
         return bool(stale or failed)

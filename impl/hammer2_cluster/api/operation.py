@@ -9,7 +9,7 @@ from hammer2_cluster.api.content import File
 from hammer2_cluster.api.errors import DamagedError, ExistsError, NotFoundError, StoreError
 from hammer2_cluster.api.fair_lock import FairLock, Ticket
 from hammer2_cluster.api.nodes import Mode
-from hammer2_cluster.core import host, slow_contracts, timing
+from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import CURRENT, Signal, always, wait_for
 from hammer2_cluster.network import views
 
@@ -152,7 +152,7 @@ class Operation(Turn):
 
         return always(lambda: always(registered, self._discard_engine), self._end)
 
-    @slow_contracts.require(lambda self: not self.has_turn)
+    @contracts.require(lambda self: not self.has_turn)
     def enter(self) -> None:
         """Wait for this thread's turn, and lock the nodes."""
         self._shared.lock.acquire(self.ticket)
@@ -160,7 +160,7 @@ class Operation(Turn):
         if self._mode is Mode.PATIENT:
             self.connection.nodes.readmit_evicted()
 
-    @slow_contracts.ensure(lambda self: not self.has_turn)
+    @contracts.ensure(lambda self: not self.has_turn)
     def leave(self) -> None:
         """Give up the turn and the nodes' locks, and keep the engine for the next operation."""
         if self.has_turn:
@@ -174,6 +174,10 @@ class Operation(Turn):
         if self.has_turn:
             always(self.connection.end, self.connection.nodes.unmount)
 
+    @contracts.ensure(
+        lambda self: not self.has_turn and self.ticket not in self._shared.lock.waiting,
+        "it leaves no ticket behind",
+    )
     def _end(self) -> None:
         self._shared.lock.release(self.ticket)
         for operations in (self._shared.downloads, self._shared.operations):

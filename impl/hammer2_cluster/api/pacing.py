@@ -4,7 +4,6 @@ Work is counted in steps, which keeps runs reproducible. On a network, where a s
 """
 
 import math
-from itertools import islice
 from typing import Final
 
 from hammer2_cluster.api.connection import Connection
@@ -23,12 +22,16 @@ _SKIPS_PER_STEP: Final = 10
 _DONE: Final = object()
 
 
-def save_progress(engine: Engine[Inline], steps: int | None = None) -> None:
-    """Run the workers until another client could continue their copies, or for at most so many steps."""
+def save_progress(engine: Engine[Inline], seconds: float = math.inf) -> None:
+    """Run the workers until another client could continue their copies, or for about so many seconds.
+
+    The blocks that only snapshots have get no checkpoint, so without a limit their copy runs to its end.
+    """
+    end = host.now() + seconds
     for worker in engine.watchers:
         worker.ask_for_checkpoint(True)
-    for _ in islice(engine.runner.rounds(), steps):
-        if not any(worker.has_unsaved_work for worker in engine.watchers):
+    for _ in engine.runner.rounds():
+        if host.now() >= end or not any(worker.has_unsaved_work for worker in engine.watchers):
             break
     for worker in engine.watchers:
         worker.ask_for_checkpoint(False)
@@ -77,7 +80,7 @@ class AutoResync:
             engine = self._connection.engine
             self._pacer.catch_up(engine, steps, steps * timing.COPY_STEP_SECONDS if is_remote else math.inf)
             if self._pacer.has_deferred_work and is_remote:
-                save_progress(engine, STEPS_PER_WRITE)
+                save_progress(engine, timing.COPY_SLICE_SECONDS)
         except TimedOutError:  # the write is acknowledged; the next one resumes the copy from its checkpoint
             self._connection.nodes.unmount()
 
@@ -92,6 +95,6 @@ class AutoResync:
         connection.diagnosis.take_notes()
         if self._pacer.has_deferred_work:
             engine = connection.engine
-            save_progress(engine, STEPS_PER_WRITE)
+            save_progress(engine, timing.COPY_SLICE_SECONDS)
             behind = [n for n, worker in enumerate(engine.watchers) if worker.is_at_work]
             connection.diagnosis.left_behind({n: engine.why(n) for n in behind})

@@ -3,6 +3,7 @@
 import math
 import sys
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from numbers import Real
 from typing import Final, NamedTuple, TypeVar, cast
@@ -65,6 +66,7 @@ class TimedDevice:
         *,
         answer_seconds: float = timing.ANSWER_SECONDS,
         sync_seconds: float = timing.SYNC_SECONDS,
+        waits: bool = True,
     ) -> None:
         """Open the device in the thread.
 
@@ -73,6 +75,7 @@ class TimedDevice:
             name: its name in errors.
             answer_seconds: the limit for opening it, and for one block.
             sync_seconds: the limit for a sync.
+            waits: False leaves it to the caller to ``await_opening``, which then raises the errors.
 
         Raises:
             DeviceError: it does not answer in time.
@@ -88,10 +91,20 @@ class TimedDevice:
             raise DeviceError(f"{name}: did not answer within {answer_seconds:g} s")
         self._worker: Final = QueuedDevice(cast("Device", self._slot), name)  # only its ``call`` is used
         try:
-            self._ask(lambda: self._slot.fill(make), DeviceError, answer_seconds)
+            self._opening: Final = self._start(lambda: self._slot.fill(make))
+            if waits:
+                self.await_opening()
         except BaseException:
             self.close()
             raise
+
+    def opens_within(self, seconds: float) -> bool:
+        """Return whether the opening ends, at most so many seconds after it began."""
+        return self._ends_within(self._opening, seconds)
+
+    def await_opening(self) -> None:
+        """Wait until the device is open. Raises as the constructor does."""
+        self._result(self._opening, DeviceError, self._timeouts.answer)
 
     @property
     def _below(self) -> Device:
@@ -102,22 +115,31 @@ class TimedDevice:
         self._worker.stop()
         return self._below
 
-    def _ask(self, call: Callable[[], Result], kind: type[DeviceError], seconds: float) -> Result:
+    def _start(self, call: Callable[[], Result]) -> "Future[Result | Exception]":
         def attempt() -> Result | Exception:
             try:
                 return call()
             except Exception as error:  # noqa: BLE001 - raising it would drop the calls of other threads
                 return error
 
-        if not self._hangs:
-            answer = self._worker.call(attempt)
-            wait_for_queues(lambda: answer.done() or self._worker.silent_seconds > seconds, [self._worker])
-            if answer.done():
-                if isinstance(result := answer.result(), Exception):
-                    raise result
-                return result
+        return self._worker.call(attempt)
+
+    def _ends_within(self, answer: "Future[Result]", seconds: float) -> bool:
+        wait_for_queues(lambda: answer.done() or self._worker.silent_seconds > seconds, [self._worker])
+        return answer.done()
+
+    def _result(self, answer: "Future[Result | Exception]", kind: type[DeviceError], seconds: float) -> Result:
+        if not self._ends_within(answer, seconds):
             self._hangs = f"{self._name}: did not answer within {seconds:g} s"
-        raise kind(self._hangs)
+            raise kind(self._hangs)
+        if isinstance(result := answer.result(), Exception):
+            raise result
+        return result
+
+    def _ask(self, call: Callable[[], Result], kind: type[DeviceError], seconds: float) -> Result:
+        if self._hangs:
+            raise kind(self._hangs)
+        return self._result(self._start(call), kind, seconds)
 
     @property
     def size(self) -> int:

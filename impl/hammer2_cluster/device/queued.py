@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar, runtime_checkable
 
-from hammer2_cluster.core import host, timing
+from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import NO_DEADLINE, Answer, Signal, never, wait_for
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.cache import BlockCache
@@ -187,6 +187,7 @@ class QueuedDevice:
             self._fail(Event.CLOSE, DisconnectedError(f"{self.name}: closed"))
         self._work.notify()
 
+    @contracts.ensure(lambda self: self.has_lost_writes and not self._items, "no write follows a lost one")
     def _fail(self, event: Event, error: DeviceError) -> None:
         self._condition = self._condition.after(event, error)
         for item in (*self._running, *self._items):

@@ -125,7 +125,8 @@ def interrupted(call, moment=None):
     def trace(frame, *_):
         caller = frame.f_back
         if any(
-            part in caller.f_code.co_filename for part in ("_cluster/api/", "/core/deadline", "/queued", "/locks", "futures")
+            part in caller.f_code.co_filename
+            for part in ("_cluster/api/", "/core/deadline", "/queued", "/locks", "futures")
         ):
             places.append((frame.f_code, caller.f_code, caller.f_lineno))
             if places[-1] == moment:

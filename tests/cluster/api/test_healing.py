@@ -109,6 +109,19 @@ def test_healing_holds_up_no_put_beside_a_slow_or_hung_image(store, seconds):
     assert (store.status().healthy, "next" in store.files_on(2)) == (True, True)
 
 
+@pytest.mark.parametrize("store", [{"layout": "local"}], indirect=True)
+def test_an_image_that_is_slow_to_open_joins_in_the_background(store):
+    store.away(2)
+    store.put(0, "missed")
+    store.site.drive(2).sync_seconds = 4
+    store.away(2, False)
+    times = keep_writing(store, 0, 1)
+    store.wait(6)
+    store.site.drive(2).sync_seconds = 0.001
+    store.wait(10)
+    assert (max(times) < 1.5, "missed" in store.files_on(2)) == (True, True)
+
+
 def test_puts_with_short_timeouts_do_not_each_wait_anew_for_a_stopped_node(store):
     store.put(0, "first")
     store.site.nodes[0].pause(100)
@@ -352,7 +365,7 @@ def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
 
 
 def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeypatch):
-    monkeypatch.setattr("hammer2_cluster.api.long_work.save_progress", lambda _: None)  # as on a nearly full node
+    monkeypatch.setattr("hammer2_cluster.api.long_work.save_progress", lambda *_: None)  # as on a nearly full node
     store.away(2)
     store.put(0, "large", LARGE[:400_000])
     for client in (0, 1):
@@ -361,3 +374,17 @@ def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeyp
     store.away(2, False)
     store.wait(25)
     assert "large" in store.files_on(2)
+
+
+def test_the_copy_of_a_snapshot_holds_up_no_put(store):
+    store.site.kill_client(1)
+    store.away(2)
+    store.call(0, lambda it: (it.put("large", LARGE[:500_000]), it.snapshot("kept"), it.remove("large")))
+    for n in range(3):
+        store.site.network.routes[0, n].bytes_per_second = 2e5
+    store.call(0, lambda it: it._connection.nodes.unmount())  # noqa: SLF001 - so that the blocks are not cached
+    store.away(2, False)
+    store.wait(1.9)
+    times = keep_writing(store, 0, 3)
+    store.wait(12)
+    assert max(times) < 1.5
