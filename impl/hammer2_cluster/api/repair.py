@@ -81,9 +81,9 @@ class Repair:
     def _in_sync(self) -> list[int]:
         engine = self._connection.engine
         return [
-            it.node
-            for it in self._reports
-            if engine.failures.is_mounted(it.node) and not is_out_of_sync(engine.control, it.node)
+            report.node
+            for report in self._reports
+            if engine.failures.is_mounted(report.node) and not is_out_of_sync(engine.control, report.node)
         ]
 
     def _added(self, engine: Engine[Inline]) -> list[NodeReport]:
@@ -104,8 +104,8 @@ class Repair:
             self._reports = self._added(deref(self._counting))
         self._counting = engine
         return [
-            it._replace(in_step=True) if n in in_sync else it._replace(why=about(f"node {n}", engine.why(n)))
-            for n, it in enumerate(self._added(engine))
+            report._replace(in_step=True) if n in in_sync else report._replace(why=about(f"node {n}", engine.why(n)))
+            for n, report in enumerate(self._added(engine))
         ]
 
     def _worked(self, engine: Engine[Inline]) -> None:
@@ -164,7 +164,7 @@ class Repair:
             self._on_media(lambda: self._connection.scrub(self._count_rewritten, same))
 
     def _count_rewritten(self, node: int) -> None:
-        self._reports = [it._replace(copied=it.copied + (it.node == node)) for it in self._reports]
+        self._reports = [report._replace(copied=report.copied + (report.node == node)) for report in self._reports]
 
     async def _first_problem(self, device: Device, confirmed: int) -> str:
         async for progress in fsck(device, confirmed):
@@ -174,7 +174,11 @@ class Repair:
         return ""
 
     def _volume_ids(self) -> dict[int, bytes]:
-        return {n: it.newest.volume_id for n, it in enumerate(self._connection.nodes.members().found) if it is not None}
+        return {
+            n: found.newest.volume_id
+            for n, found in enumerate(self._connection.nodes.members().found)
+            if found is not None
+        }
 
     def _audit(self) -> dict[int, str]:
         """Read every block of the nodes present, and return a problem for each faulty one."""
@@ -183,7 +187,9 @@ class Repair:
         problems = missing_snapshots(View(connection.volumes(confirmed)))
         ids = self._volume_ids()
         with frozen(self._turn) as devices:
-            for n, device in ((n, it) for n, it in enumerate(devices) if it is not None):
+            for n, device in enumerate(devices):
+                if device is None:
+                    continue
                 try:
                     if problem := at_once(self._first_problem(device, confirmed)):
                         problems[n] = problem
@@ -191,7 +197,7 @@ class Repair:
                         files[n] = at_once(files_on(device, confirmed))
                 except (BadVolumeError, DeviceError) as error:
                     problems[n] = str(error)
-            self._audited = {n: it for n, it in ids.items() if not is_lost(devices[n])}
+            self._audited = {n: volume_id for n, volume_id in ids.items() if not is_lost(devices[n])}
         for found in differences(files):
             problems |= {n: f"{shown(found.name)} differs between nodes" for group in found.groups[1:] for n in group}
         return problems
@@ -200,7 +206,9 @@ class Repair:
         """Rewrite damaged blocks in place, recopy what remains damaged, and free leaked blocks."""
         self._scrub()
         self._catch_up()
-        faulty = sorted(self._audit().keys() & self._audited.keys() & {it.node for it in self._reports if it.in_step})
+        faulty = sorted(
+            self._audit().keys() & self._audited.keys() & {report.node for report in self._reports if report.in_step}
+        )
         for n in faulty:
             self._catch_up(damaged=n)
         self._on_media(lambda: self._recount(faulty))
@@ -220,16 +228,19 @@ class Repair:
             self._fix()
             problems = self._audit()
         reports = [
-            it._replace(in_step=False, why=problems[it.node]) if it.in_step and it.node in problems else it
-            for it in self._reports
+            report._replace(in_step=False, why=problems[report.node])
+            if report.in_step and report.node in problems
+            else report
+            for report in self._reports
         ]
         same = {n for n, _ in self._audited.items() & self._volume_ids().items()}  # another client may replace a node
-        media, sound = self._connection.media, [it.node for it in reports if it.in_step and it.node in same]
+        media = self._connection.media
+        sound = [report.node for report in reports if report.in_step and report.node in same]
         self._connection.nodes.unmount()
         self._connection.warnings.clear()  # those of earlier turns; the reports replace them
         media.note(notes.UNREADABLE, {n: problems[n] for n in problems.keys() & same}, sound)
         for topic in (notes.CAUSES, notes.UNWRITABLE):
-            media.note(topic, {}, [it.node for it in self._reports if it.in_step])
+            media.note(topic, {}, [report.node for report in self._reports if report.in_step])
         for n in sound:
             media.retire(n)
         return reports
@@ -243,7 +254,7 @@ class Repair:
         flushed = volumes_on(connection.devices, connection.volumes(tid))
         with frozen(self._turn) as devices:
             volumes = volumes_on(devices, flushed)
-            kept = View({n: it for n, it in volumes.items() if n in others}, tid, check_deadline).readable()
+            kept = View({n: volume for n, volume in volumes.items() if n in others}, tid, check_deadline).readable()
             readable = View(volumes, tid, check_deadline).readable()
         for (label, name), is_whole in readable.items():
             if is_whole and not kept.get((label, name)):
@@ -263,7 +274,7 @@ class Repair:
         if found[node] is None and (device := devices[node]) is not None:
             with suppress(BadVolumeError, DeviceError):
                 header = at_once(generations(device)).newest
-                is_ours = any(it and it.newest.clid == header.clid for it in found)
+                is_ours = any(other and other.newest.clid == header.clid for other in found)
                 if is_ours and header.slot != node and header.slot < len(found) and found[header.slot] is None:
                     raise StoreError(f"the image of node {node} is that of node {header.slot}; give it back its name")
 
@@ -306,5 +317,5 @@ class Repair:
             raise StoreError(f"--size: the files have {files} bytes")
         volumes = self._connection.volumes(view.tid)
         current = [volumes[n] for n, root in view.live.items() if root.mirror_tid == view.tid]
-        if size <= (used := min(it.header.size - it.freemap.free_bytes for it in current)):
+        if size <= (used := min(volume.header.size - volume.freemap.free_bytes for volume in current)):
             raise StoreError(f"--size: the files, snapshots and tables take {used} bytes")
