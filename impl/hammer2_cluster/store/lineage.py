@@ -50,6 +50,11 @@ def after_write(lineage: bytes, tid: int, nodes: Collection[int]) -> bytes:
     )
 
 
+def last_write(lineage: bytes) -> int:
+    """Return the tid of a version's last write, which a restamp does not change, or 0 if it is unknown."""
+    return int(max(last for _, last in _RUN.iter_unpack(lineage)))
+
+
 def contradicts(lineage: bytes, receipt: Receipt) -> bool:
     """Return whether a version at or after the receipt's belongs to another history."""
     return any(lineage) and any(

@@ -8,6 +8,7 @@ from hammer2_proofs.stateful.checks.headers import Headers
 from hammer2_proofs.stateful.checks.healing import Healing
 from hammer2_proofs.stateful.checks.locks import NodeLocks
 from hammer2_proofs.stateful.checks.majorities import Majorities
+from hammer2_proofs.stateful.checks.page import Page
 from hammer2_proofs.stateful.checks.queues import Queues
 from hammer2_proofs.stateful.checks.reports import Reports
 from hammer2_proofs.stateful.checks.versions import Versions
@@ -21,7 +22,7 @@ class Checks:
 
     def __init__(self, world: World, history: FaultHistory) -> None:
         """Let the checkers follow a world."""
-        for follower in (Headers, Freemaps, Versions, NodeLocks, Views):
+        for follower in (Headers, Freemaps, Versions, NodeLocks, Views, Page):
             follower(world, history)
         self.queues: Final = Queues(world)
         self.majorities: Final = Majorities(world, history)
