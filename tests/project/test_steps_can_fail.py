@@ -138,7 +138,7 @@ BUGS = {
         "node.promised >= client.epoch:",
         "node.promised > client.epoch:",
         narrowed(
-            "hammer2_proofs.survival.__main__", "m.PARTS = {'link': lambda update: m.prove_link(update, [(1, 2, 1)])}"
+            "hammer2_proofs.survival.__main__", "m.PARTS = {'link': lambda update: m.prove_link(update, [(1, 2, 2)])}"
         ),
         "refuted: 1 master: Promise",
     ),

@@ -258,12 +258,12 @@ class Link:
 
     @property
     def _size(self) -> str:
-        size = f"{self.masters} master{'s' * (self.masters > 1)}"
-        return (
-            size
-            + f", {self.clients} clients" * (self.clients != CLIENTS)
-            + f", {self.slaves} slaves" * (self.slaves != SLAVES)
-        )
+        parts = [f"{self.masters} master{'s' * (self.masters > 1)}"]
+        if self.clients != CLIENTS:
+            parts.append(f"{self.clients} clients")
+        if self.slaves != SLAVES:
+            parts.append(f"{self.slaves} slave{'s' * (self.slaves != 1)}")
+        return ", ".join(parts)
 
     def obligations(self) -> Iterator[Obligation]:
         """Yield the axiom of majorities, the base case, and an obligation for each action of the store."""
