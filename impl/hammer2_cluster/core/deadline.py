@@ -35,7 +35,7 @@ class Deadline(NamedTuple):
     @classmethod
     def after(cls, seconds: float) -> "Deadline":
         """Return the deadline so many seconds from now."""
-        return cls(seconds, host.now() + seconds)
+        return NO_DEADLINE if seconds == math.inf else cls(seconds, host.now() + seconds)
 
     def has_passed(self) -> bool:
         """Return whether the operation must end."""
@@ -135,4 +135,4 @@ class Answer(Future[Result]):
     def __init__(self) -> None:
         """Start without a result."""
         super().__init__()
-        self._condition = _Condition()
+        self._condition.__class__ = _Condition

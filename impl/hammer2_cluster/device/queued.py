@@ -423,7 +423,10 @@ class QueuedDevice:
             pass
 
     def _await_work(self, ready: Callable[[], object], seconds: float) -> bool:
-        return wait_for(lambda: ready() or self.state is NodeState.CLOSED, self._work, seconds=seconds, every=math.inf)
+        def has_work() -> object:
+            return ready() or self._condition.state is NodeState.CLOSED
+
+        return wait_for(has_work, self._work, seconds=seconds, every=math.inf)
 
     def advance(self) -> bool:
         """Perform the next call on the device, and return False if there is none. Only the worker calls this."""
@@ -458,7 +461,7 @@ class QueuedDevice:
             if failure is not None and (isinstance(failure, DisconnectedError) or not batch[0].is_awaited):
                 error = failure if isinstance(failure, DeviceError) else DeviceError(f"{self.name}: {failure!r}")
                 self._fail(Event.FAIL, error)
-            if self.state is NodeState.HUNG:
+            if self._condition.state is NodeState.HUNG:
                 self._condition = self._condition.after(Event.RETURN)
             if isinstance(batch[0].step, Sync) and self._batching is None:
                 self._owes_sync = failure is not None

@@ -149,9 +149,20 @@ class RemoteNode:
                     self._link.send(self._frame(number, self._client, question))
         raise DisconnectedError(f"{self.name}: did not answer within {sum(self._waits(question)):g} s")
 
+    def _exchange_or_reconnect(self, question: m.Question) -> m.Reply:
+        """Repeat a question that needs no lock if a link that was used before breaks: its node may have restarted long ago."""
+        end = host.now() + sum(self._resends)
+        may_repeat = self._number > 0 and isinstance(question, m.Hello | m.Lock)
+        try:
+            return self._exchange(question)
+        except DisconnectedError:
+            if not may_repeat or host.now() >= end:
+                raise
+        return self._exchange(question)
+
     def _ask(self, question: m.Question, expected: type[Expected]) -> Expected:
         try:
-            reply = self._exchange(question)
+            reply = self._exchange_or_reconnect(question)
             if isinstance(reply.answer, m.Refusal) and m.VERSION <= reply.version < self._version:
                 self._version = reply.version
                 self.report = None
