@@ -98,6 +98,8 @@ class Deployment:
         self._deleted: Final[dict[int, Drive]] = {}
         self.on_death: Callable[[Process], None] = lambda _: None
         self._root: Final = Path(tempfile.mkdtemp(prefix="hammer2-simulation-"))
+        homes = [self._root / "served" if n in self.served else self.directory(0) for n in self._numbers]
+        self._images: Final = [home / f"{n}.img" for n, home in enumerate(homes)]
         try:
             self._install(images)
         except BaseException:
@@ -130,7 +132,7 @@ class Deployment:
 
     def _path(self, n: int) -> Path:
         is_unplugged = n in self._gone and n not in self.served and n in self.gone
-        return (self._root / "served" if n in self.served else self.directory(0)) / f"{n}.img{'.away' * is_unplugged}"
+        return self._images[n].with_suffix(".img.away") if is_unplugged else self._images[n]
 
     def drive(self, n: int) -> Drive:
         """Return the drive that holds a node's present image."""

@@ -104,6 +104,8 @@ class Events:
         """The first header of a new version was written to the disk of a node."""
         self.struck: Final = Event[["Drive", Fault]](scheduler)
         """A fault has affected a call of a drive."""
+        self.starved: Final = Event[[int]](scheduler)
+        """A client has not got a thread or a descriptor."""
         self.node_started: Final = Event[[int]](scheduler)
         self.node_stopped: Final = Event[[int]](scheduler)
         self.client_killed: Final = Event[[int, bool]](scheduler)

@@ -166,10 +166,9 @@ class Faults(Operations):
     @fault
     def starve(self, client: int, resource: str, seconds: float) -> None:
         """Let a client that has the store open lack "threads" or "descriptors" for a time."""
-        owner = self.site.clients[c := self._client(client)]
+        owner = self.site.clients[self._client(client)]
         if self.world.wait(1, lambda: owner.opened is not None):
             owner.process.lacks_until[Resource(resource)] = self.world.now + seconds
-            self.history.begin(Trouble.SHORTAGE, client=c, seconds=seconds)
 
     @fault
     def interrupt(self, client: int, after: int) -> None:
@@ -244,9 +243,7 @@ class Faults(Operations):
             process.pause(0)
             process.set_rate(1)
             process.lacks_until.clear()
-        self.history.end_all(
-            Trouble.WRITES, Trouble.READS, Trouble.DISK_DELAY, Trouble.PAUSE, Trouble.LINK, Trouble.SHORTAGE
-        )
+        self.history.end_all(Trouble.WRITES, Trouble.READS, Trouble.DISK_DELAY, Trouble.PAUSE, Trouble.LINK)
         for n in sorted(site.gone):
             self._bring_back(n)
         site.await_nodes()  # a node may be about to give up its start

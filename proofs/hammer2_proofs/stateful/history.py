@@ -91,6 +91,7 @@ class FaultHistory:
         world.events.node_stopped.listeners.append(lambda n: self.begin(Trouble.ABSENCE, node=n))
         world.events.node_started.listeners.append(lambda n: self.end(Trouble.ABSENCE, node=n))
         world.events.prepared.listeners.append(self._prepared)
+        world.events.starved.listeners.append(lambda c: self.begin(Trouble.SHORTAGE, client=c, seconds=0))
         world.events.replaced.listeners.append(self._replaced)
         world.events.client_killed.listeners.append(self._killed)
         world.events.restarted.listeners.append(self._restarted)
@@ -193,7 +194,7 @@ class FaultHistory:
     def is_client_impaired(self, client: int, began: float) -> bool:
         """Return whether the client itself was paused, short of resources or interfered with."""
         own = (episode for episode in self.since(began) if episode.node is None and episode.client == client)
-        return any(episode.trouble is not Trouble.DEATH for episode in own)
+        return any(episode.trouble not in (Trouble.DEATH, Trouble.INTERRUPT) for episode in own)
 
     @property
     def has_had_faults(self) -> bool:

@@ -20,9 +20,9 @@ from hammer2_proofs.stateful.deployment import in_turn
 from hammer2_proofs.stateful.history import Trouble
 from hammer2_proofs.stateful.model import READ, Change, require
 from hammer2_proofs.stateful.reads import Listed, Read
-from hammer2_proofs.stateful.run import Interrupted, Run
+from hammer2_proofs.stateful.run import Run
 from hammer2_proofs.stateful.streams import source_of
-from hammer2_proofs.stateful.world import Call
+from hammer2_proofs.stateful.world import Call, Interrupted
 from hammer2_spec.protocol.state import SEQUENCES
 
 _MOST_UNDECIDED: Final = 6

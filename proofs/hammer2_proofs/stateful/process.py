@@ -99,6 +99,7 @@ class Process(Host):
     def _lacks(self, resource: Resource) -> bool:
         if is_short := self.scheduler.now < self.lacks_until.get(resource, 0):
             self._events.met(Rare.SHORTAGE)
+            self._events.starved(self._client)
         return is_short
 
     def _take_descriptor(self) -> None:

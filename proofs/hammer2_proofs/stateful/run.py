@@ -9,13 +9,9 @@ from hammer2_cluster.api.errors import ClusterError, DamagedError, ExistsError, 
 from hammer2_proofs.stateful.checks import Checks
 from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.model import READ
-from hammer2_proofs.stateful.world import Call, World
+from hammer2_proofs.stateful.world import Call, Interrupted, World
 
 Result = TypeVar("Result")
-
-
-class Interrupted(ClusterError):
-    """Stands for the Ctrl-C that a rule has sent to a call."""
 
 
 class Run:

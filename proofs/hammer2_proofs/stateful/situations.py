@@ -29,7 +29,7 @@ class Setup(NamedTuple):
     schedule: int = 0
 
 
-SHAPES: Final = ((3, 0), (3, 0), (3, 0), (3, 1), (3, 1), (3, 1), (2, 0), (2, 1), (4, 0), (5, 0), (3, 2), (1, 1), (1, 0))
+SHAPES: Final = (*[(3, 0)] * 6, *[(3, 1)] * 4, (4, 0), (4, 0), (5, 0), (5, 0), (3, 2), (2, 0), (2, 1), (1, 1), (1, 0))
 """Masters and slaves."""
 _FOREVER: Final = 1e9
 _BLOCK: Final = 1 << 16

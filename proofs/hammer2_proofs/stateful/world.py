@@ -8,6 +8,7 @@ from random import Random
 from typing import Final, TypeVar, cast
 
 from hammer2_cluster.api.cluster import Cluster
+from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.core import host
 from hammer2_proofs.stateful.audit import Disk, Version
 from hammer2_proofs.stateful.contents import SIZE, first_contents, first_images
@@ -30,6 +31,10 @@ DISKS: Final = {
 _LAST_UNITS_OF_A_ZONE: Final = 16 * 1024 - 16
 
 
+class Interrupted(ClusterError):
+    """Stands for the Ctrl-C that a rule has sent to a call."""
+
+
 @dataclass(slots=True, eq=False)
 class Call:
     """A call of the API that is in progress."""
@@ -41,14 +46,18 @@ class Call:
     began: float
     disks: list[Disk]
     """As they were when it began."""
-    is_alone: bool
-    """Whether no other call has overlapped it."""
+    overlaps: list["Call"]
     is_slow: bool = False
     """Whether its own stream, or the ordinary speed of the disks, may make it last."""
     replaces: int | None = None
     """The node, if it is a call of ``replace``."""
     left_out: frozenset[int] = frozenset()
     """The nodes that its client has warned of, before it or after it."""
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether no other call has overlapped it."""
+        return not self.overlaps
 
 
 class World:
@@ -186,18 +195,10 @@ class World:
 
     def _begin(self, client: int, process: Process, request: Change | None, timeout: float | None = None) -> Call:
         """Record that a call begins. It is over when it is removed from ``calls``."""
+        is_slow = bool(self.site.drives.access_seconds)
+        call = Call(client, process, request, timeout, self.now, self.disks(), [*self.calls], is_slow)
         for other in self.calls:
-            other.is_alone = False
-        call = Call(
-            client,
-            process,
-            request,
-            timeout,
-            self.now,
-            self.disks(),
-            not self.calls,
-            bool(self.site.drives.access_seconds),
-        )
+            other.overlaps.append(call)
         self.calls.append(call)
         if request is not None:
             self.model.begin(request)

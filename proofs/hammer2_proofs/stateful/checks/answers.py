@@ -16,7 +16,7 @@ from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.images import CHUNK_BYTES
 from hammer2_proofs.stateful.model import READ, require
 from hammer2_proofs.stateful.thresholds import MOST_VIEWS, QUEUE_BYTES
-from hammer2_proofs.stateful.world import Call, World
+from hammer2_proofs.stateful.world import Call, Interrupted, World
 
 LONGEST_CALL_SECONDS: Final = 40
 """Beside a sound majority, a call that is alone ends within this time, whatever the other nodes do."""
@@ -60,19 +60,25 @@ class Answers:
         world, history = self._world, self._history
         if history.is_client_impaired(call.client, call.began):
             return False
-        usable = {n for n in world.masters if call.disks[n].tid and world.disk(n).tid and self._has_room(call, n)}
         impaired = history.impaired_nodes(call.client, call.began)
         if call.replaces in impaired.intersection(world.site.served):
             return False
+        usable = {n for n in world.masters if call.disks[n].tid and world.disk(n).tid and self._has_room(call, n)}
         usable -= impaired | {call.replaces}
-        if self._could_fail_midway(call) - usable:
-            # The call may have relied on such a node, and so need not have brought another one up to date.
-            newest = max((disk.prepared or disk.version).tid for disk in call.disks)
-            usable = {n for n in usable if call.disks[n].tid == newest} - call.left_out
+        if self._has_failed_midway(call):
+            # The call may have relied on that node, and so need not have brought another one up to date.
+            usable -= self._behind(call) | call.left_out
         return len(usable) >= world.majority
 
-    def _could_fail_midway(self, call: Call) -> set[int]:
-        return {*self._world.masters} - self._history.absent_nodes(call.began)
+    def _has_failed_midway(self, call: Call) -> bool:
+        """Return whether a master may have failed during a call, rather than before it."""
+        present = {*self._world.masters} - self._history.absent_nodes(call.began)
+        return not present.isdisjoint(self._history.impaired_nodes(call.client, call.began))
+
+    def _behind(self, call: Call) -> set[int]:
+        """Return the masters whose disks lacked the last version when a call began."""
+        newest = max((disk.prepared or disk.version).tid for disk in call.disks)
+        return {n for n in self._world.masters if call.disks[n].tid < newest}
 
     def _has_room(self, call: Call, n: int) -> bool:
         size = sum(other.request.size for other in {call, *self._world.calls} if other.request)
@@ -86,27 +92,33 @@ class Answers:
 
     def _explains(self, call: Call, error: ClusterError) -> bool:
         """Return whether a fault can cause this error even beside a usable majority."""
-        history = self._history
-        thresholds, masters = self._world.thresholds, self._world.masters
-        has_full_node = not all(self._has_room(call, n) for n in masters)
-        has_failed_node = bool(history.impaired_nodes(call.client, call.began) & self._could_fail_midway(call))
-        has_failed_client = any(episode.client not in (None, call.client) for episode in history.since(call.began))
-        may_have_left_a_node_out = QUEUE_BYTES in thresholds or has_failed_client or call.is_slow
+        history, thresholds = self._history, self._world.thresholds
+        others = [other for other in call.overlaps if other.client != call.client]
         match error:
-            case UnknownOutcomeError() | NoSpaceError() if has_full_node:
-                return may_have_left_a_node_out or history.has_had_faults
+            case Interrupted():
+                return True
+            case UnknownOutcomeError() if call.overlaps and history.has_had(call.began, Trouble.INTERRUPT):
+                return True  # it has shared the commit of the interrupted call
+            case UnknownOutcomeError() | NoSpaceError() if not all(
+                self._has_room(call, n) for n in self._world.masters
+            ):
+                return self._may_lack_a_sound_node(call) or history.has_had_faults or bool(self._behind(call))
             case UnknownOutcomeError() | NoSpaceError():
-                return has_failed_node and may_have_left_a_node_out
-            case NoQuorumError():  # the healers of other clients have taken the views of a slow download
-                return call.is_slow and MOST_VIEWS in thresholds and history.has_had_faults and not call.is_alone
+                return self._has_failed_midway(call) and self._may_lack_a_sound_node(call)
+            case NoQuorumError() if call.is_slow and MOST_VIEWS in thresholds:  # other clients have taken its views
+                return any(other.is_slow or other.request is None for other in others) or bool(history.suspects)
             case TimedOutError():  # another client has held the locks for too long
-                return not call.is_alone and history.has_had(
-                    call.began, Trouble.DISK_DELAY, Trouble.PAUSE, Trouble.LINK
-                )
+                return bool(others) and history.has_had(call.began, Trouble.DISK_DELAY, Trouble.PAUSE, Trouble.LINK)
             case DamagedError() | StoreError() if call.request is None:  # replace protects the last good copies
-                versions = (disk.version for disk in call.disks)
-                return history.has_damage or any(version.missing_snapshots for version in versions)
+                return history.has_damage or any(disk.version.missing_snapshots for disk in call.disks)
         return False
+
+    def _may_lack_a_sound_node(self, call: Call) -> bool:
+        """A call goes on without a node that lags by a short queue, or that a failed client has locked."""
+        has_failed_client = any(
+            episode.client not in (None, call.client) for episode in self._history.since(call.began)
+        )
+        return QUEUE_BYTES in self._world.thresholds or call.is_slow or has_failed_client
 
     def may_be_unreadable(self, call: Call, key: tuple[str, str], data: bytes) -> bool:
         """Return whether a call may report a file as damaged: only if no node that it could use has a good copy."""
