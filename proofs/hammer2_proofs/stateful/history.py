@@ -139,7 +139,10 @@ class FaultHistory:
         self.note_losses()
 
     def _killed(self, client: int, had_links: bool) -> None:
-        self._episodes = [episode for episode in self._episodes if episode.node is not None or episode.client != client]
+        own = [episode for episode in self._episodes if (episode.node, episode.client) == (None, client)]
+        self._episodes = [
+            episode for episode in self._episodes if episode not in own or episode.trouble is Trouble.DEATH
+        ]
         if had_links:
             self.begin(Trouble.DEATH, client=client, seconds=0)
 

@@ -77,6 +77,7 @@ class ClusterMachine(RuleBasedStateMachine):
     episode = _rule(situations.episode)
     crowd = _rule(situations.crowd)
     absence = _rule(situations.absence)
+    shortage = _rule(situations.shortage)
     outage = _rule(situations.outage)
     damage = _rule(situations.damage)
     backup = _rule(situations.backup)

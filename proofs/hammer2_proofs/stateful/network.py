@@ -103,7 +103,8 @@ class Link:
         if self._owner.is_dead:
             return
         if self._server is None:
-            self._server, self._inbox = self._network.servers.get(self.name), Queue(self._owner)
+            self._server = None if self._owner.lacks_descriptors() else self._network.servers.get(self.name)
+            self._inbox = Queue(self._owner)
         if (server := self._server) is None:
             self._inbox.put(DisconnectedError(f"{self.name}: cannot connect"))
         elif not server.is_open and self.name in self._network.servers:  # the restarted machine resets the connection

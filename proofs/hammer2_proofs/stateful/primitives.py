@@ -17,6 +17,9 @@ class Owner(Protocol):
     def monotonic(self) -> float:
         """Return the process's time."""
 
+    def lacks_descriptors(self) -> bool:
+        """Return whether the process cannot open a socket now."""
+
     def block(self, seconds: float) -> None:
         """Wait for so long by the process's clock, or until woken."""
 

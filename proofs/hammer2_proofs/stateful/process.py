@@ -102,9 +102,9 @@ class Process(Host):
             self._events.starved(self._client)
         return is_short
 
-    def _take_descriptor(self) -> None:
-        if self._lacks(Resource.DESCRIPTORS):
-            raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+    def lacks_descriptors(self) -> bool:
+        """Return whether it cannot open a file or a socket now."""
+        return self._lacks(Resource.DESCRIPTORS)
 
     def kill(self) -> None:
         """End all threads, and close all files and links."""
@@ -163,7 +163,8 @@ class Process(Host):
         """See ``Host``."""
         if self.is_dead:
             raise Killed
-        self._take_descriptor()
+        if self.lacks_descriptors():
+            raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         file = os.open(path, flags)
         self._files[file] = self._drives.at(path)
         return file

@@ -53,6 +53,7 @@ class Run:
             interrupts[thread] = self._interrupts.pop(call.client)
             self.history.begin(Trouble.INTERRUPT, client=call.client)
         call.left_out = frozenset(cluster.warnings)
+        called_at = self.world.now  # the client may have been opening the store since the call began
         outcome: Result | ClusterError
         try:
             outcome = function()
@@ -67,6 +68,7 @@ class Run:
             self.history.end(Trouble.INTERRUPT, client=call.client)
         is_read = call.request is not None and call.request.kind == READ
         is_answer = isinstance(outcome, NotFoundError | ExistsError) or (is_read and isinstance(outcome, DamagedError))
-        self.checks.answers.judge(call, outcome if isinstance(outcome, ClusterError) and not is_answer else None)
+        failure = outcome if isinstance(outcome, ClusterError) and not is_answer else None
+        self.checks.answers.judge(call, failure, self.world.now - called_at)
         call.left_out |= frozenset(cluster.warnings)
         return outcome

@@ -261,6 +261,18 @@ def absence(scene: Scene) -> None:
     scene.end_faults()
 
 
+def shortage(scene: Scene) -> None:
+    """A client lacks threads or descriptors, or gets Ctrl-C, while a node needs work."""
+    scene.take_node_away(scene.node)
+    scene.add("change")
+    scene.add("away", "restart_nodes", "idle")
+    scene.add("starve", "starve", "interrupt")
+    scene.add("idle", "resync", "replace", "status", seconds=2.5, is_open=True)
+    scene.add(*_WORK)
+    scene.end_faults()
+    scene.add("reopen", kill=False)
+
+
 def outage(scene: Scene) -> None:
     """Disks fail in the same way on top of another fault, and an operator attends to both nodes."""
     scene.add("rot", "slow_disk", *("swap", "swap", "echo") * (scene.setup.layout != "local"), nodes=~(1 << scene.node))
@@ -410,6 +422,7 @@ ANYWHERE: Final = (
     episode,
     crowd,
     absence,
+    shortage,
     outage,
     damage,
     backup,

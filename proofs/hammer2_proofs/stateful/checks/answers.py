@@ -31,11 +31,11 @@ class Answers:
         self._world: Final = world
         self._history: Final = history
 
-    def judge(self, call: Call, error: ClusterError | None) -> None:
-        """Judge a call that has ended, with an error or with an answer such as "not found"."""
+    def judge(self, call: Call, error: ClusterError | None, seconds: float) -> None:
+        """Judge a call that has ended after so long, with an error or with an answer such as "not found"."""
         world, request = self._world, call.request
         name = request.kind if request else "repair"
-        seconds, is_strict = world.now - call.began, self.must_succeed(call)
+        is_strict = self.must_succeed(call)
         group = "reads" if name == READ else "changes" if request else "repairs"
         world.events.counts.update([group, f"strict {group}"] if is_strict else [group])
         has_timed_out = call.timeout is not None and seconds >= call.timeout - 1e-6
