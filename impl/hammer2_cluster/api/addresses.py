@@ -11,7 +11,7 @@ from hammer2_cluster.api.errors import StoreError
 from hammer2_cluster.api.timed_device import Timeouts
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.device.device import DeviceError, ShortageError
-from hammer2_cluster.device.file import FileDevice, read_small_file, sync_directory, sync_file
+from hammer2_cluster.device.file import FileDevice, copy_access, read_small_file, sync_directory, sync_file
 from hammer2_cluster.network.address import Address, key_files, load_keys
 from hammer2_cluster.network.remote import Link, RemoteNode
 from hammer2_cluster.store.chains import at_once
@@ -117,6 +117,8 @@ def attach(directory: Path, node: int, address: str, keys: Path | None) -> None:
         entry.cluster = state.cluster.hex()
         directory.mkdir(parents=True, exist_ok=True)
         with path.with_suffix(".part").open("wb") as file:
+            if path.exists():
+                copy_access(path.stat(), file.fileno())
             file.write(msgspec.json.encode(entry) + b"\n")
             file.flush()
             sync_file(file.fileno())

@@ -149,9 +149,13 @@ class Cluster(Reader):
         with ExitStack() as stack:
             files = [File(name, *stack.enter_context(measured(data, progress))) for name, data in contents.items()]
             check_deadline()  # a source may have been slow
-            runs_no_callback = progress is None and all(isinstance(data, bytes) for data in contents.values())
-            is_small = sum(file.size for file in files) <= fair_lock.GROUP_FILE_BYTES
-            Operation(self._shared, files=files, may_join=runs_no_callback and is_small).put(self._commit_puts)
+            may_join = (
+                progress is None
+                and all(isinstance(data, bytes) for data in contents.values())
+                and sum(file.size for file in files) <= fair_lock.GROUP_FILE_BYTES
+                and not host.current().gets_signals()  # Ctrl-C would leave the other puts in doubt
+            )
+            Operation(self._shared, files=files, may_join=may_join).put(self._commit_puts)
 
     def _commit_puts(self, operation: Operation) -> None:
         files = commit_group(self._connection, self._shared.lock, operation.ticket)

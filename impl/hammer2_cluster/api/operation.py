@@ -1,6 +1,7 @@
 """Threads share a connection in turns. A short operation takes one turn; a long one leaves, and enters again."""
 
 import os
+import sys
 from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
@@ -14,6 +15,14 @@ from hammer2_cluster.core.deadline import CURRENT, Signal, always, wait_for
 from hammer2_cluster.network import views
 
 Result = TypeVar("Result")
+
+
+def _raise_hidden_interrupt(error: BaseException | None, earlier: BaseException | None) -> None:
+    """Raise the Ctrl-C behind an error, if it came after ``earlier``. A step that it cut short can fail to clean up."""
+    while error is not None and error is not earlier:
+        if isinstance(error, KeyboardInterrupt):
+            raise KeyboardInterrupt(*error.args) from None
+        error = error.__context__
 
 
 class SharedConnection:
@@ -150,7 +159,12 @@ class Operation(Turn):
             self.leave()
             return result
 
-        return always(lambda: always(registered, self._discard_engine), self._end)
+        earlier = sys.exception()
+        try:
+            return always(lambda: always(registered, self._discard_engine), self._end)
+        except Exception as error:
+            _raise_hidden_interrupt(error, earlier)
+            raise
 
     @contracts.require(lambda self: not self.has_turn)
     def enter(self) -> None:
@@ -190,6 +204,8 @@ class Operation(Turn):
         downloads = self._shared.downloads
         if self in downloads or not self.connection.nodes.has_remote_nodes:
             return True
+        if any(other.ticket.thread == self.ticket.thread for other in downloads.copy()):
+            return True  # a callback would wait for its own download
         downloads.append(self)
 
         def is_due() -> bool:

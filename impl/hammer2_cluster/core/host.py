@@ -76,6 +76,10 @@ class Host:
         """Identify the calling thread."""
         return threading.get_ident()
 
+    def gets_signals(self) -> bool:
+        """Return whether Ctrl-C can interrupt the calling thread."""
+        return self.thread_id() == threading.main_thread().ident
+
     def lock(self) -> "threading.RLock":
         """Return a reentrant lock."""
         return threading.RLock()

@@ -63,8 +63,11 @@ def _status_of_image(image: Path) -> os.stat_result | None:
     return next((path.stat() for path in candidates if path.is_file()), None)
 
 
-def _copy_access(model: os.stat_result, file: int) -> None:
-    """Give a new file the mode of another, and its group and owner as far as this user may. Raises OSError."""
+def copy_access(model: os.stat_result, file: int, also: int = 0) -> None:
+    """Give a new file the mode of another, and its group and owner as far as this user may. Raises OSError.
+
+    also: further bits of the mode.
+    """
     for owner, group in ((-1, model.st_gid), (model.st_uid, -1)):
         try:
             os.fchown(file, owner, group)
@@ -72,7 +75,7 @@ def _copy_access(model: os.stat_result, file: int) -> None:
             if error.errno not in _NOT_ALLOWED:
                 raise
     try:
-        os.fchmod(file, stat.S_IMODE(model.st_mode) | stat.S_IWUSR)  # an image that cannot be filled is of no use
+        os.fchmod(file, stat.S_IMODE(model.st_mode) | also)
     except OSError as error:
         if error.errno not in _NOT_ALLOWED:
             raise
@@ -132,7 +135,7 @@ class FileDevice:
             raise DeviceError(f"{path}: {error.strerror}") from None
         try:
             if model is not None:
-                _copy_access(model, file)
+                copy_access(model, file, stat.S_IWUSR if os.geteuid() else 0)  # this user must be able to fill it
             os.ftruncate(file, size)
         except OSError as error:
             path.unlink()

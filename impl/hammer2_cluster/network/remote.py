@@ -150,7 +150,7 @@ class RemoteNode:
         raise DisconnectedError(f"{self.name}: did not answer within {sum(self._waits(question)):g} s")
 
     def _exchange_or_reconnect(self, question: m.Question) -> m.Reply:
-        """Repeat a question that needs no lock if a link that was used before breaks: its node may have restarted long ago."""
+        """Repeat a question that needs no lock if an old link breaks: its node may have restarted long ago."""
         end = host.now() + sum(self._resends)
         may_repeat = self._number > 0 and isinstance(question, m.Hello | m.Lock)
         try:

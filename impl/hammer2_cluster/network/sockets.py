@@ -1,9 +1,11 @@
 """The ZeroMQ transport, with CURVE authentication and encryption where there are keys."""
 
 import os
+import threading
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from functools import cache
 from typing import Final, cast
 
 import zmq
@@ -21,6 +23,7 @@ MAX_FRAME_BYTES: Final = 8 * MAX_MESSAGE_BYTES
 _QUEUED_MESSAGES: Final = 32
 _SPARE_DESCRIPTORS: Final = 12
 """Enough for ZeroMQ's threads and for one connection."""
+_ZEROMQ_THREADS: Final = 2
 _MAX_MILLISECONDS: Final = 2**31 - 1
 _HANDSHAKE_FAILED: Final = (
     zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL | zmq.EVENT_HANDSHAKE_FAILED_AUTH
@@ -46,6 +49,18 @@ def _require_descriptors() -> None:
             stack.callback(os.close, os.open(os.devnull, os.O_RDONLY))
 
 
+@cache
+def _start_zeromq(_process: int) -> None:
+    """Start ZeroMQ's threads, once in each process. Raises RuntimeError if they cannot start: it would abort."""
+    release = threading.Event()
+    with ExitStack() as stack:
+        for _ in range(_ZEROMQ_THREADS):
+            (trial := threading.Thread(target=release.wait, daemon=True)).start()
+            stack.callback(trial.join)
+            stack.callback(release.set)
+    zmq.Context.instance().socket(zmq.PAIR).close()
+
+
 class SocketLink:
     """A client's link. It connects when it first sends, and again after a failure."""
 
@@ -68,8 +83,9 @@ class SocketLink:
         if self._sockets is None:
             try:
                 _require_descriptors()
+                _start_zeromq(os.getpid())
                 self._sockets = self._connect(self._address.resolved())
-            except (ValueError, OSError, zmq.ZMQError) as error:
+            except (ValueError, OSError, RuntimeError, zmq.ZMQError) as error:
                 raise self._failure(getattr(error, "strerror", None) or str(error)) from None
         return self._sockets
 

@@ -156,6 +156,22 @@ def test_an_interrupt_leaves_no_lock_held(cluster, operation, run_seed):
     assert all(report.in_step for report in cluster.resync())
 
 
+def test_an_error_in_the_cleanup_does_not_hide_an_interrupt(cluster):
+    def fail(_):
+        try:
+            raise KeyboardInterrupt
+        finally:
+            raise RuntimeError
+
+    with pytest.raises(KeyboardInterrupt):
+        cluster.put("file", b"x", progress=fail)
+    try:
+        raise KeyboardInterrupt
+    except KeyboardInterrupt:
+        with pytest.raises(h2.NotFoundError):
+            cluster.get("file")
+
+
 # ---- notes
 
 

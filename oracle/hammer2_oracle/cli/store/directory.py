@@ -19,7 +19,7 @@ from hammer2_cluster.api.store_files import IMAGE, UNFINISHED, images, in_words
 from hammer2_cluster.api.store_files import initialize as make_store
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.device.device import DeviceError
-from hammer2_cluster.device.file import sync_directory
+from hammer2_cluster.device.file import copy_access, sync_directory
 from hammer2_cluster.filesystem.directory import FilesystemError
 from hammer2_cluster.store.images import OLD, unique_id
 from hammer2_cluster.store.volume_header import BadVolumeError
@@ -82,7 +82,7 @@ def name_in_json(name: bytes) -> dict[str, str | None]:
 
 @contextmanager
 def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
-    """Open a file that appears only when it is complete. A device or a pipe is written directly.
+    """Open a file that appears only when it is complete, with the mode of any earlier one. A pipe is written directly.
 
     store: the directory whose images must not be overwritten. Raises StoreError.
     """
@@ -94,6 +94,8 @@ def complete(file: Path, store: Path) -> Iterator[IO[bytes]]:
     try:
         try:
             with part.open("wb" if special else "xb") as target:
+                if not special and file.exists():
+                    copy_access(file.stat(), target.fileno())
                 yield target
             if not special:
                 part.replace(file)

@@ -384,6 +384,13 @@ def test_ls_escapes_each_name_reversibly_onto_one_line(store: Path) -> None:
     assert "\\xe2\\x80\\xa8" in good("ls", store).decode()
 
 
+def test_get_keeps_the_mode_of_the_file_that_it_replaces(store: Path, tmp_path: Path) -> None:
+    good("put", store, "-", "secret", stdin=b"new")
+    (file := tmp_path / "private").touch(0o600)
+    good("get", store, "secret", file)
+    assert (file.read_bytes(), file.stat().st_mode & 0o777) == (b"new", 0o600)
+
+
 def test_get_to_a_hyphen_is_standard_output(store: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     good("put", store, "-", "a", stdin=b"content")
     monkeypatch.chdir(tmp_path)
