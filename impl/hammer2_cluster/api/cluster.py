@@ -28,6 +28,7 @@ from hammer2_cluster.filesystem.file_data import BLOCK_BYTES
 from hammer2_cluster.filesystem.view import View
 
 Result = TypeVar("Result")
+AnyName = TypeVar("AnyName", bound=Name)
 Progress = Callable[[list[NodeReport]], None]
 
 MOST_FILES: Final = 1000
@@ -120,7 +121,7 @@ class Cluster(Reader):
 
     def put_many(
         self,
-        files: Mapping[Name, Content],
+        files: Mapping[AnyName, Content],
         *,
         timeout: float | None = None,
         progress: Callable[[int], None] | None = None,

@@ -6,6 +6,7 @@ import gc
 import gzip
 import io
 import os
+import signal
 import stat
 import subprocess
 import sys
@@ -166,7 +167,7 @@ def test_an_error_in_the_cleanup_does_not_hide_an_interrupt(cluster):
     with pytest.raises(KeyboardInterrupt):
         cluster.put("file", b"x", progress=fail)
     try:
-        raise KeyboardInterrupt
+        signal.default_int_handler(signal.SIGINT, None)
     except KeyboardInterrupt:
         with pytest.raises(h2.NotFoundError):
             cluster.get("file")
