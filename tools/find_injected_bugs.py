@@ -69,7 +69,8 @@ def main(bugs: Sequence[str], seconds: int, searches_all: bool, seed: int) -> No
         if found is None:
             print(f"not found in {seconds} CPU-seconds: {bug}", flush=True)
         elif not exposes(found.program, bug):
-            print(f"this program fails without its bug too: {bug}\nReproduce with:\n{found.program}", flush=True)
+            print(f"injected bugs: the store fails without one\nReproduce with:\n{found.program}")
+            sys.exit(ExitStatus.DIFFER)
         else:
             print(f"found in {found.cpu_seconds} CPU-seconds, with {len(found.program.steps)} steps: {bug}", flush=True)
             store(stored() | {bug: found})

@@ -46,7 +46,7 @@ class Drive:
     @property
     def has_unsynced_header(self) -> bool:
         """Whether a power loss could change a volume header."""
-        return any(write.offset < NODE_OFFSET for write in self.unsynced)
+        return bool(self.unsynced) and self.cache.get(0, NODE_OFFSET) != self.disk.image.get(0, NODE_OFFSET)
 
     def _strike(self, operation: Operation, offset: int, length: int) -> bool:
         """Raise the OSError of a fault, or return whether the data is to be corrupted."""
