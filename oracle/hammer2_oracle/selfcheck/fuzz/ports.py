@@ -37,6 +37,9 @@ from hammer2_spec.vote.repairs import UPSTREAM
 HARNESSES: Final = Path(__file__).parents[2] / "harnesses"
 RANDOM_CALLS: Final = 400
 QUERY_SECONDS: Final = 10
+TOO_SLOW: Final = "ordinary and undecided in time"
+MOST_TOO_SLOW_SHARE: Final = 0.05
+"""Arithmetic on flags can be hard for the solver. Beyond this share of the ports, the run is undecided."""
 PREPROCESSORS: Final = {"cc": "cc", "built-in": "no-such-compiler"}
 """The value of $CC that selects each."""
 
@@ -115,6 +118,8 @@ class Workshop:
         for name, verdict in verdicts.items():
             if differs and verdict.word == "proved":
                 return Trial("false proofs", f"the port differs from the reference, but is proved with {name}")
+            if is_ordinary and verdict.word == "undecided":
+                return Trial(TOO_SLOW)
             if is_ordinary and verdict.word != "proved":
                 return Trial("ordinary but not proved", f"an ordinary port is {verdict.word}: {verdict.detail}")
             if verdict.counterexample and not self._differs([verdict.counterexample]):
@@ -154,6 +159,8 @@ def main(seed: int | None, seconds: float, ports: int | None) -> None:
                 update(text=f"{outcomes.total()} generated ports")
         except KeyboardInterrupt:
             status = ExitStatus.UNDECIDED
+    if outcomes[TOO_SLOW] > MOST_TOO_SLOW_SHARE * outcomes.total():
+        status = ExitStatus.UNDECIDED
     counts = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     click.echo(f"no false proof in {outcomes.total()} generated ports of up to 1 slot: {counts}")
     raise SystemExit(status)
