@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 
 import click
 
+from hammer2_proofs.mutation.injection import rewritten
 from hammer2_proofs.mutation.mutants import Mutant
 from hammer2_proofs.mutation.score import measure
 from hammer2_proofs.support.status import ExitStatus
@@ -38,13 +39,13 @@ class Removal(NamedTuple):
         return function_of(self.test)
 
     def mutant(self) -> Mutant:
-        """Build the mutant. Raises click.UsageError unless the old text occurs exactly once."""
+        """Build the mutant. Raises click.UsageError unless the old piece occurs exactly once."""
         original, description = unchanged(self.module), f"{self.claim} without {self.without}"
-        if (count := original.text.count(self.old)) != 1:
-            raise click.UsageError(f"{description}: {self.module} has {self.old!r} {count} times, and not once")
-        return replace(
-            original, name=self.claim, description=description, text=original.text.replace(self.old, self.new)
-        )
+        try:
+            text = rewritten(original.text, self.old, self.new)
+        except ValueError as error:
+            raise click.UsageError(f"{description} in {FILE.name}: {self.module} has {error}") from None
+        return replace(original, name=self.claim, description=description, text=text)
 
 
 def removals(file: Path = FILE) -> list[Removal]:

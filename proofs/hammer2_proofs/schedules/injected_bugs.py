@@ -1,11 +1,9 @@
 """Bugs that the explorer must find. Each is a small edit of the real code, with a scenario to explore."""
 
-import ast
-import inspect
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
-from textwrap import dedent
+from functools import partial
 from typing import Final
 
 from hammer2_cluster.filesystem.filesystem import Filesystem
@@ -16,6 +14,7 @@ from hammer2_cluster.replication.resync_worker import SynchronizationThread
 from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store import flush, promises
+from hammer2_proofs.mutation.injection import rewritten, with_source
 from hammer2_proofs.schedules import restart
 from hammer2_proofs.schedules.media import images
 from hammer2_proofs.schedules.scenarios import EVERY
@@ -29,7 +28,7 @@ COMES_BACK: Final = Scenario("back", (("write",),), faults=1, kinds=("gone",), w
 
 @dataclass(frozen=True)
 class InjectedBug:
-    """An injected bug: text replacements in one function."""
+    """An injected bug: replacements in the syntax tree of one function."""
 
     why: str
     owner: object
@@ -47,29 +46,25 @@ class InjectedBug:
     planted = apply  # released name
 
 
+def _with_changes(changes: tuple[tuple[str, str], ...], source: str) -> str:
+    for old, new in changes:
+        try:
+            source = rewritten(source, old, new)
+        except ValueError:
+            if source.count(old) != 1:
+                raise
+            source = source.replace(old, new)  # released programs may give any text
+    return source
+
+
 @contextmanager
 def edited(owner: object, name: str, changes: tuple[tuple[str, str], ...]) -> Iterator[None]:
-    """Replace text in a function of a class or module. Raises ValueError unless it occurs exactly once.
-
-    The function's own contracts are off meanwhile, so that the checker has to find the bug.
-    """
-    decorated = inspect.getattr_static(owner, name)
-    function = inspect.unwrap(decorated)
-    code, text = function.__code__, dedent(inspect.getsource(function))
-    for old, new in changes:
-        if text.count(old) != 1:
-            raise ValueError(f"{function.__qualname__} has {text.count(old)} times: {old}")
-        text = text.replace(old, new)
-    module = compile(ast.increment_lineno(ast.parse(text), code.co_firstlineno - 1), code.co_filename, "exec")
-    function.__code__ = next(it for it in module.co_consts if inspect.iscode(it) and it.co_name == name)
-    is_context_manager = inspect.isgeneratorfunction(function) and not inspect.isgeneratorfunction(decorated)
-    setattr(owner, name, contextmanager(function) if is_context_manager else function)
+    """Replace pieces of a function of a class or module. Raises ValueError unless each occurs exactly once."""
     restart.RESULTS.clear()
     try:
-        yield
+        with with_source(owner, name, partial(_with_changes, changes)):
+            yield
     finally:
-        function.__code__ = code
-        setattr(owner, name, decorated)
         restart.RESULTS.clear()
 
 
@@ -79,14 +74,14 @@ HALVES: Final = {
             "a node joins a write regardless of its version",
             Session,
             "_begin",
-            ((" and tids[state.nodes[i].volatile_tid] == prior", ""),),
+            (('state.nodes[i].eligible and tids[state.nodes[i].volatile_tid] == prior', 'state.nodes[i].eligible'),),
             TWO_WRITES,
         ),
         InjectedBug(
             "a node counts for a write regardless of its digest",
             Session,
             "_commit",
-            ((" or self._journal.digest(i) != decided", ""),),
+            (('decided is None or self._journal.digest(i) != decided', 'decided is None'),),
             TWO_WRITES,
         ),
     ),
@@ -95,7 +90,7 @@ HALVES: Final = {
             "a write continues on a node that a later session has stamped",
             Session,
             "_takes_part",
-            ((" and epoch_of(node.volatile_tid) <= state.clients[self._c].epoch", ""),),
+            (('node.eligible and epoch_of(node.volatile_tid) <= state.clients[self._c].epoch', 'node.eligible'),),
             TWO_WRITES,
         ),
     ),
@@ -134,7 +129,7 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         Session,
         "_commit",
         (
-            ('until=self._may("Acknowledge")', "until=len"),
+            ("self._may('Acknowledge')", 'len'),
             ('if not await self._take_durably("Acknowledge"):', "if False:"),
         ),
         ONE_WRITE,
@@ -184,7 +179,7 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         "a write stores only its first byte",
         Filesystem,
         "write",
-        (("offset, piece)\n    await unlock", "offset, piece[:1])\n    await unlock"),),
+        (('file_data.overwrite(self._on, cluster, offset, piece)', 'file_data.overwrite(self._on, cluster, offset, piece[:1])'),),
         EVERY["a-file-is-replaced"],
         "and corrupt bytes",
     ),
@@ -193,10 +188,7 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         Session,
         "_sync",
         (
-            (
-                "flush_failed(i)",
-                "flush_failed(i); await volume.device.write(volume.header.offsets()[0], volume.header.pack())",
-            ),
+            ('self._failures.flush_failed(i)', 'self._failures.flush_failed(i); ' 'await volume.device.write(volume.header.offsets()[0], volume.header.pack())'),
         ),
         FLUSH_FAILS,
         "is write-disabled but writes to its medium",
@@ -229,7 +221,7 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         "a waiting client ignores its timeout",
         FrontEnd,
         "wait",
-        (("go_on, why, self._deadline", "go_on, why"),),
+        (('Suspended(go_on, why, self._deadline)', 'Suspended(go_on, why)'),),
         Scenario("one-of-two-nodes-goes-away", (("write",),), faults=1, kinds=("gone",), masters=2),
         "stuck: client 0 waits for a resynchronization",
     ),
@@ -278,10 +270,7 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         Session,
         "_begin",
         (
-            (
-                "client = state",
-                "self._control._now = self._control.now._replace(state=state._replace(begun=1)); client = state",
-            ),
+            ('client = state.clients[self._c]', 'self._control._now = self._control.now._replace(state=state._replace(begun=1)); ' 'client = state.clients[self._c]'),
         ),
         TWO_WRITES,
         "the control state changed without a protocol action",

@@ -1,10 +1,14 @@
 """Injected bugs are matched on syntax trees."""
 
 import ast
+import inspect
+from itertools import chain
+from textwrap import dedent
 
 import pytest
 
 from hammer2_proofs.mutation.injection import rewritten
+from hammer2_proofs.schedules.injected_bugs import HALVES, PLANTS
 
 SOURCE = """
 def put(name, is_made):
@@ -37,3 +41,10 @@ def test_a_piece_is_found_whatever_its_layout(old, new, text, changed):
 def test_a_piece_must_occur_once(old, cause):
     with pytest.raises(ValueError, match=cause):
         rewritten(SOURCE, old, "None")
+
+
+@pytest.mark.parametrize("bug", [*PLANTS.values(), *chain(*HALVES.values())], ids=lambda bug: bug.why)
+def test_no_bug_of_the_schedule_explorer_depends_on_text(bug):
+    source = dedent(inspect.getsource(inspect.unwrap(getattr(bug.owner, bug.method))))
+    for old, new in bug.changes:
+        assert rewritten(source, old, new) != ast.unparse(ast.parse(source))
