@@ -9,7 +9,7 @@ import math
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from contextvars import ContextVar, copy_context
+from contextvars import Context, ContextVar, copy_context
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeVar
 
@@ -54,6 +54,13 @@ class Deadline(NamedTuple):
 NO_DEADLINE: Final = Deadline()
 CURRENT: Final = ContextVar("deadline", default=NO_DEADLINE)
 """The deadline of the calling thread's operation."""
+
+
+def with_deadline(context: Context) -> Context:
+    """Give a context the calling thread's deadline, and return it. Each coroutine of a runner has its own context."""
+    if context.get(CURRENT, NO_DEADLINE) is not (deadline := CURRENT.get()):
+        context.run(CURRENT.set, deadline)
+    return context
 
 
 def check_deadline() -> None:

@@ -16,6 +16,7 @@ from contextvars import Context
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar
 
+from hammer2_cluster.core.deadline import with_deadline
 from hammer2_cluster.core.objects import Cluster
 from hammer2_cluster.core.runner import Step
 
@@ -198,7 +199,7 @@ class Node:
             self._running, times_lost = begun.errand, self.times_lost
         errand = begun.errand
         try:
-            begun.waits = begun.context.run(begun.coroutine.send, None)
+            begun.waits = with_deadline(begun.context).run(begun.coroutine.send, None)
         except StopIteration as stop:
             errand.answer = stop.value
         except Exception as error:  # noqa: BLE001 - every error goes to the client

@@ -12,6 +12,7 @@ from inspect import CORO_RUNNING, getcoroutinestate
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.chain_layer import ChainLayer
+from hammer2_cluster.core.deadline import with_deadline
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT, Errand, Node, Suspended
 from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
@@ -230,7 +231,7 @@ class Simulation:
         """Run a client until it waits or ends."""
         while client.operation is not None and (client.waits is None or self._can_go_on(client)):
             try:
-                client.waits = client.context.run(client.operation.send, None)
+                client.waits = with_deadline(client.context).run(client.operation.send, None)
             except StopIteration as stop:
                 client.operation, client.waits, client.result = None, None, stop.value
             except Exception as error:  # noqa: BLE001 - result() raises it

@@ -184,6 +184,9 @@ REGRESSIONS = {
     "two clients repair a file that has no good copy": Program(
         (5, 0, 3095, "network"), (("rot_block", (1, "header", 19)), ("rot", ("aa", 27)), ("rot", ("aa", 7)))
     ),
+    "the timeout ends a wait inside a node's step": Program(
+        Setup(3, 0, 5589, "mixed", "slow"), (("put_many", (0, 70, 70000, 0.0005, 1)),)
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),

@@ -54,7 +54,8 @@ class NodeLocks:
         if refusal == "invalid":
             require(not has_changed, f"node {n} has written for a request that it calls invalid")
             return
-        require(request.node in (None, n), f"node {n} answers a request for node {request.node}")
+        is_refused = refusal == "fenced" and not has_changed
+        require(request.node in (None, n) or is_refused, f"node {n} answers a request for node {request.node}")
         last = lock.last_requests.get(request.client, -1)
         if request.number <= last:
             self._world.events.met(Rare.REPEATED_REQUEST)
