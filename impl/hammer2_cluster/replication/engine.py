@@ -223,11 +223,15 @@ class Engine(Generic[Scheduler]):
         return not self.queues[node].writes_through and self.can_do_without(node)
 
     def can_do_without(self, node: int) -> bool:
-        """Return whether a majority of the masters is in sync and keeps up without this node."""
-        masters = self.control.state.nodes[: self.control.setup.masters]
-        lagging = {n for n, it in self.queues.items() if it.problem or it.backlog > it.limit // 2} | {node}
-        tids = [it.durable_tid for n, it in enumerate(masters) if it.connected and not it.blank and n not in lagging]
-        return max(map(tids.count, tids), default=0) >= majority(self.control.setup)
+        """Return whether a majority of the masters is in sync and keeps up without this node.
+
+        A majority behind the node does not count: it may include an image that was restored from a backup.
+        """
+        nodes, setup = self.control.state.nodes, self.control.setup
+        lagging = {n for n, queue in self.queues.items() if queue.problem or queue.backlog > queue.limit // 2} | {node}
+        others = [nodes[n] for n in range(setup.masters) if n not in lagging]
+        tids = [other.durable_tid for other in others if other.connected and not other.blank]
+        return any(tid >= nodes[node].durable_tid and tids.count(tid) >= majority(setup) for tid in tids)
 
     async def _mount(self, on: FrontEnd) -> tuple[Cluster, InodeData, list[int]]:
         """Open the nodes, and return the PFS's root cluster, the newest root inode, and each node's promise."""

@@ -95,6 +95,7 @@ class System(Inspection, Traffic):
         self._await_end_of(healing.lag, Rare.HEALED_LAG)
         if healing.damage():
             self.read()
+            self.world.wait(0.1)  # the client tells the nodes of their damage after its answer
             self._await_end_of(
                 self._damage_after_a_read if self.site.auto_resync else healing.damage, Rare.HEALED_DAMAGE
             )

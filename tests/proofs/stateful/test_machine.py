@@ -187,6 +187,15 @@ REGRESSIONS = {
     "the timeout ends a wait inside a node's step": Program(
         Setup(3, 0, 5589, "mixed", "slow"), (("put_many", (0, 70, 70000, 0.0005, 1)),)
     ),
+    "the only disk that outvotes a restored one is slow": Program(
+        Setup(3, 0, 57712),
+        (
+            ("back_up", (1,)),
+            *[("change", ("put", "aa", size)) for size in (0, 70000)],
+            ("restore", (1,)),
+            ("change", ("put", "aa", 65537)),
+        ),
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),

@@ -42,7 +42,7 @@ class Answers:
         if call.timeout is not None and self._can_keep_time(call):
             is_in_time = seconds <= call.timeout + TIMEOUT_SLACK_SECONDS
             require(is_in_time, f"a {name} with a timeout of {call.timeout} s took {seconds:.2f} s")
-        if is_strict and call.is_alone and request and not call.is_slow:
+        if is_strict and call.is_alone and request and not (call.is_slow or QUEUE_BYTES in world.thresholds):
             require(seconds <= LONGEST_CALL_SECONDS, f"a {name} beside a sound majority took {seconds:.0f} s")
         for kind, situation in _SITUATIONS.items():
             if isinstance(error, kind):
