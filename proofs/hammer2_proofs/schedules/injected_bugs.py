@@ -195,8 +195,10 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         (
             (
                 "self._failures.flush_failed(i)",
-                "self._failures.flush_failed(i); "
-                "await volume.device.write(volume.header.offsets()[0], volume.header.pack())",
+                (
+                    "self._failures.flush_failed(i); "
+                    "await volume.device.write(volume.header.offsets()[0], volume.header.pack())"
+                ),
             ),
         ),
         FLUSH_FAILS,
@@ -281,8 +283,10 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         (
             (
                 "client = state.clients[self._c]",
-                "self._control._now = self._control.now._replace(state=state._replace(begun=1)); "
-                "client = state.clients[self._c]",
+                (
+                    "self._control._now = self._control.now._replace(state=state._replace(begun=1)); "
+                    "client = state.clients[self._c]"
+                ),
             ),
         ),
         TWO_WRITES,
