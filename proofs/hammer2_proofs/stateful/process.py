@@ -174,19 +174,16 @@ class Process(Host):
         if self._files.pop(file, None) is not None:
             os.close(file)
 
-    def _drive(self, file: int, seconds: float = 0) -> Drive:
-        """Return a file's drive, once it is ready for a call that takes so long."""
+    def _drive(self, file: int, *, syncs: bool = False) -> Drive:
+        """Return a file's drive, once it is ready for a call. The end of a fault also ends the delay that it causes."""
         if self.is_dead:
             raise Killed
         drive, scheduler = self._files[file], self.scheduler
-        if self._drives.access_seconds:
-            seconds += self._drives.access_seconds * scheduler.rng.random()
-        if seconds or drive.hangs_until > scheduler.now:
-            end = scheduler.now + seconds
-            while (left := max(end, drive.hangs_until) - scheduler.now) > 0:
-                scheduler.block(min(left, 1))
-        else:
-            scheduler.preempt()
+        longest = self._drives.access_seconds + (self._drives.sync_seconds if syncs else 0)
+        end = scheduler.now + (longest * scheduler.rng.random() if longest else 0)
+        scheduler.preempt()
+        while (left := max(end + (drive.sync_seconds if syncs else 0), drive.hangs_until) - scheduler.now) > 0:
+            scheduler.block(min(left, 0.5))
         return drive
 
     def _draw_power(self, *, concerns_header: bool) -> None:
@@ -215,8 +212,7 @@ class Process(Host):
     def sync(self, file: int, *, data_only: bool) -> None:  # noqa: ARG002 - the size of an image never changes
         """See ``Host``. The small files beside the images are durable at once."""
         if file in self._files:
-            usual = self._drives.sync_seconds * self.scheduler.rng.random()
-            drive = self._drive(file, usual + self._files[file].sync_seconds)
+            drive = self._drive(file, syncs=True)
             self._draw_power(concerns_header=drive.has_unsynced_header)
             drive.sync()
         elif not self.is_dead:
