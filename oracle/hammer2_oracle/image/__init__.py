@@ -3,6 +3,7 @@
 from hammer2_oracle.image.comparison import Comparison, Difference, compare
 from hammer2_oracle.image.errors import Damage, ImageError
 from hammer2_oracle.image.integrity import Finding, FsckReport, fsck
+from hammer2_oracle.image.partitions import Location
 from hammer2_oracle.image.pfs import Entry, Lost, Pfs
 from hammer2_oracle.image.reader import Image
 
@@ -15,6 +16,7 @@ __all__ = [
     "FsckReport",
     "Image",
     "ImageError",
+    "Location",
     "Lost",
     "Pfs",
     "compare",

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from hammer2_oracle.image.ballot import Answer, Copy, look_up
 from hammer2_oracle.image.errors import Damage
 from hammer2_oracle.image.membership import Membership, membership
+from hammer2_oracle.image.partitions import Location
 from hammer2_oracle.image.pfs import Entry, Lost, Pfs
 from hammer2_oracle.image.reader import Image
 from hammer2_spec.vote.constants import VOTERS
@@ -59,6 +60,8 @@ class Comparison:
     paths: int = 0
     differences: list[Difference] = field(default_factory=list)
     interrupted: bool = False
+    locations: dict[int, list[Location]] = field(default_factory=dict)
+    """By the index of the image: the partitions that were read, and the damage to their disks."""
 
     @property
     def agree(self) -> bool | None:
@@ -71,6 +74,7 @@ class Comparison:
 def compare(images: Sequence[Image], pfs: str | None = None, nmasters: int | None = None) -> Comparison:
     """Compare a PFS across its 2 to 8 members. Ctrl-C returns the differences so far. Raise ImageError."""
     result = Comparison(cluster := membership(images, pfs, nmasters))
+    result.locations = {index: image.locations for index, image in enumerate(images)}
     try:
         for path, copies in _merged([images[it] for it in cluster.images], cluster.members):
             result.paths += 1

@@ -65,6 +65,22 @@ class Device:
             return os.pread(self._descriptor, size, offset)
         return b""
 
+    def read_error(self, offset: int, size: int) -> str | None:
+        """Return the error that reading these bytes gives, if any."""
+        try:
+            done = len(os.pread(self._descriptor, size, offset))
+            if 0 < done < size:  # a read that reaches a bad sector returns the bytes before it
+                os.pread(self._descriptor, size - done, offset + done)
+        except (OSError, OverflowError) as error:
+            return str(getattr(error, "strerror", error))
+        return None
+
+    def ends_before(self, end: int) -> bool:
+        """Tell whether the file is shorter than that. A device without a length is asked for the last sector."""
+        if self.length:
+            return self.length < end
+        return end > 0 and not self.peek((end - 1) // 4096 * 4096, 4096)
+
     def read(self, offset: int, size: int) -> bytes:
         """Return a block, from a cached page if it is small. Raise OSError or OverflowError."""
         start = offset % PAGE_BYTES
@@ -80,6 +96,8 @@ class Device:
     def refuse_foreign(self) -> None:
         """Raise ImageError if the file starts like a format that is not read."""
         head = self.peek(0, 4096)
+        if not head and self.read_error(0, 4096):  # a spare header or a backup table may still be readable
+            return
         for magic, cause in FOREIGN.items():
             if re.match(magic, head, re.DOTALL):
                 raise self.error(cause)

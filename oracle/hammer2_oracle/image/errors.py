@@ -14,7 +14,7 @@ class Damage(Exception):
     """A part of an image cannot be trusted. Walks yield it and continue; reads raise it."""
 
     place: str
-    """The slots that lead to the blockref, such as ``sroot[0]/1/3``, or ``header[2]``."""
+    """The slots that lead to the blockref, such as ``sroot[0]/1/3``, or ``header[2]``, or ``partition 2``."""
     reason: str
     ref: Blockref | None = None
     keys: range = range(KEY_END)

@@ -3,19 +3,22 @@
 from hammer2_oracle.image.device import Device
 from hammer2_oracle.image.errors import ImageError
 from hammer2_oracle.image.layout import BLOCK_BYTES, HEADER_COPIES, MAGIC, ZONE_BYTES, VolumeHeader
-from hammer2_oracle.image.partitions import WHOLE, Partition
+from hammer2_oracle.image.partitions import Location
 
 
 class Member:
     """One volume of a filesystem, which has several if it is a volume set. Raise ImageError."""
 
-    def __init__(self, device: Device, partition: Partition) -> None:
-        self.device, self.partition = device, partition
-        self.name = device.name if partition.name == WHOLE else f"{device.name}, partition {partition.name}"
+    def __init__(self, device: Device, location: Location) -> None:
+        partition = location.partition
+        self.device, self.location, self.partition = device, location, partition
+        self.name = str(location)
         places = range(0, min(partition.size or 2**63, HEADER_COPIES * ZONE_BYTES), ZONE_BYTES)
         blocks = [device.peek(partition.start + it, BLOCK_BYTES) for it in places]
         copies = [VolumeHeader.parse(copy, data.ljust(BLOCK_BYTES, b"\0")) for copy, data in enumerate(blocks)]
         if all(it.magic != MAGIC for it in copies):
+            if error := device.read_error(partition.start, BLOCK_BYTES):
+                raise self.error(f"its first sectors cannot be read: {error}")
             raise self.error("has no HAMMER2 volume header; expected a raw image or block device")
         if 0 < len(blocks[0]) < BLOCK_BYTES:
             raise self.error("is truncated inside its first volume header; copy the whole image")

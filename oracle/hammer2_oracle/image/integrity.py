@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.image.errors import Damage, ImageError
 from hammer2_oracle.image.layout import BLOCKREF, DIRECTORY, BlockType
+from hammer2_oracle.image.partitions import Location
 from hammer2_oracle.image.pfs import Entry, Lost, Pfs
 from hammer2_oracle.image.reader import Image, roots
 from hammer2_oracle.image.tree import Node, Scope, Tree
@@ -18,7 +19,7 @@ PACKED_INUMS: Final = 2**56
 
 
 class Finding(NamedTuple):
-    """A bad block, with the PFS and inode that own it."""
+    """A bad block, with the PFS and inode that own it, or damage to the disk around the volume."""
 
     damage: Damage
     pfs: str | None
@@ -40,6 +41,8 @@ class FsckReport:
     """Blocks whose check method is unknown. They are read, but cannot be verified."""
     intact_header: int | None = None
     """If the tree is damaged, the newest older header whose tree is intact and has files."""
+    locations: list[Location] = field(default_factory=list)
+    """The partitions that were checked. The damage to their disks is among the findings."""
 
     @property
     def clean(self) -> bool | None:
@@ -50,12 +53,14 @@ class FsckReport:
 
 
 def fsck(image: Image) -> FsckReport:
-    """Check the headers, the freemap's blocks and every PFS. Ctrl-C returns the findings so far."""
+    """Check the disk, the headers, the freemap's blocks and every PFS. Ctrl-C returns the findings so far."""
     scan = _Scan(image.tree, {})
     report = scan.report
+    report.locations = image.locations
     try:
         for damage in image.volume.header_damage():
             scan.note(damage)
+        report.findings += _disk_findings(image)
         before = len(report.findings)
         scan.filesystems([*image.lost, *image.filesystems.values()])
         tree_is_damaged = len(report.findings) > before
@@ -65,6 +70,14 @@ def fsck(image: Image) -> FsckReport:
     except KeyboardInterrupt:
         report.interrupted = True
     return report
+
+
+def _disk_findings(image: Image) -> list[Finding]:
+    findings = []
+    for number, location in enumerate(image.locations):
+        volume = f"volume[{number}]/" if number else ""
+        findings += [Finding(replace(it, place=volume + it.place), None, None, {}) for it in location.damage]
+    return findings
 
 
 class _Links:

@@ -1,108 +1,135 @@
-"""Find the HAMMER2 volume on a whole disk: MBR with extended partitions, GPT, and disklabel64 inside either."""
+"""Find the HAMMER2 volume on a whole disk, and account for every other partition."""
 
 import re
-import zlib
-from collections.abc import Iterator
-from struct import Struct
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from hammer2_oracle.image import tables
 from hammer2_oracle.image.device import Device
-from hammer2_oracle.image.errors import ImageError
+from hammer2_oracle.image.errors import Damage, ImageError
 from hammer2_oracle.image.layout import BLOCK_BYTES, HEADER_COPIES, MAGIC, ZONE_BYTES, VolumeHeader
+from hammer2_oracle.image.tables import Partition, Table
 
-SECTOR_SIZES: Final = (512, 4096)
-PARTITION_LIMIT: Final = 1024
 WHOLE: Final = "-"
 """The name of a file that has no partition table."""
+FAULTS_IN_AN_ERROR: Final = 3
 
-MBR_ENTRY: Final = Struct("<B3xB3xII")
-EXTENDED: Final = (0x05, 0x0F, 0x85)
-PROTECTIVE: Final = 0xEE
-GPT_HEADER: Final = Struct("<8s4xII52xQIII")
-GPT_ENTRY: Final = Struct("<16s16xQQ")
-LABEL_HEADER: Final = Struct("<4xI4xI184x")
-LABEL_ENTRY: Final = Struct("<QQ48x")
-LABEL64: Final = (0xC4464C59).to_bytes(4, "little")
-LABEL32: Final = (0x82564557).to_bytes(4, "little")
+FIRST_INODES: Final = range(4 * 2**20, 2**30, 8 * 2**20)
+"""The offsets at which formatting may put the first super-root, which is never overwritten."""
+INODE_NAME_OFFSET: Final = 256
+OTHER_CONTENTS: Final = (
+    ("UFS", 8192 + 1372, b"\x54\x19\x01\x00"),
+    ("UFS", 65536 + 1372, b"\x19\x01\x54\x19"),
+    ("HAMMER", 0, (0xC8414D4DC5523031).to_bytes(8, "little")),
+    ("ext2, ext3 or ext4", 1080, b"\x53\xef"),
+    ("XFS", 0, b"XFSB"),
+    ("Btrfs", 65536 + 64, b"_BHRfS_M"),
+    ("ZFS", 2**17, (0x00BAB10C).to_bytes(8, "little")),
+    ("Linux swap", 4086, b"SWAPSPACE2"),
+    ("LUKS", 0, b"LUKS\xba\xbe"),
+    ("LVM", 512, b"LABELONE"),
+    ("FAT", 54, b"FAT1"),
+    ("FAT", 82, b"FAT32"),
+    ("exFAT", 3, b"EXFAT"),
+    ("NTFS", 3, b"NTFS"),
+)
+"""Names, offsets and signatures. They tell a partition that was put to another use from one that lost its headers."""
 
 
-class Partition(NamedTuple):
-    """A part of a device, in bytes. It is named as in DragonFly: ``1d`` is partition d of slice 1."""
+class Location(NamedTuple):
+    """The part of a file that is read as a volume, and the state of the rest of the disk."""
 
-    name: str
-    start: int
-    size: int
+    file: str
+    partition: Partition
+    """Named ``-`` if the file has no partition table."""
+    damage: Sequence[Damage] = ()
+    """Damage to the partition table, and the partitions that are cut off, unreadable or without their headers."""
+    skipped: Sequence[tuple[str, str]] = ()
+    """The name of each other partition, and its content as far as that is known."""
 
     def __str__(self) -> str:
-        return f"{self.name} ({self.size:,} bytes at {self.start:,})"
+        return self.file if self.partition.name == WHOLE else f"{self.file}, partition {self.partition.name}"
 
 
-class _Malformed(Exception):
-    """A table cannot be trusted."""
-
-
-def locate(device: Device, wanted: str | None) -> Partition:
+def locate(device: Device, wanted: str | None) -> Location:
     """Return the named partition, or the only one with HAMMER2, or the whole of a bare volume. Raise ImageError."""
-    table = _partitions(device)
+    table = _table(device)
     if table is None:
         if wanted not in {None, WHOLE}:
             raise device.error(f"has no partition table, so no partition {wanted}; leave out --partition")
-        return Partition(WHOLE, 0, device.length)
-    found = list({it.start: it for it in table if _holds_hammer2(device, it)}.values())
-    chosen = found if wanted is None else [it for it in found if it.name == re.sub(r"^[sp](?=\d)", "", wanted)]
+        return Location(device.name, Partition(WHOLE, 0, device.length))
+    volumes = _volumes(table)
+    contents = {it: "HAMMER2" if it in volumes else _examine(table, it) for it in table.partitions}
+    if wanted is None:
+        chosen = list({it.start: it for it in volumes}.values())
+    else:
+        chosen = [it for it in volumes if it.name == re.sub(r"^[sp](?=\d)", "", wanted)]
     if len(chosen) == 1:
-        return chosen[0]
-    if found:
-        cause = f"has {len(found)} HAMMER2 partitions" if wanted is None else f"has no HAMMER2 partition {wanted}"
-        raise device.error(f"{cause}; choose one with --partition: {', '.join(map(str, found))}")
-    raise _nothing_found(device, table)
+        skipped = [(it.name, content) for it, content in contents.items() if it != chosen[0]]
+        return Location(device.name, chosen[0], table.damage, skipped)
+    if volumes:
+        cause = f"has {len(chosen)} HAMMER2 partitions" if wanted is None else f"has no HAMMER2 partition {wanted}"
+        raise _refusal(table, f"{cause}; choose one with --partition: {', '.join(map(str, volumes))}")
+    raise _nothing_found(table)
 
 
-def _nothing_found(device: Device, table: list[Partition]) -> ImageError:
-    for it in table:
-        if 0 < device.length < it.start + it.size:
+def _nothing_found(table: Table) -> ImageError:
+    device = table.device
+    for it in table.partitions:
+        if device.ends_before(it.end):
             return device.error(f"ends before the end of partition {it}; copy the whole image")
-        if device.peek(it.start + 512, 512).startswith(LABEL32):
-            return device.error(f"partition {it.name} has a 32-bit disklabel, which is not read; extract the volume")
-    names = ", ".join(it.name for it in table[:20]) or "none"
-    return device.error(f"has a partition table or boot sector, but no HAMMER2 partition (partitions: {names})")
+        if tables.has_label(device, it.start, tables.LABEL32):
+            return _refusal(table, f"partition {it.name} has a 32-bit disklabel, which is not read; extract the volume")
+    names = ", ".join(it.name for it in table.partitions[:20]) or "none"
+    return _refusal(table, f"has a partition table or boot sector, but no HAMMER2 partition (partitions: {names})")
 
 
-def _partitions(device: Device) -> list[Partition] | None:
+def _refusal(table: Table, reason: str) -> ImageError:
+    faults = [str(it) for it in table.damage[:FAULTS_IN_AN_ERROR]]
+    if len(table.damage) > len(faults):
+        faults.append(f"and {len(table.damage) - len(faults):,} more")
+    return table.device.error(f"{reason}. The disk is damaged: {'; '.join(faults)}" if faults else reason)
+
+
+def _table(device: Device) -> Table | None:
     """Return None for a bare volume. Tables come before spare headers, which may be the start of a partition."""
     first = _header(device, 0)
     if not first.problem:
         return None
     if first.magic != MAGIC:
         device.refuse_foreign()
-    try:
-        table = _top_level(device)
-    except _Malformed as error:
-        if first.magic == MAGIC:  # the signature of an MBR lies in a check code of the header
-            return None
-        raise device.error(f"has a malformed partition table: {error}") from None
-    # Partitioning tools keep the first bytes of a disk, and with them the magic number of an earlier volume.
-    return None if first.magic == MAGIC and not any(_holds_hammer2(device, it) for it in table or ()) else table
+    readings = _readings(device)
+    for table in readings:
+        if _volumes(table):
+            return table
+    # A damaged header can look like an MBR, and a bare volume can keep the backup GPT of an earlier disk.
+    is_unsigned = tables.mbr_entries(device, 0) is None and not tables.has_label(device, 0)
+    if first.magic == MAGIC or (is_unsigned and _holds_hammer2(device, Partition(WHOLE, 0, device.length))):
+        return None
+    return readings[0] if readings else None
 
 
-def _top_level(device: Device) -> list[Partition] | None:
-    entries = _mbr_entries(device, 0)
-    if entries is None and _has_label(device, 0):
-        return _label(device, Partition("", 0, device.length))
-    signed = any(device.peek(it, it).startswith(b"EFI PART") for it in SECTOR_SIZES)
-    if any(kind == PROTECTIVE for _, kind, _, _ in entries or ()) or (signed and not entries):
-        return _labelled(device, _gpt(device))
-    if entries is None:
-        return [Partition(WHOLE, 0, device.length)] if device.peek(512, 512).startswith(LABEL32) else None
-    if not entries and _has_label(device, 0):
-        return _label(device, Partition("", 0, device.length))
-    # An MBR does not record its sector size.
-    small = _labelled(device, list(_mbr(device, entries, 512)))
-    if not any(_holds_hammer2(device, it) for it in small):
-        large = _labelled(device, list(_mbr(device, [it for it in entries if it[1] not in EXTENDED], 4096)))
-        if any(_holds_hammer2(device, it) for it in large):
-            return large
-    return small
+def _readings(device: Device) -> list[Table]:
+    """Return the ways to read the disk's table, the most likely first."""
+    mbr = tables.mbr_entries(device, 0)
+    if not mbr and tables.has_label(device, 0):
+        return [tables.read_label(device)]
+    readings = []
+    if mbr and not any(it.kind == tables.PROTECTIVE for it in mbr):
+        # An MBR does not record its sector size.
+        readings += [tables.read_mbr(device, mbr, sector) for sector in tables.SECTOR_SIZES]
+    if gpt := tables.read_gpt(device, mbr or []):
+        readings.append(gpt)
+    if not mbr and tables.has_label(device, 0, tables.LABEL32):
+        readings.append(whole := Table(device))
+        whole.partitions.append(Partition(WHOLE, 0, device.length))
+    elif mbr == []:
+        readings.append(Table(device))
+    return readings
+
+
+def _volumes(table: Table) -> list[Partition]:
+    return [it for it in table.partitions if _holds_hammer2(table.device, it)]
 
 
 def _header(device: Device, offset: int) -> VolumeHeader:
@@ -118,86 +145,29 @@ def _holds_hammer2(device: Device, partition: Partition) -> bool:
     return any(not it.problem and it.volu_size <= partition.size for it in spares)
 
 
-def _mbr_entries(device: Device, offset: int) -> list[tuple[int, int, int, int]] | None:
-    """Return the number, type, first sector and length of each used entry, or None without a signature."""
-    sector = device.peek(offset, 512)
-    if sector[510:] != b"\x55\xaa":
-        return None
-    entries = enumerate(MBR_ENTRY.iter_unpack(sector[446:510]), 1)
-    return [(number, kind, first, count) for number, (_, kind, first, count) in entries if kind and count]
+def _examine(table: Table, partition: Partition) -> str:
+    """Return the content of a partition without a volume header, and report it if a volume may be lost there."""
+    device = table.device
+    if device.ends_before(min(partition.start + BLOCK_BYTES, partition.end)):
+        return "cut off"  # the table has reported it
+    if error := device.read_error(partition.start, min(BLOCK_BYTES, partition.size)):
+        table.report(f"read error: {error}", partition)
+        return "unreadable"
+    if tables.has_label(device, partition.start, tables.LABEL32):
+        return "a 32-bit disklabel, which is not read"
+    head = device.peek(partition.start, min(3 * BLOCK_BYTES, partition.size))
+    if head.startswith(MAGIC.to_bytes(8, "big")):
+        return "big-endian HAMMER2, which is not read"
+    for name, offset, signature in OTHER_CONTENTS:
+        if head.startswith(signature, offset):
+            return name
+    if _has_superroot(device, partition):
+        table.report("has the super-root of a HAMMER2 volume, but no volume header", partition)
+    elif partition.has_hammer2_type:
+        table.report("has the type of HAMMER2 or of a BSD slice, but no volume header or disklabel", partition)
+    return "no HAMMER2 header"
 
 
-def _mbr(device: Device, entries: list[tuple[int, int, int, int]], sector: int) -> Iterator[Partition]:
-    seen, logical = {0}, 4
-    for number, kind, base, count in entries:
-        if kind not in EXTENDED:
-            yield Partition(str(number), base * sector, count * sector)
-            continue
-        at: int | None = base
-        while at is not None:
-            if at in seen:
-                raise _Malformed(f"the extended partitions form a cycle at sector {at}")
-            if len(seen) > PARTITION_LIMIT:
-                raise _Malformed(f"there are more than {PARTITION_LIMIT:,} extended partitions")
-            seen.add(at)
-            chain = _mbr_entries(device, at * sector)
-            if chain is None and at != base:
-                raise _Malformed(f"the extended boot record at sector {at} is missing")
-            for _, inner, first, length in chain or ():
-                if inner not in EXTENDED:
-                    logical += 1
-                    yield Partition(str(logical), (at + first) * sector, length * sector)
-            at = next((base + first for _, inner, first, _ in chain or () if inner in EXTENDED), None)
-
-
-def _gpt(device: Device) -> list[Partition]:
-    """Read the primary table or, as firmware does, the backup in the last sector."""
-    causes = []
-    for offset, sector in [(it, it) for it in SECTOR_SIZES] + [(device.length - it, it) for it in SECTOR_SIZES]:
-        if (header := device.peek(offset, sector)).startswith(b"EFI PART"):
-            try:
-                return _gpt_entries(device, header.ljust(sector, b"\0"))
-            except _Malformed as error:
-                causes.append(str(error))
-    raise _Malformed(f"{causes[0] if causes else 'the GPT header is missing'}, and there is no valid backup")
-
-
-def _gpt_entries(device: Device, header: bytes) -> list[Partition]:
-    _, length, crc, first, count, size, entries_crc = GPT_HEADER.unpack_from(header)
-    if count > PARTITION_LIMIT or not 128 <= size <= 4096:
-        raise _Malformed(f"the GPT claims {count:,} entries of {size:,} bytes")
-    if zlib.crc32(header[:16] + bytes(4) + header[20:length]) != crc:
-        raise _Malformed("the GPT header has a wrong CRC")
-    sector, found = len(header), []
-    data = device.peek(first * sector, -(-count * size // sector) * sector)[: count * size]
-    if len(data) < count * size or zlib.crc32(data) != entries_crc:
-        raise _Malformed("the GPT entries are cut short or have a wrong CRC")
-    for index in range(count):
-        kind, start, last = GPT_ENTRY.unpack_from(data, index * size)
-        if any(kind):
-            if last < start:
-                raise _Malformed(f"GPT partition {index + 1} ends before it starts")
-            found.append(Partition(str(index + 1), start * sector, (last + 1 - start) * sector))
-    return found
-
-
-def _has_label(device: Device, start: int) -> bool:
-    # The same bytes of a volume header are a blockref, whose type cannot match.
-    return device.peek(start, 4096)[512:516] == LABEL64
-
-
-def _labelled(device: Device, slices: list[Partition]) -> list[Partition]:
-    return [part for it in slices for part in (_label(device, it) if _has_label(device, it.start) else [it])]
-
-
-def _label(device: Device, outer: Partition) -> list[Partition]:
-    data = device.peek(outer.start, 4096).ljust(4096, b"\0")[512:]
-    crc, count = LABEL_HEADER.unpack_from(data)
-    subject = f"the disklabel64 at byte {outer.start:,}"
-    if count > 26:
-        raise _Malformed(f"{subject} claims {count:,} partitions")
-    data = data[: LABEL_HEADER.size + count * LABEL_ENTRY.size]
-    if zlib.crc32(data[:4] + bytes(4) + data[8:]) != crc:
-        raise _Malformed(f"{subject} has a wrong CRC")
-    entries = enumerate(LABEL_ENTRY.iter_unpack(data[LABEL_HEADER.size :]), ord("a"))
-    return [Partition(outer.name + chr(letter), outer.start + at, size) for letter, (at, size) in entries if size]
+def _has_superroot(device: Device, partition: Partition) -> bool:
+    blocks = (device.peek(partition.start + it, 4096) for it in FIRST_INODES if it < partition.size)
+    return any(it.startswith(b"SUPROOT\0", INODE_NAME_OFFSET) for it in blocks)

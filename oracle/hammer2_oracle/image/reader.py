@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Self
 
 from hammer2_oracle.image.errors import Damage
+from hammer2_oracle.image.partitions import Location
 from hammer2_oracle.image.pfs import Pfs
 from hammer2_oracle.image.tree import Node, Scope, Tree
 from hammer2_oracle.image.volume import Volume
@@ -40,6 +41,8 @@ class Image:
             raise
         self.lost = lost
         """The damage that hides whole PFSs."""
+        self.locations: list[Location] = [it.location for it in self.volume.members]
+        """For each volume, the partition that is read and the damage to the rest of its disk."""
 
     def __enter__(self) -> Self:
         return self

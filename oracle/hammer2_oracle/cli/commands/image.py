@@ -50,7 +50,7 @@ def _for_each(values: Sequence[_T], count: int, option: str, noun: str) -> list[
 def _opened(
     files: Sequence[str], partitions: Sequence[str], headers: Sequence[int], *, warn: bool = True, progress: bool = True
 ) -> Iterator[list["Image"]]:
-    """Open images, warn of bad headers and unverified blocks, and turn failures into one line."""
+    """Open images, warn of damaged disks, bad headers and unverified blocks, and turn failures into one line."""
     from hammer2_oracle.image import Damage, Image, ImageError
     from hammer2_oracle.image.device import files_of
 
@@ -65,9 +65,8 @@ def _opened(
                     files, counts, _for_each(headers, len(files), "--header", "image"), strict=True
                 )
             ]
-            for it in images:
-                for damage in it.volume.header_damage() if warn and it.volume.current else ():
-                    complain(f"warning: {it.volume.name}: {damage}")
+            for it in images if warn else ():
+                _warn_of_damage(it)
             yield images
             for it in images:
                 if warn and it.volume.unverified:
@@ -78,6 +77,16 @@ def _opened(
         options = [*(f"--partition={it}" for it in partitions), *(f"--header={it}" for it in headers)]
         remedy = f"{pasted('image', 'fsck', *options, files[0])} lists the affected paths and any intact older header"
         raise Ending(ExitStatus.DIFFER, f"{files[0]} is damaged: {damage}; {remedy}") from None
+
+
+def _warn_of_damage(opened: "Image") -> None:
+    for location in opened.locations:
+        for damage in location.damage:
+            complain(f"warning: {location.file}: {damage}")
+        if location.damage:
+            complain(f"warning: {location.file}: the disk is damaged; reading partition {location.partition.name}")
+    for damage in opened.volume.header_damage() if opened.volume.current else ():
+        complain(f"warning: {opened.volume.name}: {damage}")
 
 
 def _status(images: Sequence["Image"], failed: bool, interrupted: bool = False) -> ExitStatus:
@@ -141,12 +150,13 @@ def ls(
     headers: Sequence[int] = (),
 ) -> ExitStatus:
     """List a directory: type, mode, size and path."""
-    from hammer2_oracle.cli.reports.image import entry_json, entry_text
+    from hammer2_oracle.cli.reports.image import entry_json, entry_text, location_json
 
     with _opened([file], partitions, headers) as (opened,):
         chosen = opened.pfs(pfs)
         entries = [entry_json(chosen, it) for it in chosen.walk(path, recursive=recursive)]
-    result = {"image": file, "pfs": chosen.name, "entries": entries}
+    volumes = [location_json(it) for it in opened.locations]
+    result = {"image": file, "volumes": volumes, "pfs": chosen.name, "entries": entries}
     return _finish(
         result, lambda _: map(entry_text, entries), _status([opened], any("damage" in it for it in entries)), as_json
     )
@@ -175,7 +185,7 @@ def cat(
 @header_option
 @json_option
 def fsck(file: str, as_json: bool, partitions: Sequence[str] = (), headers: Sequence[int] = ()) -> ExitStatus:
-    """Verify every check code, and list bad blocks with their paths. Exit 0 if clean, 1 if damaged."""
+    """Verify the partition table and every check code, and list the damage. Exit 0 if clean, 1 if damaged."""
     from hammer2_oracle.cli.reports.image import fsck_json, fsck_text
     from hammer2_oracle.image import integrity
 

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from hammer2_oracle.image import Comparison, Damage, Difference, Entry, Finding, FsckReport, Image, Lost, Pfs
+from hammer2_oracle.image import Comparison, Damage, Difference, Entry, Finding, FsckReport, Image, Location, Lost, Pfs
 from hammer2_oracle.image.comparison import KINDS
 from hammer2_oracle.image.layout import ZONE_BYTES
 from hammer2_oracle.image.partitions import WHOLE
@@ -12,6 +12,34 @@ from hammer2_oracle.terminal.words import counted
 
 Json = dict[str, Any]
 SUBTYPES: Final = {1: " snapshot", 2: " automatic snapshot"}
+
+
+def location_json(location: Location) -> Json:
+    """Describe the partition that is read, and the rest of its disk."""
+    return {
+        "file": location.file,
+        "partition": None if location.partition.name == WHOLE else location.partition.name,
+        "offset": location.partition.start,
+        "disk_damage": [str(it) for it in location.damage],
+        "skipped": [{"partition": name, "content": content} for name, content in location.skipped],
+    }
+
+
+def _volume_name(volume: Json) -> str:
+    return f"{volume['file']}, partition {volume['partition']}" if volume["partition"] else str(volume["file"])
+
+
+def _image_name(report: Json) -> str:
+    """Name an image, with the partitions that were read."""
+    volumes = report.get("volumes", [])
+    if any(it["partition"] for it in volumes):
+        return " and ".join(map(_volume_name, volumes))
+    return str(report["image"])
+
+
+def _skipped_text(volume: Json) -> Iterator[str]:
+    for it in volume.get("skipped", []):
+        yield f"not read: {volume['file']}, partition {it['partition']} ({it['content']})"
 
 
 def info_json(image: Image) -> Json:
@@ -37,15 +65,7 @@ def info_json(image: Image) -> Json:
         "version": current.version if current else None,
         "fsid": current.fsid.hex() if current else None,
         "current_header": current.copy if current else None,
-        "volumes": [
-            {
-                "file": it.device.name,
-                "partition": None if it.partition.name == WHOLE else it.partition.name,
-                "offset": it.partition.start,
-                "size": it.newest.volu_size,
-            }
-            for it in volume.members
-        ],
+        "volumes": [location_json(it.location) | {"size": it.newest.volu_size} for it in volume.members],
         "headers": headers,
         "pfs": [_pfs_json(it) for it in image.filesystems.values()],
         "damage": [str(it) for it in image.lost],
@@ -73,6 +93,8 @@ def info_text(info: Json) -> Iterator[str]:
         if it["partition"] or len(info["volumes"]) > 1:
             place = f", partition {it['partition']} at byte {it['offset']:,}" if it["partition"] else ""
             yield f"volume {number}: {it['file']}{place}, {it['size']:,} bytes"
+        yield from _skipped_text(it)
+        yield from (f"damaged: {damage}" for damage in it.get("disk_damage", []))
     for it in info["headers"]:
         if it["unwritten"]:
             yield f"header {it['index']}: not written since the volume was grown"
@@ -113,6 +135,7 @@ def fsck_json(name: str, report: FsckReport) -> Json:
     """Describe the bad blocks."""
     return {
         "image": name,
+        "volumes": [location_json(it) for it in report.locations],
         "clean": bool(report.clean),
         "bad": [_finding_json(it) for it in report.findings],
         "unsupported": [_finding_json(it) for it in report.unsupported],
@@ -144,11 +167,17 @@ def fsck_text(report: Json) -> Iterator[str]:
             yield f"    PFS {it['pfs']}: no path was found to inode {it['inum'] or 'numbers in this block'}"
     if (older := report.get("intact_header")) is not None:
         yield f"The older tree of header {older} is intact, without the latest changes. Read it with --header {older}"
+    disk_faults = 0
+    for volume in report.get("volumes", []):
+        yield from _skipped_text(volume)
+        disk_faults += len(volume["disk_damage"])
     verdict = "clean" if report["clean"] else "damaged" if report["bad"] else "undecided"
-    counts = [counted(report["blockrefs"], "blockref"), counted(len(report["bad"]), "bad block")]
+    counts = [counted(report["blockrefs"], "blockref"), counted(len(report["bad"]) - disk_faults, "bad block")]
+    if disk_faults:
+        counts.append(f"{counted(disk_faults, 'fault')} in the disk's partitions or their table")
     others = {"without a check code": report["unchecked"], "with an unknown check method": len(unsupported)}
     counts += [f"{count:,} {kind}" for kind, count in others.items() if count]
-    yield f"{report['image']}: {verdict}; {', '.join(counts)}"
+    yield f"{_image_name(report)}: {verdict}; {', '.join(counts)}"
 
 
 def _finding_text(finding: Json) -> Iterator[str]:
@@ -165,8 +194,9 @@ def compare_json(names: Sequence[str], result: Comparison) -> Json:
         "pfs": cluster.pfs,
         "agree": result.agree,
         "nodes": [
-            {"image": names[cluster.images[node]]} | (_pfs_json(it) if it else {})
-            for node, it in enumerate(cluster.members)
+            {"image": names[index], "volumes": [location_json(it) for it in result.locations.get(index, [])]}
+            | (_pfs_json(pfs) if pfs else {})
+            for index, pfs in zip(cluster.images, cluster.members, strict=False)
         ],
         "nmasters": cluster.nmasters,
         "derivation": cluster.derivation,
@@ -192,7 +222,7 @@ def compare_text(report: Json) -> Iterator[str]:
     labels = {it["name"] for it in report["nodes"] if "name" in it}
     for node, it in enumerate(report["nodes"]):
         label = f" {it['name']}" if "name" in it and len(labels) > 1 else ""
-        yield f"node {node}: {it['image']} ({it.get('type', 'no PFS')}{label})"
+        yield f"node {node}: {_image_name(it)} ({it.get('type', 'no PFS')}{label})"
     yield f"{counted(report['nmasters'], 'master')}, quorum {report['quorum']} ({report['derivation']})"
     yield from report["problems"]
     totals = Counter(it["kind"] for it in report["differences"])
