@@ -26,12 +26,13 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
         included[str(index)] = f"hammer2_proofs/data/{index.name}"
         sys.path.insert(0, str(Path(self.root, "spec")))  # the tables import it, and a build installs none of ours
         for table in sorted(Path(self.root).glob("*/hammer2_*/_aliases.py")):
-            package = table.parent
+            package = table.parent.name
             for old, new in runpy.run_path(str(table))["MOVED"].items():
-                stub = Path(self._stubs.name, f"{package.name}.{old}")
-                stub.write_text(f"from {package.name}.{new} import *\n", encoding="utf-8")
-                ending = "/__init__.pyi" if package.joinpath(*new.split(".")).is_dir() else ".pyi"
-                included[str(stub)] = stub.name.replace(".", "/") + ending
+                module = new if new.startswith("hammer2_") else f"{package}.{new}"
+                stub = Path(self._stubs.name, f"{package}.{old}")
+                stub.write_text(f"from {module} import *\n", encoding="utf-8")
+                is_package = any(Path(self.root).glob(f"*/{module.replace('.', '/')}/__init__.py"))
+                included[str(stub)] = stub.name.replace(".", "/") + ("/__init__.pyi" if is_package else ".pyi")
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         """Remove the generated stubs."""

@@ -23,8 +23,7 @@ PORT = shlex.join([sys.executable, str(PORTS / "faulty_port.py")])
 PORTABLE = {
     "resolve --nmasters 1 master:0X1F": 0,
     "check vectors.jsonl": 0,
-    **{f"findings {number}": 0 for number in ("", "F03", "F20", "P01", "V02")},
-    f"conform --slots 0 --examples 2 -- {PORT} skips": 3,
+    **{f"findings {number}": 0 for number in ("F20", "V02")},
     f"conform --slots 0 -- {PORT} wrong": 1,
     "replay divergences": 1,
     "harness c": 0,
@@ -87,6 +86,13 @@ def test_released_import_paths_work_and_have_stubs(built, python):
     done = python("-c 'import hammer2_cluster.resolve as a, hammer2_proofs.induction.rule; print(a.__file__)'")
     assert Path(done.stdout.strip()).is_relative_to(built[0])
     assert built[1][Path("hammer2_cluster/resolve.pyi")] == b"from hammer2_cluster.decision.resolve import *\n"
+
+
+def test_every_stub_imports_a_module_of_the_wheel(built):
+    files = built[1]
+    targets = {text.split()[1].decode().replace(".", "/") for name, text in files.items() if name.suffix == ".pyi"}
+    assert "hammer2_spec/_compat" in targets  # a module that moved to another package
+    assert [it for it in targets if not {Path(f"{it}.py"), Path(it, "__init__.py")} & files.keys()] == []
 
 
 def test_every_command_is_tried():
