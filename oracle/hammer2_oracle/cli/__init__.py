@@ -19,7 +19,7 @@ from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.standard_streams import make_standard_streams_whole
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_proofs.support.optional import OPTIONAL
+from hammer2_proofs.support.optional import FULL_INSTALL_ONLY
 
 COMMANDS: Final = {
     "verify": "Run the proofs and model checkers.",
@@ -125,8 +125,8 @@ def _exceptions_as_exit_status() -> Iterator[None]:
         raise Ending(ExitStatus.UNDECIDED, "out of memory") from None
     except Exception as error:  # noqa: BLE001 - a defect must not end with the status that means "differ"
         missing = (error.name or "").partition(".")[0] if isinstance(error, ImportError) else ""
-        if missing in OPTIONAL:
-            raise Ending(ExitStatus.BAD_INPUT, f"this command needs {missing}, which is not installed") from None
+        if package := FULL_INSTALL_ONLY.get(missing):
+            raise Ending(ExitStatus.BAD_INPUT, f"this command needs {package}, which is not installed") from None
         traceback.print_exc()
         raise Ending(ExitStatus.INTERNAL_ERROR, f"internal error, please report it: {error!r}") from None
 

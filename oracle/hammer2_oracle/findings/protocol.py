@@ -12,8 +12,7 @@ from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section
 from hammer2_oracle.findings.sections import affected_properties, findings_needed_by, introduction, links, reproduction
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.protocol import findings as protocol_findings
-from hammer2_proofs.protocol.ablations import ORIGINAL_DEPTH
-from hammer2_proofs.protocol.findings import HOLDS
+from hammer2_proofs.protocol.findings import HOLDS, ORIGINAL_DEPTH
 from hammer2_proofs.protocol.models import MECHANISMS_OF
 from hammer2_spec.findings import Finding
 from hammer2_spec.literal_findings import LITERAL_FINDINGS, NUMBERED, LiteralFinding

@@ -88,13 +88,13 @@ class _InTheVote(Entry):
 
     def searches(self) -> Iterator[Again]:
         """Search with all repairs but this one, so that no other defect can supply the counterexample."""
-        from hammer2_proofs.smt.obligations import Status, discharge
-        from hammer2_proofs.vote.obligations import SIZES, name_of, obligations
-
         without = REPAIRED._replace(**{self.repair: False})
         failing = [name for name, case in self.examples.items() if name in violated(case, without)]
         left = [*failing]
         for name in (name for name in failing if name in PROPERTIES["check"]):
+            from hammer2_proofs.smt.obligations import Status, discharge
+            from hammer2_proofs.vote.obligations import SIZES, name_of, obligations
+
             for size in SIZES:
                 asked = obligations(without, name_of(name, size).__eq__)
                 if any(discharge(it).status is Status.REFUTED for it in asked):

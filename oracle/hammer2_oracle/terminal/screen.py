@@ -1,10 +1,11 @@
-"""Text output: coloured on a terminal, plain in a pipe."""
+"""Text output: coloured on a terminal, plain in a pipe or without rich."""
 
 import sys
 
 import click
 
 from hammer2_oracle.terminal.words import escaped
+from hammer2_proofs.support.optional import missing
 
 
 class Screen:
@@ -12,7 +13,7 @@ class Screen:
 
     def __init__(self) -> None:
         self._console = None
-        if sys.stdout.isatty():
+        if sys.stdout.isatty() and not missing("rich"):
             from rich.console import Console
 
             self._console = Console(highlight=False, markup=False, emoji=False, soft_wrap=True)

@@ -7,10 +7,13 @@ checks the compiled kernels: a step that Python cannot take is an internal error
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from itertools import product
+from typing import TYPE_CHECKING, Any
 
-from hammer2_proofs.explorer.search import Found, indices
 from hammer2_spec.transition_system import Model, StepInvariant
+
+if TYPE_CHECKING:  # stored traces are shown without numpy
+    from hammer2_proofs.explorer.search import Found
 
 
 class ReplayMismatch(Exception):
@@ -62,7 +65,7 @@ def titled(action: str, index: Sequence[tuple[str, int]]) -> str:
     return f"{action}({', '.join(member(domain, i) for domain, i in index)})" if index else action
 
 
-def trace_to(found: Found, state: int) -> Trace:
+def trace_to(found: "Found", state: int) -> Trace:
     """Return a shortest trace to a numbered state.
 
     Raises:
@@ -80,7 +83,7 @@ def trace_to(found: Found, state: int) -> Trace:
 
 
 def follow(
-    found: Found,
+    found: "Found",
     current: Any,  # noqa: ANN401  # a state of any model
     targets: Sequence[tuple[int, ...]],
     *,
@@ -106,7 +109,7 @@ def follow(
     return tuple(steps)
 
 
-def trace_of_step(found: Found, state: int, broken: StepInvariant[Any, Any]) -> Trace:
+def trace_of_step(found: "Found", state: int, broken: StepInvariant[Any, Any]) -> Trace:
     """Return the trace to a state, extended by the step that violates a step invariant, even beyond the bounds.
 
     Raises:
@@ -129,7 +132,7 @@ def _possible(model: Model[Any, Any], state: Any, *, faults: bool = True) -> lis
     for action in model.actions:
         if action.fault and not faults:
             continue
-        for index in indices(model, action.over):
+        for index in product(*(range(model.sizes[domain]) for domain in action.over)):
             after = action.step(model.setup, state, *index)
             if after is not None:
                 steps.append(Step(action.name, tuple(zip(action.over, index, strict=True)), after))

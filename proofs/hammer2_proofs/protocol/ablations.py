@@ -19,6 +19,7 @@ from hammer2_proofs.explorer.trace import Trace
 from hammer2_proofs.protocol.findings import (
     BROKEN,
     HOLDS,
+    ORIGINAL_DEPTH,
     STORED,
     STUCK,
     all_problems,
@@ -30,9 +31,6 @@ from hammer2_proofs.protocol.findings import (
 )
 from hammer2_proofs.protocol.models import MECHANISMS_OF, switches_of
 from hammer2_spec.protocol.state import UNLIMITED
-
-ORIGINAL_DEPTH: Final = 10
-"""The depth to which the original design is explored. Its violations are shallower."""
 
 
 @dataclass(frozen=True)

@@ -23,6 +23,8 @@ from hammer2_spec.transition_system import Model, for_display, stable_name
 
 STORED: Final = DATA / "findings" / "protocol.jsonl"
 BROKEN, STUCK, HOLDS = "broken", "stuck", "holds"
+ORIGINAL_DEPTH: Final = 10
+"""The depth to which the original design is explored. Its violations are shallower."""
 
 
 NOT_EXPLORED: Final = ("findings.py", "inductive.py", "notation.py")

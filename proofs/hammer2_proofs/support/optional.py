@@ -1,9 +1,24 @@
-"""Dependencies that are not available on every system."""
+"""Dependencies that are not available on every system, or that the small install leaves out."""
 
 from importlib.util import find_spec
 from typing import Final
 
 OPTIONAL: Final = ("numba", "llvmlite", "cvc5")
+"""The full install has these only on Linux and macOS."""
+FULL_INSTALL_ONLY: Final = {
+    "crosshair": "crosshair-tool",
+    "fastcrc": "fastcrc",
+    "greenlet": "greenlet",
+    "lz4": "lz4",
+    "numpy": "numpy",
+    "pycparser": "pycparser",
+    "pysat": "python-sat",
+    "rich": "rich",
+    "xxhash": "xxhash",
+    "z3": "z3-solver",
+    "zmq": "pyzmq",
+} | {name: name for name in OPTIONAL}
+"""The packages that requirements-oracle.txt leaves out: the name to install by the name to import."""
 
 
 def missing(*packages: str) -> list[str]:
