@@ -57,7 +57,7 @@ def fuzz(
                     _run_round(names, seed, campaign, seconds)
             if not left() or campaign.outcome != "passed":
                 break
-        if campaign.passed == repeated or UNFINISHED in campaign.repeated.values():
+        if not campaign.rounds or campaign.passed == repeated or UNFINISHED in campaign.repeated.values():
             campaign.outcome = "undecided"
     except KeyboardInterrupt:
         campaign.outcome = "stopped"

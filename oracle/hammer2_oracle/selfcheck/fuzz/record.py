@@ -29,7 +29,7 @@ class Campaign(msgspec.Struct):
     """For pytest; empty if the packaged machines ran."""
     began: datetime
     outcome: str = "passed"
-    """passed, failed, stopped (by a signal) or undecided (a replay or the first test did not finish)."""
+    """passed, failed, stopped (by a signal) or undecided (a replay or the first round did not finish)."""
     rounds: int = 0
     """Complete rounds without a failure."""
     seconds: float = 0.0

@@ -320,6 +320,12 @@ def test_rounds_follow_each_other_until_the_time_is_up(statuses: Endings, capsys
     ]
 
 
+def test_a_campaign_without_a_whole_round_is_undecided(statuses: Endings, capsys: pytest.CaptureFixture[str]) -> None:
+    statuses += [None]
+    assert campaigns.fuzz(0.1, campaign()) == 3
+    assert capsys.readouterr().out.splitlines()[-1] == "fuzz: undecided; tests passed: 10, whole rounds: 0"
+
+
 def test_replays_and_rounds_get_only_the_remaining_time(monkeypatch: pytest.MonkeyPatch) -> None:
     limits: list[float] = []
 
