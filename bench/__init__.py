@@ -15,7 +15,7 @@ NOT_RUN: list[str] = []
 
 
 class Figure(NamedTuple):
-    """One measured value, with its target if it has one."""
+    """One measured value, with its bounds if it has any. docs/reference/performance.md gives their reasons."""
 
     name: str
     value: float
@@ -25,7 +25,7 @@ class Figure(NamedTuple):
 
     @property
     def kept(self) -> bool:
-        """Whether the value meets its target, if any."""
+        """Whether the value is within its bounds."""
         return (self.at_most is None or self.value <= self.at_most) and (
             self.at_least is None or self.value >= self.at_least
         )

@@ -17,7 +17,7 @@ from bench import Figure
 
 
 def bound(figure: Figure) -> str:
-    """Format a figure's target, if it has one."""
+    """Format a figure's bounds."""
     limits = ((figure.at_most, "at most"), (figure.at_least, "at least"))
     return ", ".join(f"{word} {limit:,g}" for limit, word in limits if limit is not None)
 
@@ -26,7 +26,7 @@ def table_of(figures: Sequence[Figure]) -> Table:
     """Return the figures as a table, broken bounds in red."""
     table = Table(box=None, pad_edge=False, header_style="bold")
     table.add_column("figure")
-    for column in ("value", "unit", "promised"):
+    for column in ("value", "unit", "bound"):
         table.add_column(column, justify="right", no_wrap=True)
     for figure in figures:
         style = None if figure.kept else "red"
@@ -64,7 +64,7 @@ def measure(names: Sequence[str]) -> list[Figure]:
 @click.argument("names", metavar="[MODULE]...", nargs=-1)
 @click.option("--json", "report", type=click.File("w", lazy=False), help="Write the figures there.")
 def main(names: Sequence[str], report: TextIO | None) -> None:
-    """Run the named benchmarks, or all. Exit with 1 if a figure misses its target."""
+    """Run the named benchmarks, or all. Exit with 1 if a figure is out of bounds."""
     known = modules()
     for name in names:
         if name not in known:
@@ -79,7 +79,7 @@ def main(names: Sequence[str], report: TextIO | None) -> None:
         report.write(json.dumps([figure._asdict() | {"kept": figure.kept} for figure in figures], indent=2) + "\n")
     broken = [figure.name for figure in figures if not figure.kept]
     not_run = f"; not run: the comparisons with {', '.join(dict.fromkeys(bench.NOT_RUN))}" if bench.NOT_RUN else ""
-    print(f"bench: {len(figures)} figures, {len(broken)} beyond what is promised{not_run}")
+    print(f"bench: {len(figures)} figures, {len(broken)} out of bounds{not_run}")
     sys.exit(1 if broken else 0)
 
 

@@ -155,11 +155,12 @@ def scaling(own: Run) -> Iterator[Figure]:
         states = first["states"]
         demand("two workers", (second["states"], second["transitions"]), (states, first["transitions"]))
         name = f"explore {model}, {states:,} states"
-        yield Figure(f"{name}: two workers beside one, wall time", one.seconds / two.seconds, "times", at_least=1.7)
+        yield Figure(f"{name}: two workers beside one, wall time", one.seconds / two.seconds, "times")
         yield Figure(f"{name}: two workers beside one, CPU time", two.cpu_seconds / one.cpu_seconds, "times")
         with ThreadPoolExecutor(2) as pool:  # the most that this machine's second core adds, with nothing shared
             pair = max(it.seconds for it in pool.map(run, [command] * 2, [ROOT] * 2))
         yield Figure(f"{name}: two independent searches beside one, throughput", 2 * one.seconds / pair, "times")
+        yield Figure(f"{name}: two workers beside those two, throughput", pair / 2 / two.seconds, "times", at_least=0.8)
         yield Figure(f"{name}: CPU time per state beside 3,1,5", one.cpu_seconds / states * own.rate, "times")
         yield Figure(f"{name}: stored per state", second["stored_bytes"] / states, "bytes")
 

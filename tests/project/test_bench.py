@@ -1,4 +1,4 @@
-"""`make bench` fails if a figure misses its target or a measured command fails."""
+"""`make bench` fails if a figure is out of bounds or a measured command fails."""
 
 import importlib
 import json
@@ -36,11 +36,11 @@ def run(*arguments: str) -> Result:
         (Figure("size", 10**9, "B"), True),
     ],
 )
-def test_a_missed_target_fails(measured: list[Figure], tmp_path: Path, figure: Figure, met: bool) -> None:
+def test_a_figure_out_of_bounds_fails(measured: list[Figure], tmp_path: Path, figure: Figure, met: bool) -> None:
     measured += [figure, Figure("other", 1, "s")]
     finished = run("--json", str(tmp_path / "figures.json"))
     assert finished.exit_code == (0 if met else 1)
-    assert finished.stdout.splitlines()[-1] == f"bench: 2 figures, {0 if met else 1} beyond what is promised"
+    assert finished.stdout.splitlines()[-1] == f"bench: 2 figures, {0 if met else 1} out of bounds"
     assert [entry["kept"] for entry in json.loads((tmp_path / "figures.json").read_text())] == [met, True]
 
 
