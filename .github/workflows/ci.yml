@@ -1,16 +1,40 @@
+# Together, these jobs run the checks of .ci/run.
 name: CI
 on: [push, pull_request]
 permissions:
   contents: read
 jobs:
-  check:
+  lint:
     runs-on: ubuntu-latest
-    container: python:${{ matrix.python }}-bookworm # .ci/run installs Debian packages as root
-    timeout-minutes: 90
+    container: python:3.11-bookworm
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - run: make lint
+  tests:
+    runs-on: ubuntu-latest
+    container: python:${{ matrix.python }}-bookworm
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.13"]
+        python: ["3.11", "3.13", "3.14"]
+    env:
+      REQUIRE_TOOLS: "1" # a test that lacks its tool fails, instead of being skipped
     steps:
       - uses: actions/checkout@v4
-      - run: .ci/run
+      - run: apt-get update
+      - run: apt-get install --yes --no-install-recommends perl gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server
+      - run: make test ARGS='-m ""'
+  verify:
+    runs-on: ubuntu-latest
+    container: python:${{ matrix.python }}-bookworm
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.13", "3.14"]
+    steps:
+      - uses: actions/checkout@v4
+      - run: make verify
+      - run: make fuzz MINUTES=0.3 ARGS=--seed=20150330

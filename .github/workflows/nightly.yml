@@ -8,7 +8,7 @@ permissions:
 jobs:
   deep:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -20,10 +20,12 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: verify
-          path: verify.html
+          path: |
+            verify.html
+            build/evidence
   fuzz:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -36,7 +38,7 @@ jobs:
           key: fuzz-${{ github.run_id }}
           restore-keys: fuzz-
       - run: make fuzz MINUTES=40
-      - run: make fuzz MINUTES=20 ARGS=tests
+      - run: make fuzz MINUTES=180 ARGS=tests # undecided unless a whole round fits
       - if: always()
         uses: actions/cache/save@v4
         with:
