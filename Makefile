@@ -11,7 +11,7 @@ export NO_MKDOCS_2_WARNING := 1
 enough := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo yes
 found = $(or $(shell $(PYTHON) -c 'import platform; print("Python " + platform.python_version())' 2>/dev/null),not there)
 
-.PHONY: help environment verify verify-deep verify-nightly test test-slow lint format regenerate docs fuzz bench lock clean
+.PHONY: help environment verify verify-deep verify-nightly test test-slow lint format pages regenerate docs fuzz bench lock clean
 
 help:
 	@sed -n 's/^## \{0,1\}//p' Makefile
@@ -20,7 +20,7 @@ help:
 verify: environment
 	@.venv/bin/hammer2-cluster verify $(ARGS)
 
-## make verify-deep      also larger bounds and more mutation testing (about a CPU-hour)
+## make verify-deep      also larger bounds and more mutation testing (about 90 CPU-minutes)
 verify-deep: environment
 	@.venv/bin/hammer2-cluster verify --deep $(ARGS)
 
@@ -47,17 +47,21 @@ format: environment
 	@$(PY) -m ruff check --fix --quiet . || true
 	@$(PY) -m ruff format .
 
-## make regenerate       update the generated pages, the schemas and the quick stored results
+## make pages            update the generated pages and schemas, without a solver
+pages: environment
+	@$(PY) -m hammer2_oracle.schemas docs/reference
+	@$(PY) tools/properties.py
+	@$(PY) tools/findings.py
+	@$(PY) tools/sync_findings.py
+	@$(PY) tools/claims.py
+	@$(PY) tools/results.py
+
+## make regenerate       recompute the list of contracts, the property table and the counterexamples; then the pages
 regenerate: environment
-	$(PY) -m hammer2_oracle.schemas docs/reference
 	$(PY) -m hammer2_proofs.contracts.check --write
 	$(PY) -m hammer2_proofs.decision.matrix --renew
 	$(PY) tools/store_findings.py
-	$(PY) tools/properties.py
-	$(PY) tools/findings.py
-	$(PY) tools/sync_findings.py
-	$(PY) tools/claims.py
-	$(PY) tools/results.py
+	@$(MAKE) --no-print-directory pages
 
 ## make docs             build the manual in build/site
 docs: environment

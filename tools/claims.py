@@ -19,15 +19,15 @@ PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
 HEAD: Final = """# Claims and their checks
 
 A claim is a promise in the comments of [the original](../explanation/trusted-base.md#the-original), whose lines are
-given in parentheses. `hammer2-cluster claims` shows each check's latest result. `make regenerate` writes this page.
+given in parentheses. `hammer2-cluster claims` shows each check's latest result. `make pages` writes this page.
 A claim is implemented, except for a part that is marked in bold as only modelled, undefined or different.
 
 - *proved*: for all inputs, by z3, and in some cases also by cvc5
 - *confirmed*: a contract, on all paths, by CrossHair
-- *explored*: every run or reachable state, up to the bounds that `make verify` prints
-- *tested*: by the named tests
+- *explored*: every run or reachable state, up to the bounds that `hammer2-cluster verify --verbose` prints
+- *tested*: by tests in the named file
 
-`hammer2-cluster claims C34` also lists the mutants that each check has killed.
+`hammer2-cluster claims C34` also names the tests, and lists the mutants that each check has killed.
 """
 WORDS: Final = {
     Means.PROOF: "proved",
@@ -56,21 +56,22 @@ def _claims() -> Iterator[str]:
         for finding in findings_of(number):
             repair = FINDINGS[finding].repair
             yield f"- broken by the original: [{finding}](findings/{finding}.md), repaired by `{repair}`"
-        yield from map(_line, every[number])
+        yield from dict.fromkeys(map(_line, every[number]))
         yield ""
 
 
 def _line(check: Check) -> str:
-    by = f"[{check.by}](../../{check.by})" if check.by.startswith("tests/") else f"`{check.by}`"
+    if check.means is Means.TEST:  # without its name, so that renaming a test leaves the page as it is
+        return f"- {WORDS[check.means]} in [{check.by}](../../{check.by})"
     statement = f": {check.says}" if check.says else ""
-    return f"- {WORDS[check.means]} ({by}) `{for_display(check.name)}`{statement}"
+    return f"- {WORDS[check.means]} (`{check.by}`) `{for_display(check.name)}`{statement}"
 
 
 def wrong() -> Iterator[str]:
     """Yield the claims without a check, and whether the page is out of date."""
     yield from (f"{claim}: nothing checks it" for claim, its in checks().items() if not its)
     if PAGE.read_text() != page():
-        yield f"docs/reference/{PAGE.name} is out of date: .venv/bin/python tools/claims.py"
+        yield f"docs/reference/{PAGE.name} is out of date: make pages"
 
 
 @click.command(help=__doc__)

@@ -1,61 +1,53 @@
-"""Write the page of the stored results of `verify`, and the counts in the README that come from stored results."""
+"""Write the page of the results that the last release stored, and the counts in the README."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
 from hammer2_oracle.selfcheck.claims import evidence
+from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.verify.step import Kind
-from hammer2_oracle.selfcheck.verify.steps import DEEP_STEPS, STEPS
+from hammer2_oracle.selfcheck.verify.steps import CURRENT_RECORDINGS, ORIGINAL_RECORDINGS, level, present_name
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.sync import findings as of_sync
 from properties import ROOT, replaced
 
 PAGE: Final = ROOT / "docs" / "reference" / "results.md"
-HEAD: Final = """# Results of the checks
+HEAD: Final = """# Stored results
 
-The steps of [`verify --deep`](verify.md) printed these summaries in the stored run, which ended on {date}.
-`make regenerate` writes this page from `data/evidence`. `hammer2-cluster claims` shows whether the sources have changed
-since.
+This page has the exact bounds and scores that the steps of [`verify --deep`](verify.md) printed in their stored runs.
+[What is verified](../explanation/trusted-base.md) explains what they show. `make pages` writes it from `data/evidence`.
 
-With two steps at a time on [two cores](performance.md), those of `make verify` took {standard} CPU-minutes, and the
-deep ones {deep}. A search with a time budget gets further on a faster machine.
+Results are [stored only for a release](verify.md#stored-results). A step may have changed since the version in its row,
+and a newer step has no row. The times are from [two cores](performance.md), with two steps running at once.
 """
-Records = Mapping[str, evidence.Record]
 
 
-def _minutes(records: Records, *, deep: bool) -> int:
-    return round(sum(records[step.name].cpu_seconds for step in (DEEP_STEPS if deep else STEPS)) / 60)
+def _row(record: Record) -> str:
+    said = record.said.removeprefix(f"{record.step}: ").replace("|", "\\|")
+    result = said if record.outcome == "passed" else f"**{record.outcome}**"
+    version = f"{record.version} {record.commit}".strip() or "before 0.4.0"
+    return f"| `{record.step}` | {result} | {record.cpu_seconds:.0f} | {version} |"
 
 
-def _lines(records: Records) -> Iterator[str]:
-    date = max(record.date for record in records.values())[:10]
-    yield HEAD.format(date=date, standard=_minutes(records, deep=False), deep=_minutes(records, deep=True))
+def _lines(records: Sequence[Record]) -> Iterator[str]:
+    yield HEAD
+    kinds = {step.name: step.kind for step in level()}
     for kind in Kind:
-        yield f"## {kind.value}\n\n| step | result | CPU-s |\n|---|---|---|"
-        for step in (it for it in (*STEPS, *DEEP_STEPS) if it.kind is kind):
-            record = records[step.name]
-            text = ": ".join(filter(None, [step.about, record.said.removeprefix(f"{step.name}: ")]))
-            text = text.replace("|", "\\|") if record.outcome == "passed" else f"**{record.outcome}**"
-            yield f"| `{step.name}`{' (deep)' * (step in DEEP_STEPS)} | {text} | {record.cpu_seconds:.0f} |"
+        yield f"## {kind.value}\n\n| step | result | CPU-s | version |\n|---|---|---|---|"
+        yield from (_row(record) for record in records if kinds.get(present_name(record.step)) is kind)
         yield ""
 
 
 def pages() -> dict[Path, str]:
-    """Return the text of each file. Raise LookupError if a step has no stored result."""
-    records = {record.step: record for record in evidence.read(evidence.KEPT)}
-    if missing := [step.name for step in (*STEPS, *DEEP_STEPS) if step.name not in records]:
-        raise LookupError(f"no stored result: run hammer2-cluster verify --keep {' '.join(missing)}")
-    agreed = (records[step.name].said.split()[2] for step in STEPS if step.kind is Kind.RECORDED)
+    """Return the text of each file."""
     counts: dict[str, object] = {
-        r"[\d,]+(?= recorded calls)": f"{sum(int(it.replace(',', '')) for it in agreed):,}",
+        r"[\d,]+(?=\srecorded\scalls)": f"{CURRENT_RECORDINGS + ORIGINAL_RECORDINGS:,}",
         r"\d+(?= defects\]\(docs/reference/findings/)": len(FINDINGS),
-        r"\d+(?= defects\]\(docs/reference/current-findings.md#resync)": len(of_sync.FINDINGS),
-        r"\d+(?=\sremain when the vote)": sum(not it.of_the_vote for it in of_sync.FINDINGS.values()),
-        r"\d+(?=\sproperties hold in every arrival)": len(of_sync.property_table()),
-        r"\d+(?= CPU-minutes)": _minutes(records, deep=False),
+        r"\d+(?= defects\]\(docs/reference/(?:current-findings.md#resync|sync-findings))": len(of_sync.FINDINGS),
     }
-    return {PAGE: "\n".join(_lines(records)), ROOT / "README.md": replaced(ROOT / "README.md", counts)}
+    readme = ROOT / "README.md"
+    return {PAGE: "\n".join(_lines([*evidence.read(evidence.KEPT)])), readme: replaced(readme, counts)}
 
 
 if __name__ == "__main__":

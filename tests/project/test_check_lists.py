@@ -46,8 +46,8 @@ from hammer2_spec.semantics import REPAIRED
 from tests.support.paths import ROOT
 
 COMMANDS = {
-    "recorded-votes": "hammer2-cluster check --records 166007 data/golden/check-public.jsonl.xz "
-    "data/golden/collect-public.jsonl.xz",
+    "recorded-current": "hammer2-cluster check --records 172007 data/golden/check-public.jsonl.xz "
+    "data/golden/collect-public.jsonl.xz data/golden/sync-public.jsonl.xz",
     "check-proofs": "python -m hammer2_proofs.vote prove",
     "c-example": "hammer2-cluster prove --source harnesses/example_cluster.c --decision check --semantics upstream",
     "collect-interleavings": "python -m hammer2_proofs.vote explore",
@@ -55,8 +55,8 @@ COMMANDS = {
     "callers": "python -m hammer2_proofs.vote callers",
     "original-advice": "python -m hammer2_proofs.operations.advice",
     "collect-random": "python -m hammer2_proofs.vote random",
-    "recorded-calls": "hammer2-cluster check --records 90992 data/golden/resolve-public.jsonl.xz",
-    "recorded-traces": "hammer2-cluster check --records 3120 data/golden/traces-public.jsonl.xz",
+    "recorded-original": "hammer2-cluster check --records 94112 data/golden/resolve-public.jsonl.xz "
+    "data/golden/traces-public.jsonl.xz",
     "every-small-configuration": "python -m hammer2_proofs.decision.enumeration",
     "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness master-count",
     "properties": "python -m hammer2_proofs.decision.matrix",
@@ -139,7 +139,7 @@ def test_every_verify_step_is_listed_and_documented() -> None:
         "protocol-findings",
         "protocol-proofs",
         "protocol-mutation",
-        "tree-mutation",
+        "injected-bugs",
         "store",
         "failures-mutation",
         "state-machine-deep",

@@ -80,7 +80,9 @@ def test_every_listed_checker_of_a_contract_exists() -> None:
     steps = {step.name for step in verify.STEPS}
     checkers = {checker for entry in listed().values() for checker in entry.get("checked_by", [])}
     assert checkers
-    assert {checker for checker in checkers if checker not in steps and not (ROOT / checker).exists()} == set()
+    assert {
+        checker for checker in checkers if verify.present_name(checker) not in steps and not (ROOT / checker).exists()
+    } == set()
 
 
 def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:

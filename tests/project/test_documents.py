@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 import textwrap
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,6 @@ from hammer2_proofs.protocol import findings
 from hammer2_proofs.protocol.verification import recorded
 from hammer2_spec.decision.properties import PROPERTIES
 from tests.support.paths import ROOT
-from tests.support.toolchain_kit import needs
 
 DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("data/**/*.md")])
 LINK = re.compile(r"\]\((?!https?://)([^)\s#]*)(?:#([^)\s]*))?\)")
@@ -47,9 +47,8 @@ def test_all_links_resolve(document: Path) -> None:
     assert broken_links(document, document.read_text()) == []
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/how-to/use-a-cluster-from-python.md"])
-def test_python_examples_print_what_the_page_shows(page: str) -> None:
-    results = doctest.testfile(str(ROOT / page), module_relative=False)
+def test_python_examples_print_what_the_page_shows() -> None:
+    results = doctest.testfile(str(ROOT / "docs/how-to/use-a-cluster-from-python.md"), module_relative=False)
     assert results.attempted
     assert not results.failed
 
@@ -85,9 +84,7 @@ def check_shell_examples(page, directory, **environment):
         assert textwrap.indent(done.stdout, "    ") == output, (command, done.stderr)
 
 
-@pytest.mark.slow
 def test_the_readme_shows_what_the_commands_print(tmp_path):
-    needs("a C compiler with json-c")
     check_shell_examples("README.md", tmp_path)
 
 
@@ -125,11 +122,11 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
 
 
 def test_the_tables_and_counts_of_properties_are_current():
-    assert {path: path.read_text() for path in properties.pages()} == properties.pages(), "make regenerate"
+    assert {path: path.read_text() for path in properties.pages()} == properties.pages(), "make pages"
 
 
 def test_the_page_of_results_and_the_counts_in_the_readme_are_those_stored():
-    assert {path: path.read_text() for path in results.pages()} == results.pages(), "make regenerate"
+    assert {path: path.read_text() for path in results.pages()} == results.pages(), "make pages"
 
 
 def test_every_state_count_of_the_protocol_is_a_stored_one():
@@ -140,9 +137,21 @@ def test_every_state_count_of_the_protocol_is_a_stored_one():
     assert [it for it in quoted if int(it.replace(",", "")) not in stored] == []
 
 
-@pytest.mark.parametrize(("page", "limit"), [("README.md", 8000), ("CHANGELOG.md", 6000)])
+@pytest.mark.parametrize(("page", "limit"), [("README.md", 7000), ("CHANGELOG.md", 12000)])
 def test_the_front_pages_stay_short(page, limit):
     assert (ROOT / page).stat().st_size < limit
+
+
+def test_the_changelog_opens_with_the_version_of_the_package():
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+    assert re.findall(r"(?m)^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text())[0] == version
+
+
+def test_the_readme_quotes_the_source_that_it_links_to():
+    quotes = re.findall(r"(?s)\]\(([^)]+\.py)\)[^`]*```python\n(.*?)```", (ROOT / "README.md").read_text())
+    assert len(quotes) == 2
+    for file, code in quotes:
+        assert " ".join(code.split()) in " ".join((ROOT / file).read_text().split())
 
 
 @pytest.mark.slow

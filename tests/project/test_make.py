@@ -2,6 +2,7 @@
 
 import importlib.util
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -15,7 +16,7 @@ import environment
 from hammer2_oracle.cli import COMMANDS
 from tests.support.paths import ROOT
 
-TARGETS = ["verify", "verify-deep", "test", "lint", "format", "docs", "fuzz", "bench", "lock"]
+TARGETS = ["verify", "verify-deep", "test", "lint", "format", "pages", "docs", "fuzz", "bench", "lock"]
 
 
 @pytest.fixture
@@ -237,6 +238,12 @@ def test_each_target_runs_its_recipe_and_propagates_failures(target: str) -> Non
     rule = text.split(f"\n{target}: environment\n")[1]
     lines = [line.removeprefix("\t") for line in takewhile(lambda line: line.startswith("\t"), rule.splitlines())]
     assert lines == RECIPES[target]
+
+
+def test_the_workflow_runs_the_same_make_commands_as_the_script() -> None:
+    script_commands = re.findall(r"(?m)^(make .*?)(?: #.*)?$", (ROOT / ".ci/run").read_text())
+    workflow_commands = re.findall(r"run: (make .*)", (ROOT / ".github/workflows/ci.yml").read_text())
+    assert sorted(workflow_commands) == sorted(script_commands) != []
 
 
 def test_ci_runs_lint_and_verify_and_test_and_stops_at_the_first_failure(tmp_path: Path) -> None:

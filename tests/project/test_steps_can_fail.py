@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
-from hammer2_oracle.selfcheck.verify.steps import STEPS
+from hammer2_oracle.selfcheck.verify.steps import STEPS, present_name
 from tests.support.paths import ROOT
 
 
@@ -212,7 +212,7 @@ SLOW_STEPS = (
 
 
 def test_every_step_has_an_injected_bug() -> None:
-    assert list(BUGS) == [*(step.name for step in STEPS), "tested-claims"]
+    assert {*map(present_name, BUGS)} == {*(step.name for step in STEPS), "tested-claims"}
 
 
 @pytest.fixture(scope="module")

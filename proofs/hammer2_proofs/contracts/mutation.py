@@ -4,7 +4,7 @@ A mutant is refuted (killed), still confirmed (it survives), or undecided. Each 
 
 Contracts are partial specifications, so many mutants satisfy them. But if a function has postconditions and none of its
 mutants is refuted, they are vacuous, and the exit status is 1. A function of which --seconds left mutants untried is
-not judged.
+not judged. The status is also 1 if fewer than --least percent of the mutants are refuted.
 """
 
 import ast
@@ -29,7 +29,7 @@ from hammer2_proofs.contracts.check import (
 )
 from hammer2_proofs.contracts.check import targets_in as targets_of
 from hammer2_proofs.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.mutation.runner import Draw, draw_sample, exit_status, in_workers, seconds_option
+from hammer2_proofs.mutation.runner import Draw, draw_sample, exit_status, in_workers, least_option, seconds_option
 from hammer2_proofs.mutation.score import MutantResult, Outcome, measure, outcome_of
 from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_proofs.support.options import seed_option
@@ -84,13 +84,15 @@ def _judge(job: tuple[str, Mutant]) -> MutantResult:
 @click.option("--most", type=click.IntRange(1), help="So many of each function, drawn by the seed.")
 @seconds_option
 @seed_option(0)
-def main(functions: Sequence[str], most: int | None, seconds: float | None, seed: int) -> None:
+@least_option
+def main(functions: Sequence[str], most: int | None, seconds: float | None, seed: int, least: float = 0) -> None:
     """Mutate the named functions, or all confirmed ones, and list which mutants CrossHair refutes."""
     found = targets_of(PACKAGE)
     confirmed = [name for name, entry in read_list(LIST).items() if not entry.checked_by]
     mutants = [
         (name, x) for name in functions or confirmed for x in draw_sample(mutants_of(name, found[name]), most, seed)
     ]
+    print(f"{len(mutants)} mutants, seed {seed}", flush=True)
     draw = Draw(mutants, None, seed, seconds)
     score = measure("the functions with contracts", in_workers(_judge, draw, None), draw.count)
     untried = Counter(name for name, _ in mutants) - Counter(name for name, _ in draw.chosen[: score.mutants])
@@ -99,7 +101,7 @@ def main(functions: Sequence[str], most: int | None, seconds: float | None, seed
     not_judged = f", {len(idle - vacuous)} not judged" if idle - vacuous else ""
     none = f"contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}{not_judged}"
     print(f"{score.summary}; {none}; {draw.summary(score.mutants)}")
-    sys.exit(exit_status(score.mutants, draw.count, passed=not vacuous))
+    sys.exit(exit_status(score.mutants, draw.count, passed=not vacuous and score.percent >= least))
 
 
 if __name__ == "__main__":

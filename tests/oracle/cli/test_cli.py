@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Sequence
+from importlib.metadata import version
 from pathlib import Path
 
 import click
@@ -218,13 +219,13 @@ def test_every_exception_becomes_an_exit_status_and_a_message(
 def test_the_cli_module_runs_with_python_m() -> None:
     module = [sys.executable, "-m", "hammer2_oracle.cli"]
     shown = subprocess.run([*module, "--version"], capture_output=True, text=True, check=True)
-    assert shown.stdout == "python -m hammer2_oracle.cli 0.1.0\n"
+    assert shown.stdout == f"python -m hammer2_oracle.cli {version('hammer2-cluster')}\n"
     ended = subprocess.run([*module, "store", "ls", "/nowhere"], capture_output=True, text=True, check=False)
     assert (ended.returncode, ended.stderr) == (2, "hammer2-cluster: /nowhere: No such file or directory\n")
 
 
 def test_the_version_is_printed() -> None:
-    assert run("--version").stdout.split()[1] == "0.1.0"
+    assert run("--version").stdout.split()[1] == version("hammer2-cluster")
 
 
 def test_json_is_one_object_on_one_line() -> None:

@@ -22,11 +22,11 @@ FILE = click.Path(dir_okay=False, path_type=Path)
 @click.argument("names", metavar="[STEP]...", nargs=-1)
 @click.option("--quick", is_flag=True, help="Run a subset that takes about two CPU-minutes.")
 @click.option("--changed", is_flag=True, help="Reuse the result of each step that has passed on its current inputs.")
-@click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing (about a CPU-hour).")
+@click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing (about 90 CPU-minutes).")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
 @click.option("--list", "listing", is_flag=True, help="List the steps and their commands without running them.")
 @click.option("--jobs", type=click.IntRange(min=1), help="Steps to run at once.  [default: 2]")
-@click.option("--verbose", "-v", is_flag=True, help="Print the output of the steps as they run.")
+@click.option("--verbose", "-v", is_flag=True, help="Print the steps' output, each property and the exact bounds.")
 @click.option(
     "--json",
     "report",
@@ -37,7 +37,7 @@ FILE = click.Path(dir_okay=False, path_type=Path)
 )
 @click.option("--junit", type=FILE, help="Write JUnit XML.")
 @click.option("--html", type=FILE, help="Write a self-contained page with the properties and counterexamples.")
-@click.option("--keep", is_flag=True, help="Store the results in data/evidence of the checkout.")
+@click.option("--keep", is_flag=True, help="Store the results in data/evidence, as the record of a release.")
 @scheduler_option
 def verify(  # noqa: PLR0913 - one parameter per option
     names: tuple[str, ...],
@@ -91,7 +91,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
         click.echo(outputs.as_json(run), nl=False)
     else:
         screen = Screen()
-        for line, style in summary.lines(run):
+        for line, style in summary.lines(run, verbose=verbose or bool(names)):
             screen.line(line, style)
     for path, content in files:
         write_whole(path, content(run))

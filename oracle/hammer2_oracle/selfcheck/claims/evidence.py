@@ -1,12 +1,15 @@
 """Stored results of verification steps, each keyed on a hash of the step's inputs.
 
-The inputs are the modules that the step's command imports and the data files that they name or include. The results of
-the latest runs are in build/; ``--keep`` stores them in the repository.
+The inputs are the modules that the step's command imports and the data files that they name or include. A result is
+*current* while the logic of its inputs is unchanged. It is *reused* only while their exact text is, because some steps
+read docstrings or comments. The results of the latest runs are in build/, and those of the last release in data/.
 """
 
 import json
+import os
 import platform
 import re
+import subprocess
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from hashlib import sha256
@@ -31,6 +34,10 @@ RESOLVED: Final = ("hammer2_spec._compat", "hammer2_oracle.cli")
 """These load only aliases and the named command, which are both followed anyway."""
 FACADE, API = "hammer2_cluster", "hammer2_cluster.api."
 """The package loads its API on first use, so only modules that import names from the package depend on the API."""
+MAIN: Final = "hammer2_oracle/__main__.py"
+"""It starts every command, although no module imports it."""
+READ_BY_TESTS: Final = ("pyproject.toml", "*.md", "docs/**/*")
+GIT_HEAD: Final = ("git", "rev-parse", "--short", "HEAD")
 INCLUDE: Final = re.compile(r'#\s*include\s*["<](?:[^">]*/)?([^">]+)')
 NOTICED: Final = re.compile(r" *(?:noticed|killed|detected) by ([^:]+): (.+)")
 """Matches the output line in which a step names the checks that killed a mutant."""
@@ -44,7 +51,7 @@ class Record(NamedTuple):
     date: str
     """The end time, in UTC."""
     sources: str
-    """Hash of the step's inputs."""
+    """Hash of the logic of the step's inputs."""
     outcome: str
     said: str
     cpu_seconds: float
@@ -52,6 +59,12 @@ class Record(NamedTuple):
     """The mutants that each check killed."""
     environment: str = ""
     """Hash of the versions of Python and of the installed packages."""
+    text: str = ""
+    """Hash of the exact text of the step's inputs."""
+    version: str = ""
+    """The project's version. Versions before 0.4.0 did not store it."""
+    commit: str = ""
+    """The commit that was checked out, in the record of a release."""
 
     @property
     def is_current(self) -> bool:
@@ -90,19 +103,26 @@ def latest() -> dict[str, tuple[Record, bool]]:
 
 def last_pass(step: str, command: Sequence[str]) -> Record | None:
     """Return a step's newest result for the current command, inputs and environment, if it is a pass."""
-    now = [*command], sources_of(command), environment()
-    records = [
-        it for it in (*read(LAST, step), *read(KEPT, step)) if ([*it.command], it.sources, it.environment) == now
-    ]
+    now = [*command], text_of(command), environment()
+    records = [it for it in (*read(LAST, step), *read(KEPT, step)) if ([*it.command], it.text, it.environment) == now]
     newest = max(records, key=lambda it: (it.date, it.outcome != "passed"), default=None)
     return newest if newest and newest.outcome == "passed" else None
 
 
 @cache
 def environment() -> str:
-    """Hash the versions of Python and of the installed packages."""
+    """Hash the versions of Python and of the installed packages, and the variables that switch contracts."""
     versions = sorted({f"{it.name} {it.version}" for it in distributions()})
-    return sha256(repr((platform.python_version(), platform.machine(), versions)).encode()).hexdigest()
+    switches = [os.environ.get(name, "") for name in ("ICONTRACT_SLOW", "PYTHONOPTIMIZE")]
+    return sha256(repr((platform.python_version(), platform.machine(), versions, switches)).encode()).hexdigest()
+
+
+def commit() -> str:
+    """Return the commit of the checkout, or an empty string if git cannot tell."""
+    try:
+        return subprocess.check_output(GIT_HEAD, cwd=ROOT, text=True, stderr=subprocess.DEVNULL).strip()  # noqa: S603 - a constant
+    except (OSError, subprocess.CalledProcessError):
+        return ""
 
 
 def digest(files: Iterable[Path]) -> str:
@@ -121,8 +141,24 @@ def _is_source(path: Path) -> bool:
 
 
 def sources_of(command: Sequence[str]) -> str:
-    """Hash the inputs of a command."""
+    """Hash the logic of the inputs of a command."""
     return digest(files_of(command))
+
+
+def text_of(command: Sequence[str]) -> str:
+    """Hash the names and bytes of the files that a command may read.
+
+    A path can be computed at run time, so this includes all data files outside tests/, not only the named ones.
+    """
+    every, inputs = every_source(), files_of(command)
+    if inputs == every:  # it runs tests, which also read the pages and pytest's settings
+        others = [file for pattern in READ_BY_TESTS for file in ROOT.glob(pattern) if file.is_file()]
+    else:
+        tests = ROOT / "tests"
+        others = [it for it in every if it.suffix != ".py" and not it.is_relative_to(tests)]
+        others += [it for it in every if it.match(MAIN)]
+    hashes = [(str(it.relative_to(ROOT)), sha256(it.read_bytes()).hexdigest()) for it in sorted({*inputs, *others})]
+    return sha256(repr(hashes).encode()).hexdigest()
 
 
 def files_of(command: Sequence[str]) -> list[Path]:

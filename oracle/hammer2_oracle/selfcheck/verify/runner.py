@@ -8,9 +8,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
+from importlib.metadata import version
 
 import click
 
+from hammer2_cluster.core.program import NAME
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.verify import process
 from hammer2_oracle.selfcheck.verify.remote import run_on
@@ -58,7 +60,7 @@ def run_steps(
 ) -> Run:
     """Run the steps until Ctrl-C, passing each line of their output to ``say``.
 
-    ``keep`` stores the results for git. ``changed`` reuses the result of each step that has passed on its inputs.
+    ``keep`` stores the results for a release. ``changed`` reuses the result of each step that has passed on its inputs.
     """
     started, stopper = time.monotonic(), process.Stopper()
     done = {step: result for step in steps if changed and (result := _reused(step, keep=keep))}
@@ -69,11 +71,12 @@ def run_steps(
     def perform(step: Step) -> Result | None:
         if stopper.interrupted:
             return None
-        sources = evidence.sources_of(step.command)
+        text = evidence.text_of(step.command)
         run = partial(run_on, cluster) if cluster and not step.needs_checkout else process.run
         result = run(step, stopper, lambda line: say(step, line))
-        if evidence.sources_of(step.command) == sources and not stopper.interrupted:
-            _store(result, sources, keep=keep)
+        sources = evidence.sources_of(step.command)
+        if evidence.text_of(step.command) == text and not stopper.interrupted:
+            _store(result, sources, text, keep=keep)
         return result
 
     reused = len(done)
@@ -97,7 +100,7 @@ def _reused(step: Step, *, keep: bool) -> Result | None:
     return Result(step, ExitStatus.AGREE, record.said, "", 0, 0, 0, killed, record.date)
 
 
-def _store(result: Result, sources: str, *, keep: bool) -> None:
+def _store(result: Result, sources: str, text: str, *, keep: bool) -> None:
     step, date = result.step, datetime.now(UTC).isoformat(timespec="seconds")
     record = evidence.Record(
         step.name,
@@ -109,6 +112,9 @@ def _store(result: Result, sources: str, *, keep: bool) -> None:
         round(result.cpu_seconds, 1),
         result.killed,
         evidence.environment(),
+        text,
+        version(NAME),
+        evidence.commit() if keep else "",
     )
     if keep:
         evidence.write(record, evidence.KEPT)

@@ -25,9 +25,9 @@ class Kind(Enum):
 
     RECORDED = "Compared with recordings of the C code"
     PROVED = "Proved for all inputs"
-    EXPLORED = "Explored exhaustively within bounds"
+    EXPLORED = "Checked in every case, on small clusters"
     DEFECTS = "Known defects, reproduced as expected"
-    TESTED = "Tests and checks of the checkers"
+    TESTED = "Tested on random or chosen cases"
 
 
 class Step(NamedTuple):
@@ -40,12 +40,12 @@ class Step(NamedTuple):
     """Expected CPU seconds. Exceeding them is reported, but is not a failure."""
     kind: Kind = Kind.TESTED
     about: str = ""
-    """The subject and bounds, where the command's last line does not give them."""
+    """What a pass shows, in plain words that fit on one line of the summary."""
     needs: tuple[str, ...] = ()
     """Optional packages."""
     quick: bool = False
     reusable: bool = True
-    """False if it reads docstrings or pages, which the hash of its inputs leaves out."""
+    """False if it depends on the C compiler or on pages, which the hash of its inputs leaves out."""
 
     @property
     def needs_checkout(self) -> bool:

@@ -2,8 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from itertools import zip_longest
-from textwrap import shorten, wrap
+from textwrap import wrap
 from typing import Final
 
 from hammer2_oracle.selfcheck.verify.results import property_tables
@@ -11,7 +10,10 @@ from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import Kind, Result
 from hammer2_oracle.terminal.status import ExitStatus
 
-WIDTH: Final = 120
+WIDTH: Final = 100
+NAME_WIDTH: Final = 25
+TITLE_WIDTH: Final = len("passed  ") + NAME_WIDTH
+"""Aligns the counts of properties with the statements of the steps."""
 INDENT: Final = " " * 4
 STYLES: Final = {ExitStatus.AGREE: "", ExitStatus.UNDECIDED: "yellow"}
 FAILURE_LINES: Final = 20
@@ -24,8 +26,8 @@ def duration(seconds: float) -> str:
 
 
 def described(result: Result) -> str:
-    """Return the subject and summary of a result."""
-    return ": ".join(filter(None, [result.step.about, result.summary.removeprefix(f"{result.step.name}: ")]))
+    """Return the step's own summary, which has its exact figures and bounds."""
+    return result.summary.removeprefix(f"{result.step.name}: ")
 
 
 def conclusion(run: Run) -> str:
@@ -36,44 +38,61 @@ def conclusion(run: Run) -> str:
     return f"verify: {counted} in {duration(run.seconds)} ({duration(run.cpu_seconds)} of CPU time)"
 
 
-def lines(run: Run) -> Iterator[tuple[str, str]]:
-    """Yield each line with its style."""
+def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
+    """Yield each line with its style. ``verbose`` adds the property tables and each step's own summary."""
     failed = [it for it in run.results if it.status]
     for result in failed[:1]:
         yield f"End of the output of {result.step.name}", "bold"
         yield from ((INDENT + line, "") for line in result.output.splitlines()[-FAILURE_LINES:])
-    if not failed:
-        yield from _properties(run)
+    if verbose and not failed:
+        yield from _property_tables(run)
     for kind in Kind:
         if results := [it for it in run.results if it.step.kind is kind]:
             yield kind.value, "bold"
         for result in results:
-            text = f"  {result.step.name}: {result.word}. {described(result)}"
-            yield from _wrapped(text, STYLES.get(result.status, "red"))
+            yield from _step(result, verbose=verbose)
+    if not failed:
+        yield from _property_counts(run)
     for step, reason in run.not_run.items():
         yield f"{step.name}: not run ({reason})", "yellow"
     if run.left_out:
         yield from _wrapped(f"Left out by --quick: {', '.join(step.name for step in run.left_out)}", "yellow")
-    if slow := [it.step.name for it in run.results if it.over_budget]:
+    if verbose and (slow := [it.step.name for it in run.results if it.over_budget]):
         yield from _wrapped(f"More CPU time than expected: {', '.join(slow)}", "dim")
+    if not verbose and not failed:
+        yield (
+            "`hammer2-cluster findings` explains the defects. --verbose adds each property and the exact bounds.",
+            "dim",
+        )
     yield conclusion(run), "bold red" if run.status else "bold green"
     yield from ((f"Reproduce with: {it.step.shown}", "") for it in failed)
 
 
-def _properties(run: Run) -> Iterator[tuple[str, str]]:
-    """Yield the property tables in two columns."""
-    cells = []
+def _step(result: Result, *, verbose: bool) -> Iterator[tuple[str, str]]:
+    """Yield a step's lines. Its statement is shown only if it holds."""
+    statement = "" if result.status else result.step.about
+    style = STYLES.get(result.status, "red")
+    yield from _wrapped(f"  {result.word}  {result.step.name:{NAME_WIDTH}} {statement or described(result)}", style)
+    if statement and verbose:
+        yield from _wrapped(INDENT + described(result), "dim")
+
+
+def _property_counts(run: Run) -> Iterator[tuple[str, str]]:
+    tables = [*property_tables(run)]
+    if tables:
+        yield "Properties that the C code violates", "bold"
+    for title, rows in tables:
+        violated = sum(not row.upstream for row in rows)
+        remaining = sum(not row.repaired for row in rows) or "none"
+        yield f"  {title:{TITLE_WIDTH}} {violated} of {len(rows)}; {remaining} in the repaired reference", ""
+
+
+def _property_tables(run: Run) -> Iterator[tuple[str, str]]:
     for title, rows in property_tables(run):
-        cells.append(f"{title}: {sum(it.repaired for it in rows)} of {len(rows)} hold when repaired")
+        yield f"Properties of {title}, in the C code", "bold"
         for row in rows:
-            name = shorten(row.name.replace("_", " "), WIDTH // 2 - 10, placeholder="...")
-            cells.append(f"  {'holds ' if row.upstream else 'defect'} {name}")
-    if cells:
-        yield "Properties of the C code", "bold"
-    half = -(-len(cells) // 2)
-    for left, right in zip_longest(cells[:half], cells[half:], fillvalue=""):
-        yield f"{left:{WIDTH // 2}}{right}".rstrip(), ""
+            yield f"  {'holds' if row.upstream else 'violated':8} {row.name.replace('_', ' ')}", ""
 
 
 def _wrapped(text: str, style: str) -> Iterator[tuple[str, str]]:
-    return ((line, style) for line in wrap(text, WIDTH, subsequent_indent=INDENT, break_on_hyphens=False, max_lines=4))
+    return ((line, style) for line in wrap(text, WIDTH, subsequent_indent=INDENT, break_on_hyphens=False, max_lines=8))

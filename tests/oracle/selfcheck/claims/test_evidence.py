@@ -26,6 +26,15 @@ def edit(file, old, new):
     file.write_text(file.read_text().replace(old, new, 1))
 
 
+def test_the_text_of_a_step_covers_its_comments_and_all_data_but_not_other_modules(copy):
+    schedules, matrix = evidence.text_of(SCHEDULES), evidence.text_of(MATRIX)
+    edit(copy / CONTROL, '"""', '# A comment.\n"""')
+    assert evidence.text_of(SCHEDULES) != schedules
+    assert evidence.text_of(MATRIX) == matrix
+    (copy / "proofs/hammer2_proofs/results/named-at-run-time.json").write_text("{}")
+    assert evidence.text_of(MATRIX) != matrix
+
+
 def test_comments_and_docstrings_invalidate_nothing(copy):
     before = evidence.sources_of(SCHEDULES), evidence.digest(evidence.every_source())
     edit(copy / CONTROL, '"""', '# A comment.\n\n"""More words. ')

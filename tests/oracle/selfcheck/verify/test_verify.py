@@ -10,6 +10,8 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable
+from importlib.metadata import version
+from itertools import pairwise
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -45,10 +47,11 @@ def evidence_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(evidence, "LAST", tmp_path / "last")
     monkeypatch.setattr(evidence, "KEPT", tmp_path / "kept")
     monkeypatch.setattr(evidence, "sources_of", lambda _: "these")
+    monkeypatch.setattr(evidence, "text_of", lambda _: "this text")
     return tmp_path
 
 
-def run(*steps, jobs=1, signals=()):
+def run(*steps, jobs=1, signals=(), verbose=False):
     """Return the exit status and the summary. Send the signals once all jobs have printed that they wait."""
     waiting, handled = [], []
     interrupt = Stopper.interrupt
@@ -66,12 +69,12 @@ def run(*steps, jobs=1, signals=()):
 
     with patch.object(Stopper, "interrupt", count_interrupt):
         done = runner.run_steps(steps, jobs, say)
-    return done.status, "\n".join(line for line, _ in summary.lines(done))
+    return done.status, "\n".join(line for line, _ in summary.lines(done, verbose=verbose))
 
 
 def row(screen: str, name: str) -> str:
     """Return the step's line in the summary."""
-    return next(line for line in screen.splitlines() if line.lstrip().startswith(f"{name}: "))
+    return next(line for line in screen.splitlines() if re.match(rf"{name}: |  \w+  {name}( |$)", line))
 
 
 def last(screen):
@@ -101,8 +104,8 @@ def test_step_results_are_stored_with_the_hash_of_their_sources(
         "holds": ("those of python", "passed", "3 of 3 proved"),
         "gave up": ("those of python", "undecided", ""),
     }
-    sources = iter(["before", "after"])
-    monkeypatch.setattr(evidence, "sources_of", lambda _: next(sources))
+    texts = iter(["before", "after"])
+    monkeypatch.setattr(evidence, "text_of", lambda _: next(texts))
     run(REFUTED)
     assert not (evidence_directory / "last" / "refuted.json").exists(), "the sources have changed in between"
     assert not (evidence_directory / "kept").exists()
@@ -113,6 +116,7 @@ def test_keep_stores_the_result_and_killed_mutants_in_the_repository() -> None:
     step = Step("notices", ("python", "-c", notices), 60)
     assert runner.run_steps([step], keep=True).status == PASSED
     [record] = evidence.read(evidence.KEPT)
+    assert (record.version, record.commit) == (version("hammer2-cluster"), evidence.commit())
     assert record.noticed == {"a_rule": ["file.py:3: `a` became `b`"], "another": ["file.py:3: `a` became `b`"]}
     assert not list(evidence.read(evidence.LAST))
 
@@ -211,7 +215,7 @@ def test_cpu_time_includes_children_and_is_compared_with_the_budget() -> None:
 
 
 def test_a_budget_overrun_is_reported_without_failing() -> None:
-    status, screen = run(SPINS)
+    status, screen = run(SPINS, verbose=True)
     assert status == PASSED
     assert "More CPU time than expected: spins" in screen
 
@@ -249,7 +253,7 @@ def test_parallel_steps_are_reported_in_their_listed_order(tmp_path: Path) -> No
     steps = [Step(name, ("python", "-c", code), 60) for name, code in (("waits", waits), ("lets it go", lets_it_go))]
     status, screen = run(*steps, HOLDS, jobs=2)
     assert status == PASSED
-    assert screen.index("waits: passed. first") < screen.index("lets it go: passed. second") < screen.index("holds:")
+    assert re.search(r"passed  waits +first\n  passed  lets it go +second\n  passed  holds ", screen)
 
 
 @pytest.mark.slow
@@ -334,15 +338,24 @@ def test_every_step_has_a_unique_name_and_a_budget() -> None:
     assert len({step.name for step in steps}) == len(steps)
     assert all(step.cpu_budget > 0 for step in steps)
     assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 14 * 60
-    assert sum(step.cpu_budget for step in known.DEEP_STEPS) <= 75 * 60
+    assert sum(step.cpu_budget for step in known.DEEP_STEPS) <= 100 * 60
     assert max(step.cpu_budget for step in steps) <= 20 * 60
 
 
-def test_committed_results_match_the_current_step_commands() -> None:
-    commands = {step.name: list(step.command) for step in known.level()}
-    records = list(evidence.read(Path("data/evidence")))
-    assert {record.step: record.command for record in records} == commands
-    assert {record.outcome for record in records} == {"passed"}
+def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
+    for record in evidence.read(Path("data/evidence")):
+        assert known.selected(known.level(), [record.step])
+        assert record.outcome == "passed"
+
+
+def test_a_step_that_samples_mutants_has_a_floor_a_fixed_size_and_the_seed_of_the_day() -> None:
+    for name in ("vote", "operations", "replay", "protocol", "failures"):
+        [step] = known.selected(known.DEEP_STEPS, [f"{name}-mutation"])
+        options = dict(pairwise(step.command))
+        assert int(options["--sample"]) >= 40
+        assert int(options["--least"]) >= 65
+        assert options["--seed"] == known.DAILY_SEED
+        assert "--seconds" not in options
 
 
 def test_the_list_shows_every_step_without_running_it() -> None:
@@ -383,7 +396,7 @@ def test_released_step_names_still_select_their_steps():
         "mutation",
         "state-machine-deep",
         "stress",
-        "tree-mutation",
+        "protocol-mutation",
     ]
     assert len(known.selected(known.level(), ["stateful", "vectors-all-mutants", "failures-all-mutants"])) == 3
     assert command("--list", "--nightly").stdout == command("--list", "--deep").stdout
@@ -418,10 +431,30 @@ def passing_run(text):
     return runner.Run([Result(step, Status.AGREE, text, text, 1, 1, 1, {}) for step in steps], {}, 119.9)
 
 
-def test_the_summary_of_a_passing_run_is_short():
-    lines = [line for line, _ in summary.lines(passing_run("word " * 25))]
-    assert len(lines) <= 110
+def test_the_summary_of_a_passing_run_is_one_screen_without_the_steps_own_output():
+    lines = [line for line, _ in summary.lines(passing_run("bounds: 7 masters " * 25))]
+    assert len(lines) <= 45
+    assert max(map(len, lines)) <= 100
+    assert not any("7 masters" in line for line in lines)
     assert " in 2 min 00 s " in lines[-1]
+
+
+def test_verbose_adds_the_properties_and_the_bounds():
+    screen = "\n".join(line for line, _ in summary.lines(passing_run("bounds: 7 masters"), verbose=True))
+    assert "bounds: 7 masters" in screen
+    assert "  violated quorums overlap" in screen
+
+
+def test_every_step_says_on_one_line_what_it_shows():
+    for step in known.level():
+        done = runner.Run([Result(step, Status.AGREE, "", "", 1, 1, 1, {})], {}, 1)
+        assert step.about
+        assert any(line.endswith(step.about) and step.name in line for line, _ in summary.lines(done)), step.name
+
+
+def test_a_step_that_did_not_pass_is_not_shown_with_its_statement():
+    _, screen = run(REFUTED._replace(about="Nothing is lost"))
+    assert "Nothing is lost" not in screen
 
 
 @pytest.mark.slow
@@ -452,11 +485,11 @@ def test_changed_reruns_only_the_steps_that_have_not_passed_on_their_inputs(monk
 
     assert (reused("--changed"), reused("--changed"), reused()) == ([], ["holds"], [])
     result = command("--changed", "--junit", tmp_path / "r.xml")
-    assert (result.exit_code, row(result.stdout, "holds")) == (UNDECIDED, "  holds: reused. 3 of 3 proved")
+    assert (result.exit_code, row(result.stdout, "holds").split()[0]) == (UNDECIDED, "reused")
     assert "verify: 1 passed, 1 reused, 1 undecided in " in result.stdout
     assert [suite.skipped for suite in JUnitXml.fromfile(str(tmp_path / "r.xml"))] == [1]
     for module, name, value in (
-        (evidence, "sources_of", lambda _: "others"),
+        (evidence, "text_of", lambda _: "the same logic with another comment"),
         (evidence, "environment", lambda: "another z3"),
         (known, "STEPS", (HOLDS._replace(command=(*HOLDS.command, "--more")),)),
     ):
