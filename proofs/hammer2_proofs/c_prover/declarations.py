@@ -85,6 +85,20 @@ class Unit:
         self.enumerators = self._index.enumerators
         self.assembler_names = self._index.assembler_names
         self._parsed: dict[tuple[str, str], Node] = {}
+        self._refuse_names_that_a_header_may_redefine()
+
+    def _refuse_names_that_a_header_may_redefine(self) -> None:
+        """A missing system header may turn a name into a macro after the port has declared it as something else."""
+        names = prelude.SYSTEM_MACROS
+        declared_names = {
+            name for name in names if name in self.enumerators or self.declares(name, "variable", "function")
+        }
+        first: Token | None = None
+        for token in self.text.tokens if declared_names else ():
+            if first is None and token.text in declared_names:
+                first = token
+            elif first is not None and token.text == MISSING_INCLUDE:
+                raise Unsupported(first.place, f"{first.text} is declared before a missing header that may define it")
 
     @property
     def constants_read(self) -> list[str]:

@@ -124,5 +124,6 @@ CONSTANTS: Final = {
 }
 """The C text of each constant, in the revision that each function comes from."""
 
-MACRO_NAMES: Final = {*MACROS, *SUFFIXES, *LIMITS, *ASSERTIONS, *CONSTANTS["resolve"], *CONSTANTS["check"]} - {DEBUG}
+SYSTEM_MACROS: Final = {*MACROS, *SUFFIXES, *LIMITS}
+MACRO_NAMES: Final = {*SYSTEM_MACROS, *ASSERTIONS, *CONSTANTS["resolve"], *CONSTANTS["check"]} - {DEBUG}
 """A missing header is assumed to define these, so a condition cannot take them as undefined."""

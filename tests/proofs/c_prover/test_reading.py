@@ -224,3 +224,10 @@ def test_the_built_in_preprocessor_agrees_with_the_compiler(monkeypatch):
     doubtful = {it.text for it in tokens if it.doubt}
     assert [it.text for it in tokens if not it.doubt] == [it for it in expected if it not in doubtful]
     assert 0 < len(doubtful) < 2 * len(groups) - 200
+
+
+@pytest.mark.usefixtures("preprocessor")
+def test_a_name_that_a_later_missing_header_may_turn_into_a_macro_is_refused():
+    declaration, include = "enum { INT_MAX = 7 };", "#include <no/such/limits.h>"
+    assert "INT_MAX is declared before a missing header" in outcome(f"{declaration}\n{include}", "return INT_MAX;")
+    assert outcome(f"{include}\n{declaration}", "return INT_MAX;") == 7
