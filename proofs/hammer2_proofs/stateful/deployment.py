@@ -21,7 +21,7 @@ from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.network import messages as m
 from hammer2_cluster.network.node import ServedNode
-from hammer2_cluster.store.images import swap_image
+from hammer2_cluster.store.images import OLD, swap_image
 from hammer2_cluster.store.volume_header import BadVolumeError, VolumeHeader
 from hammer2_proofs.stateful.drives import Drive, Drives
 from hammer2_proofs.stateful.events import Events, Exchange
@@ -137,6 +137,10 @@ class Deployment:
     def drive(self, n: int) -> Drive:
         """Return the drive that holds a node's present image."""
         return self._deleted[n] if n in self._deleted and not self._path(n).exists() else self.drives.at(self._path(n))
+
+    def has_old_image(self, n: int) -> bool:
+        """Return whether the image that a node had before its replacement still exists."""
+        return self._images[n].with_suffix(f".img{OLD}").exists()
 
     def is_deleted(self, n: int) -> bool:
         """Return whether a rule has deleted a node's image under the running processes."""

@@ -6,13 +6,16 @@ from functools import wraps
 from itertools import count
 from typing import Concatenate, Final, ParamSpec, TypeVar
 
+from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.device.faults import Fault, Kind
+from hammer2_proofs.stateful.checks.answers import is_refused
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import Trouble
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.operations import Operations
 from hammer2_proofs.stateful.process import Resource
 from hammer2_proofs.stateful.run import Run
+from hammer2_proofs.stateful.world import Call
 
 Arguments = ParamSpec("Arguments")
 Rules = TypeVar("Rules", bound=Run)
@@ -123,7 +126,13 @@ class Faults(Operations):
         world = self.world
         world.end_calls()
         began, process = world.now, self.site.clients[c].process
-        world.call(c, lambda _, cluster: cluster.close())
+
+        def close(call: Call, cluster: Cluster) -> None:
+            cluster.close()
+            self.checks.reports.check_closed(call, cluster.warnings)
+            require(is_refused(cluster.names), "a closed cluster answers")
+
+        world.call(c, close)
         if not world.wait(20, lambda: not process.held()):
             require(self.history.since(began), f"a closed cluster keeps {process.held()}")
         self.site.kill_client(c)

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from typing import Final
 
 import hammer2_cluster
 from hammer2_cluster.api.directory import Directory
@@ -11,11 +12,14 @@ from hammer2_cluster.api.health import Status
 from hammer2_cluster.api.opening import inspected
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.filesystem.fsck import problems_of
+from hammer2_proofs.stateful.checks.answers import is_refused
 from hammer2_proofs.stateful.history import Trouble
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.reads import Read
 from hammer2_proofs.stateful.tampering import Tampering
 from hammer2_proofs.stateful.world import Call
+
+_COMMAND_TIMEOUT: Final = 3.0
 
 
 class Inspection(Tampering):
@@ -81,8 +85,10 @@ class Inspection(Tampering):
         self.site.start_clients()
 
     def _get(self, read: Read, call: Call) -> None:
-        with hammer2_cluster.open(self.site.directory(call.client), read_only=True) as cluster:
+        call.timeout = _COMMAND_TIMEOUT
+        with hammer2_cluster.open(self.site.directory(call.client), read_only=True, timeout=call.timeout) as cluster:
             self._answer(read, call, cluster)
+            require(is_refused(lambda: cluster.put("aa", b"")), "a cluster that is read-only takes a put")
 
     def _fsck(self, call: Call) -> None:
         problems: dict[int, Sequence[object]] = {}

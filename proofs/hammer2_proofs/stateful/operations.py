@@ -29,6 +29,7 @@ _MOST_UNDECIDED: Final = 6
 """No further change begins beyond this many open or unknown requests, because the model tracks all their orders."""
 _MOST_FILES_READ: Final = 7
 """These include all files but the later ones of a ``put_many``."""
+_LONGEST_NAME: Final = "l" + "é" * 127
 _SHORT_QUEUE: Final = 60
 """A stalled node overflows a queue of steps of this length."""
 
@@ -64,7 +65,8 @@ class Operations(Run):
 
     def put_many(self, client: int, files: int, size: int, wait: float, timeout: float | None = None) -> None:
         """Put "aa", "bb" and so many small files in one commit, and go on after ``wait`` seconds."""
-        others = [self._new_change("put", "bb", size), *(self._new_change("put", f"m{n}", 8) for n in range(files))]
+        names = [_LONGEST_NAME, *(f"m{n}" for n in range(1, files))][:files]
+        others = [self._new_change("put", "bb", size), *(self._new_change("put", name, 8) for name in names)]
         change = self._new_change("put_many", "aa", 700)._replace(others=tuple((put.name, put.data) for put in others))
         self._request(client, change, wait=wait, timeout=timeout)
 
@@ -97,7 +99,10 @@ class Operations(Run):
 
         def make(cluster: Cluster) -> None:
             if change.kind == "put":
-                cluster.put(change.name, source_of(change.data, source), timeout=timeout)
+                lengths: list[int] = []
+                progress = lengths.append if source == "file" else None
+                cluster.put(change.name, source_of(change.data, source), timeout=timeout, progress=progress)
+                require(not progress or sum(lengths) >= change.size, f"a put of {change.size} bytes reports {lengths}")
             elif change.kind == "put_many":
                 cluster.put_many({change.name: change.data, **dict(change.others)}, timeout=timeout)
             else:
@@ -109,6 +114,7 @@ class Operations(Run):
             outcomes.append(error)
             if error is None:
                 world.model.answered(change, succeeded=True)
+                self.checks.reports.check_warnings(call, cluster.warnings)
                 self.history.restored.clear()
                 world.events.answered(change)
             elif isinstance(error, NotFoundError | ExistsError):
@@ -146,7 +152,7 @@ class Operations(Run):
         answers: list[object] = []
         self.world.call(
             self._client(client),
-            lambda call, cluster: answers.append(self._answer(read, call, cluster)),
+            lambda call, cluster: answers.append(self._answer(read, call, cluster, timeout)),
             self._new_read(read),
             wait=wait,
             timeout=timeout,
@@ -161,11 +167,11 @@ class Operations(Run):
             b"",
         )
 
-    def _answer(self, read: Read, call: Call, cluster: Cluster) -> object:
+    def _answer(self, read: Read, call: Call, cluster: Cluster, timeout: float | None = None) -> object:
         """In the thread of a call: read, and check the answer."""
         world, request = self.world, deref(call.request)
         call.is_slow |= bool(read.pause)
-        answer = self._attempt(call, cluster, partial(read.perform, cluster, call.timeout))
+        answer = self._attempt(call, cluster, partial(read.perform, cluster, timeout))
         if isinstance(answer, ClusterError) and not isinstance(answer, NotFoundError | DamagedError):
             world.model.unknown(request)
             return answer

@@ -87,7 +87,8 @@ class Program(NamedTuple):
         while length:
             for start in reversed(range(0, len(best.steps), length)):
                 shorter = best._replace(steps=best.steps[:start] + best.steps[start + length :])
-                if _kind_of(shorter.failure()) == _kind_of(error):
+                most_steps = None if steps_done == len(self.steps) else len(shorter.steps)  # finish costs most
+                if _kind_of(shorter.outcome(most_steps).error) == _kind_of(error):
                     best = shorter
             length = length // 3 if length > 2 else length - 1
         return best

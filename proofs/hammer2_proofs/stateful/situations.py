@@ -113,7 +113,7 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
     "status_between_puts": {"client": _CLIENTS},
     "command": {"client": _CLIENTS, "name": ("get", "fsck", "rescue"), "file": _NAMES, "node": _NODES},
     "resync": {"client": _CLIENTS, "wait": (_FOREVER, _FOREVER, _FOREVER, *_WAITS)},
-    "replace": {"node": _NODES, "client": _CLIENTS, "wait": (_FOREVER, _FOREVER, _FOREVER, *_WAITS)},
+    "replace": {"node": _NODES, "client": _CLIENTS, "wait": (_FOREVER, _FOREVER, _FOREVER, *_WAITS), "grows": _EITHER},
     "delete_image": {"node": _NODES, "client": _CLIENTS, "writes": _EITHER},
     "recover": {},
     "heal": {},

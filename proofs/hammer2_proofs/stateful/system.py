@@ -8,7 +8,7 @@ from functools import partial
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.api.repair import NodeReport
-from hammer2_proofs.stateful.contents import markers_of
+from hammer2_proofs.stateful.contents import SIZE, markers_of
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.faults import fault
 from hammer2_proofs.stateful.history import Trouble
@@ -25,14 +25,18 @@ class System(Inspection, Traffic):
         """Call resync. Every node that it calls in sync is sound and holds everything (C90)."""
         self._repair(client, wait)
 
-    def replace(self, node: int, client: int = 0, wait: float = math.inf) -> None:
-        """Call replace. It empties no other node, and destroys no last good copy that it can read."""
+    def replace(self, node: int, client: int = 0, wait: float = math.inf, grows: bool = False) -> None:
+        """Call replace, perhaps to grow. It empties no other node, and destroys no last good copy that it can read."""
         world, history, n = self.world, self.history, self._node(node)
         if any(call.replaces is not None for call in world.calls):
             world.end_calls()
         began, lost, was_idle = world.now, {*history.lost}, not world.calls
-        self._repair(client, wait, replaces=n)
+        size = world.disk(n).image.size + SIZE if grows else None
+        reports = self._repair(client, wait, replaces=n, size=size)
         if was_idle and not (world.calls or history.since(began) or history.worn):
+            if reports and reports[n].in_step:
+                require(size in (None, world.disk(n).image.size), f"the new image of node {n} has not {size} bytes")
+                require(not self.site.has_old_image(n), f"replace has kept the old image of node {n}")
             for marker in sorted(history.lost - lost):
                 is_needed = all(marker in self._markers_in(contents) for contents in world.model.possible())
                 require(not is_needed, f"replace has destroyed the last good copy of {marker!r}")
@@ -58,7 +62,9 @@ class System(Inspection, Traffic):
         self.history.end(Trouble.DELETION, node=n)
         site.start_nodes()
 
-    def _repair(self, client: int, wait: float = math.inf, replaces: int | None = None) -> list[NodeReport]:
+    def _repair(
+        self, client: int, wait: float = math.inf, replaces: int | None = None, size: int | None = None
+    ) -> list[NodeReport]:
         """Start resync, or replace of a node. The list that is returned will hold its reports."""
         reports: list[NodeReport] = []
         if replaces is not None:
@@ -66,7 +72,7 @@ class System(Inspection, Traffic):
 
         def perform(call: Call, cluster: Cluster) -> None:
             call.replaces = replaces
-            repair = cluster.resync if replaces is None else partial(cluster.replace, replaces)
+            repair = cluster.resync if replaces is None else partial(cluster.replace, replaces, size=size)
             outcome = self._attempt(call, cluster, repair)
             if not isinstance(outcome, ClusterError):
                 reports.extend(outcome)
@@ -96,6 +102,8 @@ class System(Inspection, Traffic):
         if healing.damage():
             self.read()
             self.world.wait(0.1)  # the client tells the nodes of their damage after its answer
+            if not (self.site.auto_resync or history.worn) and (status := self._status(0)):
+                require(not status.healthy, f"status misses the damage that a read has met: {status}")
             self._await_end_of(
                 self._damage_after_a_read if self.site.auto_resync else healing.damage, Rare.HEALED_DAMAGE
             )

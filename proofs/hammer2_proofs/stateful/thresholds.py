@@ -22,6 +22,7 @@ SMALL_VALUES: Final[Mapping[str, tuple[float, ...]]] = {
     "device.cache._MISSES_BEFORE_READ_AHEAD": (2,),
     "device.frozen._MEMORY_BYTES": (1,),
     MOST_VIEWS: (3,),
+    "core.timing.VIEW_SECONDS": (8.0,),
     "core.timing.LEASE_SECONDS": (1.0,),
     "api.fair_lock.GROUP_FILES": (2, 3),
     "api.download.SMALL_FILE_BYTES": (0, 1 << 10),

@@ -233,7 +233,7 @@ def test_a_cluster_and_its_healer_outlast_a_shortage(tmp_path, monkeypatch, capl
             wait_until(lambda: "cannot resync" in caplog.text)
         wait_until(lambda: cluster.status().healthy)
         cluster.put("after", b"x")
-    wait_until(lambda: {*threading.enumerate()} <= threads and len(os.listdir("/dev/fd")) <= files)  # noqa: PTH208
+    wait_until(lambda: {*threading.enumerate()} <= threads and len([*Path("/dev/fd").iterdir()]) <= files)
 
 
 @pytest.mark.parametrize("allowed", [0, 1, 3, 6])

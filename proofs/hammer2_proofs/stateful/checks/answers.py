@@ -1,5 +1,6 @@
 """The promise of a call: it succeeds unless a fault explains its failure, and it ends within its timeout."""
 
+from collections.abc import Callable
 from typing import Final
 
 from hammer2_cluster.api.errors import (
@@ -11,6 +12,7 @@ from hammer2_cluster.api.errors import (
     TimedOutError,
     UnknownOutcomeError,
 )
+from hammer2_cluster.core import timing
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.images import CHUNK_BYTES
@@ -21,6 +23,15 @@ from hammer2_proofs.stateful.world import Call, Interrupted, World
 LONGEST_CALL_SECONDS: Final = 40
 """Beside a sound majority, a call that is alone ends within this time, whatever the other nodes do."""
 TIMEOUT_SLACK_SECONDS: Final = 0.25
+
+
+def is_refused(use: Callable[[], object]) -> bool:
+    """Return whether a function raises StoreError, as a use of a cluster that is not allowed must."""
+    try:
+        use()
+    except StoreError:
+        return True
+    return False
 
 
 class Answers:
@@ -61,8 +72,9 @@ class Answers:
         if history.is_client_impaired(call.client, call.began):
             return False
         impaired = history.impaired_nodes(call.client, call.began)
-        if call.replaces in impaired.intersection(world.site.served):
-            return False
+        if call.replaces in world.site.served and history.has_had_faults:  # an older request to it may yet fail
+            if call.replaces in history.impaired_nodes(call.client, call.began - timing.ANSWER_SECONDS):
+                return False
         usable = {n for n in world.masters if call.disks[n].tid and world.disk(n).tid and self._has_room(call, n)}
         usable -= impaired | {call.replaces}
         if self._has_failed_midway(call):

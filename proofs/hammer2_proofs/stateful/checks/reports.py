@@ -1,6 +1,6 @@
-"""The promise of ``status``, ``fsck`` and ``resync``: they report every fault of the disks, and no other."""
+"""The promise of ``status``, warnings, ``fsck`` and ``resync``: they report every fault of the disks, and no other."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from hammer2_cluster.api.health import Status
@@ -8,7 +8,10 @@ from hammer2_cluster.api.repair import NodeReport
 from hammer2_proofs.stateful.audit import Disk
 from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import require
+from hammer2_proofs.stateful.thresholds import QUEUE_BYTES
 from hammer2_proofs.stateful.world import Call, World
+
+_ROOMY_BYTES: Final = 5 << 16
 
 
 class Reports:
@@ -56,6 +59,31 @@ class Reports:
         writers = [n for n in disks.keys() & world.masters if n not in history.suspects and disks[n].tid]
         if sum(disks[n].version.has_room_for(newest, 0) for n in writers) >= world.majority and not history.restored:
             require(status.writable and status.readable, f"status misses a sound majority: {status}")
+
+    def check_warnings(self, call: Call, warnings: Mapping[int, str]) -> None:
+        """After an acknowledged change, the warnings name the absent nodes, and no node of a store without faults."""
+        history = self._history
+        if call.is_alone:
+            for n in history.absent_nodes(call.began):
+                require(n in warnings, f"a change has not warned of the absent node {n}, only of {warnings}")
+            if self._is_untroubled(call) and len({disk.tid for disk in call.disks}) == 1:
+                require(not warnings, f"a change warns of sound nodes: {warnings}")
+
+    def check_closed(self, call: Call, warnings: Mapping[int, str]) -> None:
+        """A cluster that closes lets the nodes finish their writes, or warns of them."""
+        if self._is_untroubled(call) and self._world.site.client_count == 1:
+            for n in {*self._world.nodes} - warnings.keys():
+                drive = self._world.site.drive(n)
+                is_finished = not drive.has_unsynced_header and (not drive.disk.prepared or drive.disk is call.disks[n])
+                require(is_finished, f"a closed cluster has left node {n} in the middle of a commit")
+
+    def _is_untroubled(self, call: Call) -> bool:
+        """Return whether nothing can have made a client leave a node out."""
+        history, newest = self._history, self._world.newest_version()
+        has_room = all(disk.version.has_room_for(newest, _ROOMY_BYTES) for disk in call.disks)
+        is_quick = not (call.is_slow or call.timeout or QUEUE_BYTES in self._world.thresholds)
+        has_faults = history.has_had_faults or history.suspects or history.since(call.began)
+        return has_room and is_quick and not has_faults
 
     def check_fsck(self, call: Call, problems: dict[int, Sequence[object]]) -> None:
         """Compare the problems that fsck has found on each node that it has read with the disks."""
