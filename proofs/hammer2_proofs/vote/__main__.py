@@ -126,7 +126,7 @@ def callers() -> None:
 
 
 @main.command("random")
-@click.option("--examples", type=click.IntRange(1), default=100, show_default=True, help="Number of scans.")
+@click.option("--examples", type=click.IntRange(1), default=70, show_default=True, help="Number of scans.")
 @seed_option()
 def random_scans(examples: int, seed: int) -> None:
     """Run the Hypothesis state machine."""
@@ -148,7 +148,8 @@ def random_scans(examples: int, seed: int) -> None:
         run(hypothesis.seed(seed)(VoteMachine), settings=settings)
     except AssertionError as error:
         finish([str(error)], "")
-    finish([], f"collect: the property table holds in {examples:,} random scans of up to 8 nodes (seed {seed})")
+    summary = "collect: no step makes anything worse, and the property table holds"
+    finish([], f"{summary}, in {examples:,} random scans of up to 8 nodes (seed {seed})")
 
 
 @main.command

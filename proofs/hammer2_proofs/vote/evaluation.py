@@ -6,8 +6,10 @@ from typing import Any, Final, TypeAlias
 
 from hammer2_cluster.decision import cluster_check, xop
 from hammer2_spec.vote import check, collect
+from hammer2_spec.vote.advice import GROUPS
 from hammer2_spec.vote.calls import Call, Collected, Result, Run
-from hammer2_spec.vote.repairs import Repairs
+from hammer2_spec.vote.findings import findings_of
+from hammer2_spec.vote.repairs import UPSTREAM, Repairs
 
 Case: TypeAlias = Call | Run
 Answers: TypeAlias = Sequence[Result | Collected]
@@ -72,3 +74,14 @@ def violated_by(case: Case, ask: Callable[[Case], Any], *, reorder: bool = True)
 def violated(case: Case, repairs: Repairs) -> set[str]:
     """Name the properties that the reference violates on a case."""
     return violated_by(case, partial(answer, repairs=repairs))
+
+
+def problems_with(case: Case) -> Iterator[str]:
+    """Yield whatever a case contradicts: a recommended step, or the property table."""
+    repairs, failing = UPSTREAM, violated(case, UPSTREAM)
+    yield from (f"{it} fails upstream, and has no finding" for it in sorted(failing) if not findings_of(it))
+    for group in GROUPS:
+        repairs = repairs._replace(**dict.fromkeys(group, True))
+        before, failing = failing, violated(case, repairs)
+        yield from (f"{' + '.join(group)} breaks {it}" for it in sorted(failing - before))
+    yield from (f"{it} fails after the last step" for it in sorted(failing))

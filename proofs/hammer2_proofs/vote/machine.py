@@ -1,21 +1,27 @@
 """A Hypothesis state machine for scans beyond the explored bounds: 8 nodes of any type, 64-bit numbers, WAITALL."""
 
+from random import Random
+
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from hammer2_cluster.decision import vote
-from hammer2_proofs.vote.cases import EDGES, TYPES
-from hammer2_proofs.vote.evaluation import assumed, violated
+from hammer2_proofs.vote.cases import EDGES, TYPES, random_call
+from hammer2_proofs.vote.evaluation import Case, assumed, problems_with
 from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.calls import COLLECT, Chain, Entry, Event, Run
 from hammer2_spec.vote.constants import ECHECK, EIO, ENOENT, NOWAIT, TOP, VOTERS, WAITALL
-from hammer2_spec.vote.findings import findings_of
 from hammer2_spec.vote.notation import arguments
-from hammer2_spec.vote.repairs import REPAIRED, UPSTREAM
+from hammer2_spec.vote.repairs import REPAIRED
 
 NUMBERS = st.integers(0, 3) | st.sampled_from(EDGES) | st.integers(0, TOP)
 KEYS = 6
 NODES = st.integers(0, MAXCLUSTER - 1)
+
+
+def _check(case: Case) -> None:
+    if problems := [*problems_with(case)]:
+        raise AssertionError(f"{'; '.join(problems)}: hammer2-cluster resolve {' '.join(arguments(case))}")
 
 
 class VoteMachine(RuleBasedStateMachine):
@@ -66,15 +72,20 @@ class VoteMachine(RuleBasedStateMachine):
         self.state = vote.collect(self.state, mode, REPAIRED)
         self._record(Event("collect", mode=mode))
 
+    @rule(seed=st.integers(0, 2**32))
+    def vote_once(self, seed: int) -> None:
+        """Check the recommended steps on one call of check, with faults, among the same nodes."""
+        _check(random_call(Random(seed), self.run.types, self.run.nmasters))  # noqa: S311 - not a secret
+
     @invariant()
     def the_property_table_holds(self) -> None:
-        """Require all properties of the repaired code, and those without a finding of upstream.
+        """Require that no recommended step makes the scan worse, and that only properties with a finding fail.
 
         The scan is completed first, because a lost entry shows only at the end.
         """
         rest = [Event("feed", slot, entry) for slot, entries in enumerate(self.ahead) for entry in entries]
         rest += [Event("done", slot) for slot, running in enumerate(self.state.running) if running]
         run = self.run._replace(events=(*self.run.events, *rest, *[COLLECT] * (KEYS + 1)))
-        broken = violated(run, REPAIRED) | {it for it in violated(run, UPSTREAM) if not findings_of(it)}
-        if broken or not assumed(run):
-            raise AssertionError(f"{sorted(broken)}: hammer2-cluster resolve {' '.join(arguments(run))}")
+        if not assumed(run):
+            raise AssertionError(f"the scan breaks the assumptions: hammer2-cluster resolve {' '.join(arguments(run))}")
+        _check(run)
