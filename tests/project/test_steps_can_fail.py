@@ -71,7 +71,7 @@ BUGS = {
     "recorded-syncs": Bug(
         THREAD, "max(mine.snap, theirs.snap)", "theirs.snap", program("check", "sync.jsonl"), "tree at /"
     ),
-    "sync-orders": Bug(THREAD, "mine.bytes = theirs.bytes", "pass", [*SYNC, "explore"], "is refuted with"),
+    "sync-orders": Bug(THREAD, "tid=0, has_space", "tid=tid, has_space", [*SYNC, "explore"], "is refuted with"),
     "sync-advice": Bug(
         "spec/hammer2_spec/sync/findings.py",
         '    ("resize",),\n',
@@ -79,7 +79,7 @@ BUGS = {
         [*SYNC, "advice"],
         "vote breaks ",
     ),
-    "sync-random": Bug(THREAD, "mine.attr = theirs.attr", "pass", [*SYNC, "random"], "with the semantics"),
+    "sync-random": Bug(THREAD, "mine.attr = theirs.attr", "pass", [*SYNC, "random"], "fails with all repairs"),
     "recorded-calls": Bug(*DECISION, program("check", "--records", "300", "resolve.jsonl"), " diverged"),
     "recorded-traces": Bug(*CREATE, program("check", "--records", "300", "traces.jsonl"), "refs"),
     "every-small-configuration": Bug(

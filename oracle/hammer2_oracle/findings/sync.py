@@ -7,26 +7,31 @@ import click
 
 from hammer2_cluster.decision.registry import SYNC
 from hammer2_cluster.decision.sync.thread import synchronize
-from hammer2_oracle.findings.advice import when_to_apply
 from hammer2_oracle.findings.entry import Again, Entry, Kind, Section
 from hammer2_oracle.sync.examples import draw, stored
 from hammer2_oracle.sync.records import record_of
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.sync.evaluation import violated
 from hammer2_proofs.sync.examples import evidence, smallest
-from hammer2_spec.sync.findings import FINDINGS, GROUPS, VOTE, Finding, property_table, repairs_of
-from hammer2_spec.sync.properties import BY_NAME
+from hammer2_spec.sync.findings import FINDINGS, GROUPS, Finding, property_table, repairs_of
 from hammer2_spec.sync.repairs import REPAIRED, applying, describe
 from hammer2_spec.sync.runs import Case
 from hammer2_spec.vote import findings as of_vote
 
-MASKED: Final = "Upstream, the defects of the vote stop the pass first. The runs below have the vote repaired."
+NOT_RECOMMENDED: Final = "It is **not recommended yet**: it lets the thread run into other defects."
+VOTE_TABLE: Final = "current-findings.md#the-decision-table"
 
 
-def step_of(finding: Finding) -> int:
-    """Return the number of the recommended step that has a finding's repair."""
-    switch = VOTE if finding.of_the_vote else finding.repair
-    return next(number for number, group in enumerate(GROUPS, 1) if switch in group)
+def step_of(finding: Finding) -> int | None:
+    """Return the number of the recommended step that has a finding's repair, if one does."""
+    return next((number for number, group in enumerate(GROUPS, 1) if finding.repair in group), None)
+
+
+def advice(finding: Finding) -> str:
+    """Say in a few words what to do about a finding."""
+    if step := step_of(finding):
+        return f"step {step}"
+    return "needs a change of design" if finding.needs_design else "patch known, not yet safe"
 
 
 def semantics_after(step: int) -> str:
@@ -34,9 +39,15 @@ def semantics_after(step: int) -> str:
     return describe(repairs_of([switch for group in GROUPS[:step] for switch in group]))
 
 
-def origin(finding: Finding) -> str:
-    """Name the defects of the vote that cause a finding, if any do."""
-    return ", ".join(number for number, it in of_vote.FINDINGS.items() if it.repair == finding.repair)
+def _repair_text(finding: Finding) -> str:
+    if finding.needs_design:
+        return f"- **Repair:** None is recommended, because this needs a change of design. {finding.remedy}"
+    text = f"- **Repair `{finding.repair}`:** {finding.remedy}"
+    if finding.of_the_vote:
+        origin = " and ".join(number for number, it in of_vote.FINDINGS.items() if it.repair == finding.repair)
+        text += f" This is {origin}; write the patch from [the vote's decision table]({VOTE_TABLE})."
+    step = step_of(finding)
+    return f"{text} " + (f"This is step {step} of {len(GROUPS)} in the safe order." if step else NOT_RECOMMENDED)
 
 
 class _InTheThread(Entry):
@@ -45,6 +56,7 @@ class _InTheThread(Entry):
     def __init__(self, number: str, finding: Finding) -> None:
         self.number, self.title, self.finding = number, finding.title, finding
         self.repair, self.description = finding.repair, finding.cause
+        self.heading = "With a recommended repair:" if step_of(finding) else "Without a recommended repair:"
         self.shown = applying(finding.shown_with)
 
     def examples(self) -> dict[str, Case]:
@@ -52,20 +64,12 @@ class _InTheThread(Entry):
 
     def sections(self) -> Iterator[Section]:
         it = self.finding
-        yield Section("Defect", [it.cause, *[MASKED] * it.masked])
-        for name, case in self.examples().items():
-            yield Section(
-                f"Smallest run that violates {name}", [f"Expected: {BY_NAME[name].__doc__}", [*draw(case, self.shown)]]
-            )
-        source = f"Yes, from {origin(it)}." if it.of_the_vote else "No. It remains with the vote repaired."
-        recorded = "No public recording shows it." if it.recorded is None else f"sync id {it.recorded}."
-        facts = {"Loss": it.loss, "With healthy nodes": it.healthy, "From the vote": source}
-        facts |= {"Rests on a stand-in": it.stand_in, "Recorded": recorded}
-        company = " It belongs to `vote`, which stands for all repairs of the vote." * it.of_the_vote
-        facts[f"Repair `{it.repair}`"] = (
-            f"{it.remedy}{company} {when_to_apply(VOTE if it.of_the_vote else it.repair, GROUPS)}"
-        )
-        yield Section("Assessment", [f"- **{label}:** {text}" for label, text in facts.items()])
+        yield Section("Defect", [f"{it.place}. {it.cause}"])
+        recorded = "" if it.recorded is None else f" Recording {it.recorded} shows the same defect in the C code."
+        yield Section("Example", [it.example + recorded, self.drawing()])
+        facts = [f"- **It takes:** {it.needs}.", f"- **Loss:** {it.loss}"]
+        facts += [f"- **Linux port:** {it.linux_port}"] * bool(it.linux_port)
+        yield Section("Assessment", [*facts, _repair_text(it)])
 
     def drawing(self) -> list[str]:
         return [*draw(self.examples()[self.finding.breaks[0]], self.shown)]
@@ -91,8 +95,16 @@ class _InTheThread(Entry):
 
 def _summary(number: str) -> dict[str, Any]:
     it = FINDINGS[number]
-    facts = {"of_the_vote": it.of_the_vote, "recorded": it.recorded, "recommended": semantics_after(step_of(it))}
-    return {"id": number, "title": it.title, "repair": it.repair, **facts}
+    return {
+        "id": number,
+        "title": it.title,
+        "repair": it.repair,
+        "of_the_vote": it.of_the_vote,
+        "recorded": it.recorded,
+        "step": step_of(it),
+        "needs_design": it.needs_design,
+        "recommended": semantics_after(step_of(it) or len(GROUPS)),
+    }
 
 
 def _entries() -> list[Entry]:

@@ -69,6 +69,8 @@ class Tally:
     interrupted: bool = False
     decisions: set[str] = field(default_factory=set)
     """The functions that the records belong to."""
+    options: tuple[str, ...] = ()
+    """Further options that a command needs to repeat this check."""
 
     @property
     def skipped(self) -> int:
@@ -83,6 +85,11 @@ class Tally:
             ExitStatus.DIFFER if self.diverged else ExitStatus.AGREE,
             ExitStatus.UNDECIDED if self.interrupted or self.undecided else ExitStatus.AGREE,
         )
+
+    def expect(self, records: int | None, files: Sequence[str], others: int = 0) -> None:
+        """Note a wrong number of records, if one is required. ``others`` were counted elsewhere."""
+        if records is not None and (count := self.records + others) != records:
+            self.note(Unreadable(" ".join(files), None, None, f"{count:,} records, expected {records:,}"))
 
     def note(self, unreadable: Unreadable) -> None:
         """Count an unreadable place, and keep it if it is among the first of its file."""
@@ -105,6 +112,8 @@ def check(
     max_divergences: int,
     watcher: Watcher,
     divert: Callable[[Lines], bool] | None = None,
+    *,
+    only: RecordKind | None = None,
 ) -> Tally:
     """Check every record of some files. After Ctrl-C, return the results so far.
 
@@ -115,6 +124,7 @@ def check(
         max_divergences: the number of differing fields to keep, or 0 for all. All records are counted.
         watcher: receives progress after each batch.
         divert: is offered each open file, and returns whether it consumed it.
+        only: the kind of all records. By default it is recognised from their keys.
 
     Raises:
         Contradiction: the compiled and the interpreted reference disagree.
@@ -123,7 +133,7 @@ def check(
     kept = 0
     try:
         with rare_garbage_collection():
-            for batch, bytes_read in _batches(files, tally, divert):
+            for batch, bytes_read in _batches(files, tally, divert, only):
                 try:
                     applied = _semantics_for(batch[0].kind, decision, semantics)
                 except ValueError as error:
@@ -166,7 +176,7 @@ def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Seman
 
 
 def _batches(
-    files: Sequence[str], tally: Tally, divert: Callable[[Lines], bool] | None
+    files: Sequence[str], tally: Tally, divert: Callable[[Lines], bool] | None, only: RecordKind | None
 ) -> Iterator[tuple[list[Row], int]]:
     """Yield batches of records of one kind, each with the number of bytes read since the previous batch."""
     for file in files:
@@ -178,7 +188,7 @@ def _batches(
             with Lines(file) as lines:
                 if divert and divert(lines):
                     continue
-                for item in read_records(lines):
+                for item in read_records(lines, only):
                     if isinstance(item, Unreadable):
                         tally.note(item)
                         continue

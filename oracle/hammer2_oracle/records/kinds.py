@@ -32,7 +32,7 @@ class Difference(NamedTuple):
 class Undecided(NamedTuple):
     """A record that could not be decided."""
 
-    step: int
+    step: int | None
     """The step of a trace, from 0. Earlier steps agree."""
     reason: str
 
@@ -88,8 +88,12 @@ def kind_named(name: str) -> RecordKind:
     return kind
 
 
-def read_records(lines: Lines) -> Iterator[tuple[int, bytes, RecordKind, Any] | Unreadable]:
+def read_records(
+    lines: Lines, only: RecordKind | None = None
+) -> Iterator[tuple[int, bytes, RecordKind, Any] | Unreadable]:
     """Yield the line number, text, kind and value of each record, or an Unreadable for a malformed one.
+
+    With ``only``, every record is read as one of that kind.
 
     Raises:
         Unreadable: the rest of the file cannot be read.
@@ -98,12 +102,12 @@ def read_records(lines: Lines) -> Iterator[tuple[int, bytes, RecordKind, Any] | 
     for number, line in json_texts(lines):
         try:
             if kind is None:
-                kind = recognise(line)
+                kind = only or recognise(line)
             try:
                 record = kind.decode(line)
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
                 kind = None
-                kind = recognise(line)
+                kind = only or recognise(line)
                 record = kind.decode(line)
             if (key := key_twice(line, record)) is not None:
                 raise msgspec.ValidationError(f"Object contains field `{key}` more than once")

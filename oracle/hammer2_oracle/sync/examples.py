@@ -8,18 +8,18 @@ from typing import Final
 from hammer2_cluster.decision.sync.thread import synchronize
 from hammer2_oracle.sync.records import DECODER, SyncRecord
 from hammer2_proofs.support.paths import DATA
-from hammer2_proofs.sync.evaluation import at_once
 from hammer2_proofs.sync.examples import evidence
 from hammer2_proofs.sync.worlds import with_limit
 from hammer2_spec.sync.findings import Finding
-from hammer2_spec.sync.notation import entry_text, event_text, tree_lines
+from hammer2_spec.sync.notation import code_name, entry_text, event_text, inode_name, tree_lines
 from hammer2_spec.sync.repairs import Repairs
-from hammer2_spec.sync.runs import QUEUE, Case
-from hammer2_spec.vote.constants import MASTER
+from hammer2_spec.sync.runs import Case, LogEntry
+from hammer2_spec.vote.constants import ENOENT, MASTER, OK
 
 STORED: Final = DATA / "findings" / "sync.jsonl"
-SHOWN: Final = 36
-"""The number of log entries to draw."""
+SHOWN: Final = 12
+"""The number of steps to draw."""
+VERBS: Final = {"create": "create", "modify": "update", "delete": "delete"}
 ENDS: Final = {
     "done": "",
     "hang": ", where the thread waits forever",
@@ -43,28 +43,47 @@ def showing(record: SyncRecord, finding: Finding) -> bool:
 
 
 def draw(case: Case, repairs: Repairs) -> Iterator[str]:
-    """Draw the trees before a run, the run, and the own tree after it."""
+    """Draw the trees before a run, the steps that matter, and the own tree after it."""
     log, end, tree = synchronize(case, repairs)
     alike: dict[tuple[str, ...], list[str]] = {}
     for slot in (it for it in range(len(case.types)) if it != case.own):
         alike.setdefault((*tree_lines(case.nodes[slot]),), []).append(_slot(case, slot))
     for lines, slots in alike.items():
         yield from (f"{', '.join(slots)}:", *(f"    {it}" for it in lines))
-    yield f"{_slot(case, case.own)}, the own node, before:"
+    yield f"{_slot(case, case.own)}, before its thread runs:"
     yield from (f"    {it}" for it in tree_lines(case.nodes[case.own]))
-    if case != at_once(case):
-        turns = ("/".join("all" if it >= QUEUE else str(it) for it in turn) for turn in case.turns)
-        yield f"entries that the slots feed before each collect: {' '.join(turns)}"
-    requests: list[list[str]] = []
-    for entry in log[:SHOWN]:
-        requests += [[]] * (entry[0] in ("ask", "scan"))
-        requests[-1].append(entry_text(entry))
+    requests: list[list[LogEntry]] = []
+    for entry in log:
+        if entry[0] in ("ask", "scan"):
+            requests.append([])
+        requests[-1].append(entry)
+    steps = []
     for number, entries in enumerate(requests):
-        yield from (f"  * {event_text(it)}" for it in case.events if it.request == number)
-        yield from textwrap.wrap("; ".join(entries), 100, initial_indent="  > ", subsequent_indent="      ")
-    yield from ["  > ..."] * (len(log) > SHOWN)
-    yield f"the own node at the end{ENDS[end]}:"
+        steps += [event_text(it) for it in case.events if it.request == number]
+        steps += _request_text(entries, is_fatal=end != "done" and number == len(requests) - 1)
+    for step in steps[:SHOWN]:
+        yield from textwrap.wrap(step, 100, initial_indent="- ", subsequent_indent="  ")
+    yield from ["- ..."] * (len(steps) > SHOWN)
+    yield f"{_slot(case, case.own)}, at the end{ENDS[end]}:"
     yield from (f"    {it}" for it in tree_lines(tree))
+
+
+def _request_text(entries: list[LogEntry], *, is_fatal: bool) -> Iterator[str]:
+    """Say what a request changes, and how it fails. One that does neither is left out, unless the run ends in it."""
+    kind, *inode_number = entries[0]
+    inode, deeds = inode_name(*inode_number), []
+    for action, *numbers in entries[1:]:
+        subject = inode if kind == "ask" else f"key {numbers[0]}"
+        if action == "got" and numbers[0] not in (OK, ENOENT):
+            deeds.append(f"gets {code_name(numbers[0])} from the vote")
+        elif action in VERBS and numbers[-1] != OK:
+            deeds.append(f"fails to {VERBS[action]} {subject}")
+        elif action in VERBS and f"creates {subject}" not in deeds:
+            deeds.append(f"{VERBS[action]}s {subject}")
+    if deeds or is_fatal:
+        yield ", ".join([f"the thread {'asks about' if kind == 'ask' else 'scans'} {inode}", *deeds])
+    if entries[-1][0] == "pass":
+        yield f"the {entry_text(entries[-1])}"
 
 
 def _slot(case: Case, slot: int) -> str:

@@ -74,11 +74,16 @@ def draw(record: SyncRecord, found: list[Difference]) -> list[str]:
             a, b = (f"'{entry_text(it)}'" if it else "the end of the log" for it in (expected, got))
             lines.append(f"log[{step}]: expected {a}, got {b}")
         elif field == "tree":
-            a, b = (msgspec.json.encode(it["chain"]).decode() if it["chain"] else "no chain" for it in (expected, got))
-            lines.append(f"tree at /{'/'.join(map(str, expected['path']))}: expected {a}, got {b}")
+            lines.append(tree_difference_text(expected, got))
         else:
             lines.append(f"{field}: expected {expected}, got {got}")
     return lines
+
+
+def tree_difference_text(expected: dict[str, Any], got: dict[str, Any]) -> str:
+    """Write two versions of the chain at one path."""
+    a, b = (msgspec.json.encode(it["chain"]).decode() if it["chain"] else "no chain" for it in (expected, got))
+    return f"tree at /{'/'.join(map(str, expected['path']))}: expected {a}, got {b}"
 
 
 KIND: Final = RecordKind(

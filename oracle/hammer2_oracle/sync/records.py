@@ -78,7 +78,9 @@ class RemasterRow(EventRow, tag="remaster"):
 
 
 class FlushRow(EventRow, tag="flush"):
-    """The own node is flushed."""
+    """The nodes in ``slots`` are flushed. Without them, the own node is."""
+
+    slots: Annotated[tuple[SlotIndex, ...], Meta(max_length=MAXCLUSTER)] = ()
 
 
 class FailRow(EventRow, tag="fail"):
@@ -90,7 +92,7 @@ class FailRow(EventRow, tag="fail"):
 
 
 class WriteRow(EventRow, tag="write"):
-    """The front end replaces or removes a child of the inode at a path."""
+    """The front end replaces or removes a child of the inode at a path, and flushes the change."""
 
     slots: Annotated[tuple[SlotIndex, ...], Meta(max_length=MAXCLUSTER)]
     path: Annotated[tuple[Tid, ...], Meta(max_length=MAX_DEPTH)]
@@ -98,6 +100,13 @@ class WriteRow(EventRow, tag="write"):
     tid: Tid
     chain: InodeRow | DataRow | DirentRow | None
 
+
+class DeliverRow(WriteRow, tag="deliver"):
+    """A write that leaves the tids above it to a later flush."""
+
+
+EventRows: TypeAlias = list[StopRow | FreezeRow | RemasterRow | FlushRow | FailRow | WriteRow | DeliverRow]
+LogRow: TypeAlias = tuple[int | Literal["ask", "scan", "got", "create", "modify", "delete", "pass"], ...]
 
 LOG_LENGTHS: Final = {
     "ask": (2,),
@@ -118,15 +127,16 @@ class SyncRecord(Strict):
     own: SlotIndex
     nodes: Annotated[list[InodeRow | None], Meta(max_length=MAXCLUSTER)]
     turns: Annotated[tuple[tuple[Tid, ...], ...], Meta(min_length=1, max_length=MAX_LIST)]
-    ev: Annotated[list[StopRow | FreezeRow | RemasterRow | FlushRow | FailRow | WriteRow], Meta(max_length=MAX_LIST)]
+    ev: Annotated[EventRows, Meta(max_length=MAX_LIST)]
     refuse: Annotated[tuple[Tid, ...], Meta(max_length=MAX_LIST)]
     passes: Count
     limit: Count
-    log: tuple[tuple[int | Literal["ask", "scan", "got", "create", "modify", "delete", "pass"], ...], ...]
+    log: tuple[LogRow, ...]
     end: End
     tree: InodeRow
     id: int | UnsetType = UNSET
     k: str | UnsetType = UNSET
+    indirect: bool | UnsetType = UNSET
 
     def __post_init__(self) -> None:
         size = len(self.t)
@@ -149,23 +159,38 @@ class SyncRecord(Strict):
         """Convert the inputs to the specification's type."""
         nodes = tuple(None if it is None else _tree(it) for it in self.nodes)
         events = tuple(map(_event, self.ev))
-        return Case(self.m, self.t, self.own, nodes, self.turns, events, self.refuse, self.passes, self.limit)
+        rest = self.refuse, self.passes, self.limit, self.indirect is True
+        return Case(self.m, self.t, self.own, nodes, self.turns, events, *rest)
 
     def outcome(self) -> Outcome:
         """Convert the outputs to the specification's type."""
         return Outcome(cast("tuple[LogEntry, ...]", self.log), self.end, _tree(self.tree))
 
 
+class SyncResult(SyncRecord, kw_only=True, omit_defaults=True):
+    """The nodes before a pass, and its result. The other fields of a sync record are optional."""
+
+    turns: Annotated[tuple[tuple[Tid, ...], ...], Meta(max_length=MAX_LIST)] = ()
+    ev: Annotated[EventRows, Meta(max_length=MAX_LIST)] = msgspec.field(default_factory=list)
+    refuse: Annotated[tuple[Tid, ...], Meta(max_length=MAX_LIST)] = ()
+    passes: Count = 1
+    limit: Count = 0
+    log: tuple[LogRow, ...] = ()
+
+
 DECODER: Final = msgspec.json.Decoder(SyncRecord)
-ROW_LENGTHS: Final = {DATA: 7, DIRENT: 8, INODE: 10, "fail": 5, "write": 7}
+RESULT_DECODER: Final = msgspec.json.Decoder(SyncResult)
+ROW_LENGTHS: Final = {DATA: 7, DIRENT: 8, INODE: 10, "flush": 3, "fail": 5, "write": 7, "deliver": 7}
 """All other events have 2 elements."""
 
 
-def decode(line: bytes) -> SyncRecord:
+def decode(line: bytes, decoder: msgspec.json.Decoder[Any] = DECODER) -> SyncRecord:
     """Read a record, and locate a row that is too long, for which msgspec gives no path."""
     try:
-        return DECODER.decode(line)
+        return cast("SyncRecord", decoder.decode(line))
     except msgspec.ValidationError as error:
+        if "missing required field `turns`" in str(error) and "log" not in msgspec.json.decode(line):
+            raise msgspec.ValidationError("Has no turns and no log; judge it with --properties-only") from None
         if "at most length" not in str(error):
             raise
         record = msgspec.json.decode(line)
@@ -176,7 +201,8 @@ def decode(line: bytes) -> SyncRecord:
                 if len(row) > (most := ROW_LENGTHS.get(row[0], 2)):
                     raise msgspec.ValidationError(f"Expected `array` of length {most} - at `$.{path}`") from None
                 # The list grows while it is read.
-                waiting += [(f"{path}[6]", row[-1])] if row[0] == "write" else _elements(f"{path}[9]", row[-1])
+                is_write = row[0] in ("write", "deliver")
+                waiting += [(f"{path}[6]", row[-1])] if is_write else _elements(f"{path}[9]", row[-1])
         raise
 
 
@@ -238,12 +264,13 @@ def _tree(row: InodeRow | DataRow | DirentRow) -> Tree:
 
 
 def _event(row: EventRow, with_chain: bool = True) -> Event:
+    kind = cast("Any", row.__struct_config__.tag)
     if isinstance(row, FailRow):
         return Event("fail", row.request, (row.slot,), row.count, row.code)
     if isinstance(row, WriteRow):
         chain = _tree(row.chain) if row.chain and with_chain else None
-        return Event("write", row.request, row.slots, path=row.path, key=row.key, tid=row.tid, chain=chain)
-    return Event(cast("Any", row.__struct_config__.tag), *astuple(row))
+        return Event(kind, row.request, row.slots, path=row.path, key=row.key, tid=row.tid, chain=chain)
+    return Event(kind, *astuple(row))
 
 
 # ---- writing
@@ -260,12 +287,16 @@ def row_of(tree: Tree | None) -> list[Any] | None:
 
 
 def _event_row(it: Event) -> list[Any]:
-    if it.kind == "write":
+    if it.kind == "flush" and it.slots:
+        return [it.kind, it.request, it.slots]
+    if it.is_write:
         return [it.kind, it.request, it.slots, it.path, it.key, it.tid, row_of(it.chain)]
     return [it.kind, it.request, *((*it.slots, it.after, it.code) if it.kind == "fail" else ())]
 
 
 def record_of(case: Case, outcome: Outcome) -> dict[str, Any]:
     """Write a case with its outcome as a SyncRecord."""
-    inputs = (*case[:3], [*map(row_of, case.nodes)], case.turns, [*map(_event_row, case.events)], *case[-3:])
-    return dict(zip(SyncRecord.__struct_fields__, (*inputs, *outcome[:2], row_of(outcome.tree)), strict=False))
+    events = [*map(_event_row, case.events)]
+    inputs = (*case[:3], [*map(row_of, case.nodes)], case.turns, events, case.refuse, case.passes, case.limit)
+    record = dict(zip(SyncRecord.__struct_fields__, (*inputs, *outcome[:2], row_of(outcome.tree)), strict=False))
+    return record | ({"indirect": True} if case.indirect else {})

@@ -2,26 +2,35 @@
 
 import shlex
 import sys
+from collections.abc import Sequence
 from functools import partial
-from typing import Any, NoReturn
+from time import monotonic
+from typing import Final, NoReturn
 
 import click
 
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_proofs.sync.advice import planner
+from hammer2_proofs.sync.advice import further_step, planner, problems_with
 from hammer2_proofs.sync.evaluation import violates
-from hammer2_proofs.sync.exploration import BOUNDS, SMALL_BOUNDS, explore
+from hammer2_proofs.sync.exploration import BOUNDS, DEEP_BOUNDS, SMALL_BOUNDS, explore
+from hammer2_proofs.sync.random_cases import numbered_case
 from hammer2_proofs.sync.shrinking import shrink
-from hammer2_spec.sync.findings import GROUPS, PRIORITY, VOTE, property_table, repairs_of
+from hammer2_spec.sync.findings import GROUPS, VOTE, property_table, repairs_of
 from hammer2_spec.sync.repairs import REPAIRED, UPSTREAM, describe
 
+SAMPLES: Final = 3000
+"""The number of random cases among which a further step must make none worse."""
 
-def finish(problems: list[str], summary: str, status: ExitStatus = ExitStatus.DIFFER) -> NoReturn:
-    """Print the summary, or the problems, and exit."""
+
+def finish(
+    problems: list[str], summary: str, status: ExitStatus = ExitStatus.DIFFER, arguments: Sequence[str] = ()
+) -> NoReturn:
+    """Print the summary, or the problems and the arguments that reproduce them, and exit."""
     if problems:
-        print("Reproduce with:", shlex.join([sys.executable, "-m", "hammer2_proofs.sync", *sys.argv[1:]]))
+        command = [sys.executable, "-m", "hammer2_proofs.sync", *(arguments or sys.argv[1:])]
+        print("Reproduce with:", shlex.join(command))
     print("\n".join(problems) or summary)
     sys.exit(status if problems else ExitStatus.AGREE)
 
@@ -43,14 +52,14 @@ def main() -> None:
 
 
 @main.command("explore")
-@click.option("--more-faults", type=click.IntRange(0, 1), default=0, help="Raise the bounds on faults.")
-def explore_all(more_faults: int) -> None:
+@click.option("--deep", is_flag=True, help="Use the larger bounds.")
+def explore_all(deep: bool) -> None:
     """Explore small clusters in every arrival order, with disturbances at every point."""
     table, total, counts = property_table(), 0, {}
     for column, repairs in (("repaired", REPAIRED), ("upstream", UPSTREAM), ("repaired_vote", repairs_of([VOTE]))):
         expected = {row.name for row in table if getattr(row, column) == "refuted"}
         refuted: set[str] = set()
-        for bounds in (it._replace(faults=it.faults + more_faults * (it.disturbances < 2)) for it in BOUNDS):
+        for bounds in DEEP_BOUNDS if deep else BOUNDS:
             runs, found = explore(bounds, repairs)
             print(f"{describe(repairs)}: {bounds}: {runs:,} runs", flush=True)
             for name in sorted(found.keys() - expected):
@@ -58,61 +67,51 @@ def explore_all(more_faults: int) -> None:
                 finish([f"{name} is refuted with the semantics {describe(repairs)}, contrary to the findings"], "")
             refuted |= found.keys()
             total += runs
-        if held := sorted(expected - refuted):
+        if not deep and (held := sorted(expected - refuted)):
             finish([f"{it} holds with the semantics {describe(repairs)}, contrary to the findings" for it in held], "")
         counts[column] = len(refuted)
     finish(
         [],
         f"sync: {counts['upstream']} of {len(table)} properties refuted upstream, {counts['repaired_vote']} with the "
-        "vote "
-        f"repaired, none with all repairs; {total:,} runs of 1 to 4 masters in every arrival order",
+        f"vote repaired, none with all repairs; {total:,} runs of 1 to 4 masters in every arrival order",
     )
 
 
 @main.command
-@click.option("--derive", is_flag=True, help="Use all bounds, and also derive the smallest steps.")
-def advice(derive: bool) -> None:
+@click.option("--derive", is_flag=True, help="Use larger bounds, and also look for a further safe step.")
+@seed_option()
+def advice(derive: bool, seed: int) -> None:
     """Check that no recommended step makes any property fail on an input where it held."""
-    plans, applied = planner(BOUNDS if derive else SMALL_BOUNDS), frozenset[str]()
+    plans = planner(BOUNDS if derive else SMALL_BOUNDS)
     with progress_display("checking the steps") as update:
-        for group in GROUPS:
-            update(text=" + ".join(group))
-            if found := plans.regression(applied, applied | {*group}):
-                print(found.input)
-                finish([f"{' + '.join(group)} breaks {found.property}"], "")
-            applied |= {*group}
-        update(text="deriving the steps")
-        if derive and (derived := plans.plan(PRIORITY)) != [*GROUPS]:
-            finish([f"the smallest safe steps are {derived}"], "")
-    if repairs_of(applied) != REPAIRED:
-        finish(["the steps leave out a repair"], "")
-    finish([], f"sync: none of the {len(GROUPS)} recommended steps makes an input worse" + ", or can be split" * derive)
+        for problem in plans.unsafe(GROUPS, lambda case, _: str(case)):
+            finish([problem], "")
+        update(text="looking for a further step")
+        if derive and (group := further_step(planner(BOUNDS, [*map(numbered_case, range(seed, seed + SAMPLES))]))):
+            finish([f"no input was found that {' + '.join(group)} makes worse after the recommended steps"], "")
+    summary = f"sync: none of the {len(GROUPS)} recommended steps makes an input worse"
+    finish([], summary + ", and every group of the other patches does" * derive)
 
 
 @main.command("random")
-@click.option("--examples", type=click.IntRange(1), default=40, show_default=True, help="Number of clusters.")
+@click.option("--examples", type=click.IntRange(1), default=600, show_default=True, help="Number of cases.")
+@click.option("--minutes", type=click.IntRange(1), help="Go on for this long instead.")
 @seed_option()
-def random_runs(examples: int, seed: int) -> None:
-    """Run the Hypothesis state machine."""
-    import hypothesis.stateful  # noqa: PLC0415 - slow to import
-
-    from hammer2_proofs.sync.machine import SyncMachine  # noqa: PLC0415 - slow to import
-
-    settings = hypothesis.settings(
-        max_examples=examples,
-        stateful_step_count=15,
-        database=None,
-        deadline=None,
-        suppress_health_check=list(hypothesis.HealthCheck),
-        report_multiple_bugs=False,
+def random_runs(examples: int, minutes: int | None, seed: int) -> None:
+    """Check the recommended steps and the property table on large random cases."""
+    deadline, done = monotonic() + 60 * (minutes or 0), 0
+    with progress_display("random cases") as update:
+        while monotonic() < deadline if minutes else done < examples:
+            case = numbered_case(seed + done)
+            if problems := [*problems_with(case)]:
+                print(shrink(case, lambda it: problems[0] in problems_with(it)))
+                finish(problems, "", arguments=["random", "--examples=1", f"--seed={seed + done}"])
+            done += 1
+            update(text=f"{done:,} random cases")
+    finish(
+        [],
+        f"sync: no step makes any of {done:,} random cases worse, and the property table holds (seed {seed})",
     )
-    run: Any = hypothesis.stateful.run_state_machine_as_test
-    try:
-        run(hypothesis.seed(seed)(SyncMachine), settings=settings)
-    except AssertionError as error:
-        print(error)
-        finish([str(error).partition(":")[0]], "")
-    finish([], f"sync: the property table holds on {examples:,} random clusters of up to 8 nodes (seed {seed})")
 
 
 if __name__ == "__main__":

@@ -1,42 +1,67 @@
-"""Check that the recommended steps make nothing worse, and derive them.
+"""Check that the recommended steps make nothing worse, and that no further step could be recommended.
 
-An input is a case without its schedule, and it violates a property if it does so in some arrival order. A repair
-changes the number of collects, so one fixed schedule would not mean the same before and after it.
+A step makes an input worse if a property fails that held before, with the same schedule and the same events. A panic
+counts as a failure of every property: it is the worst result, and the run has no later behaviour to compare with.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 
-from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
-from hammer2_proofs.sync.evaluation import at_once, history_of, violated_in
+from hammer2_proofs.support.safe_repairs import Checker, Group, NoSafePlan, Planner, Switches
+from hammer2_proofs.sync.evaluation import both_histories, violated, violated_in
 from hammer2_proofs.sync.exploration import runs
-from hammer2_proofs.sync.orders import every_order
 from hammer2_proofs.sync.worlds import Bounds
-from hammer2_spec.sync.findings import repairs_of
+from hammer2_spec.sync.assumptions import assumed
+from hammer2_spec.sync.findings import GROUPS, GUARANTEED, PATCHES, findings_of, repairs_of
+from hammer2_spec.sync.properties import BY_NAME, the_thread_never_panics
+from hammer2_spec.sync.repairs import REPAIRED, UPSTREAM
 from hammer2_spec.sync.runs import Case
 
 
-def violated_in_some_order(case: Case, switches: Switches) -> set[str]:
-    """Name the properties that a case can violate."""
-    repairs = repairs_of(switches)
-    batch = history_of(at_once(case), repairs)
-    return {name for history in every_order(case, repairs) for name in violated_in(history, batch)}
+def _counted(failing: set[str]) -> set[str]:
+    return {*BY_NAME} if the_thread_never_panics.__name__ in failing else failing
 
 
-def planner(all_bounds: Sequence[Bounds], known: Iterable[Case] = ()) -> Planner[Case]:
-    """Return a planner whose inputs are the cases within some bounds."""
-    verdicts: dict[tuple[Case, Switches], set[str]] = {}
+def harm(case: Case, switches: Switches) -> set[str]:
+    """Name the properties that count as violated."""
+    return _counted(violated(case, repairs_of(switches)))
 
-    def violated(case: Case, switches: Switches) -> set[str]:
-        if (case, switches) not in verdicts:
-            verdicts[case, switches] = violated_in_some_order(case, switches)
-        return verdicts[case, switches]
+
+def problems_with(case: Case) -> Iterator[str]:
+    """Yield whatever a case contradicts: a recommended step, or the property table.
+
+    The steps are checked on every case, and the table on those that meet the assumptions.
+    """
+    histories = both_histories(case, UPSTREAM)
+    failing = violated_in(*histories)
+    if assumed(histories[0]):
+        yield from (f"{it} fails upstream, and has no finding" for it in sorted(failing) if not findings_of(it))
+    applied: list[str] = []
+    for group in GROUPS:
+        applied += group
+        if (changed := both_histories(case, repairs_of(applied))) != histories:
+            before, histories, failing = _counted(failing), changed, violated_in(*changed)
+            yield from (f"{' + '.join(group)} breaks {it}" for it in sorted(failing - before))
+    yield from (f"{it} fails after the recommended steps" for it in GUARANTEED if it in failing)
+    histories = both_histories(case, REPAIRED)
+    if assumed(histories[0]):
+        yield from (f"{it} fails with all repairs" for it in sorted(violated_in(*histories)))
+
+
+def planner(all_bounds: Sequence[Bounds], samples: Sequence[Case] = (), known: Iterable[Case] = ()) -> Planner[Case]:
+    """Return a planner whose inputs are the runs within some bounds, and some more cases."""
 
     def suspects(_before: Switches, after: Switches) -> Iterator[Case]:
+        yield from samples
         for bounds in all_bounds:
-            found: dict[Case, set[str]] = {}
-            for case, names in runs(bounds, repairs_of(after)):
-                found.setdefault(at_once(case), set()).update(names)
-            verdicts.update({(case, after): names for case, names in found.items()})
-            yield from (case for case, names in found.items() if names)
+            yield from (case for case, names in runs(bounds, repairs_of(after)) if names)
 
-    return Planner(Checker(violated, suspects), known)
+    return Planner(Checker(harm, suspects), known)
+
+
+def further_step(plans: Planner[Case]) -> Group | None:
+    """Find a group of the remaining patches that is safe after the recommended steps."""
+    applied = frozenset(it for group in GROUPS for it in group)
+    with suppress(NoSafePlan):
+        return plans.smallest(applied, [it for it in PATCHES if it not in applied])
+    return None

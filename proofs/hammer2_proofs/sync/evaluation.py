@@ -5,7 +5,8 @@ from typing import Literal
 from hammer2_cluster.decision.sync.chains import save
 from hammer2_cluster.decision.sync.host import Host
 from hammer2_cluster.decision.sync.thread import Thread
-from hammer2_spec.sync.properties import PROPERTIES, arrival_order_is_irrelevant, assumed
+from hammer2_spec.sync.assumptions import assumed
+from hammer2_spec.sync.properties import PROPERTIES, arrival_order_is_irrelevant
 from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import QUEUE, Case, History, Moment
 from hammer2_spec.transition_system import replaced
@@ -25,15 +26,15 @@ class Observed(Host):
             nodes = tuple(None if root is None else save(root) for root in self.roots)
         elif cause == "change" and (root := self.roots[own]):
             nodes = replaced(nodes, own, save(root))
-        self.moments.append(Moment(cause, nodes, self.requests))
+        self.moments.append(Moment(cause, nodes, self.requests, self.front_end.is_settled))
 
     def history(self) -> History:
         """Run the thread."""
         outcome = Thread(self).run()
         if outcome.end != "done":  # it may have stopped within a change
             nodes = replaced(self.moments[-1].nodes, self.case.own, outcome.tree)
-            self.moments.append(Moment("change", nodes, self.requests))
-        return History(self.case, tuple(self.moments), outcome)
+            self.moments.append(Moment("change", nodes, self.requests, self.front_end.is_settled))
+        return History(self.case, tuple(self.moments), outcome, self.stranded)
 
 
 def at_once(case: Case) -> Case:
@@ -52,9 +53,15 @@ def history_of(case: Case, repairs: Repairs) -> History:
     return Observed(case, repairs).history()
 
 
+def both_histories(case: Case, repairs: Repairs) -> tuple[History, History]:
+    """Run a case with its own schedule, and with that of ``at_once``."""
+    history = history_of(case, repairs)
+    return history, history if case == at_once(case) else history_of(at_once(case), repairs)
+
+
 def violated(case: Case, repairs: Repairs) -> set[str]:
     """Name the properties that a case violates."""
-    return violated_in(history_of(case, repairs), history_of(at_once(case), repairs))
+    return violated_in(*both_histories(case, repairs))
 
 
 def violates(name: str, repairs: Repairs, case: Case) -> bool:

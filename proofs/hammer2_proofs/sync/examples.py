@@ -1,56 +1,80 @@
 """Find the smallest run that shows a finding."""
 
+from functools import cache
 from itertools import product
 from typing import Final
 
 from hammer2_proofs.sync.evaluation import at_once, history_of, violated, violates
-from hammer2_proofs.sync.exploration import BOUNDS, SMALL_BOUNDS, runs
-from hammer2_proofs.sync.shrinking import shrink, size
+from hammer2_proofs.sync.exploration import BOUNDS, DEEP_BOUNDS, SMALL_BOUNDS, runs
+from hammer2_proofs.sync.shrinking import oddities, shrink, size
+from hammer2_proofs.sync.worlds import SMALL_FILES, Bounds
+from hammer2_spec.sync.assumptions import occurs_in_the_kernel
 from hammer2_spec.sync.findings import Finding
 from hammer2_spec.sync.repairs import NAMES, Repairs, applying
 from hammer2_spec.sync.runs import Case
 
 STAGES: Final = (
-    SMALL_BOUNDS,
-    [it for it in BOUNDS if it.disturbances < 2],
-    [it for it in BOUNDS if it.disturbances > 1],
+    (*SMALL_BOUNDS, Bounds(3, 1, SMALL_FILES[:1], 0, 1)),
+    BOUNDS,
+    [it for it in DEEP_BOUNDS if it.disturbances > 1],
 )
 """The search stops after the first of these that has a result."""
+BLANKET_REPAIRS: Final = ("avoid_panics", "hold_writes")
+"""Each hides the effects of several defects."""
 RANKED: Final = 200
 
 
-def without(repair: str) -> Repairs:
-    """Apply all repairs but one."""
-    return applying({*NAMES} - {repair})
+def others(finding: Finding) -> set[str]:
+    """Name the other repairs, except those that would hide a finding."""
+    return {*NAMES} - {finding.repair, *finding.also_cured_by, *BLANKET_REPAIRS}
 
 
 def evidence(case: Case, finding: Finding, name: str) -> tuple[bool, bool]:
-    """Test whether a repair is necessary, and whether it is sufficient, to fix the violation of a property."""
-    if not violates(name, applying(finding.shown_with), case):
+    """Test whether a repair fixes the violation of a property when the others do not, and whether it does alone."""
+    if not occurs_in_the_kernel(case) or not violates(name, applying(finding.shown_with), case):
         return False, False
-    alone = applying({*finding.shown_with, finding.repair})
-    return name in violated(case, without(finding.repair)), name not in violated(case, alone)
+
+    def is_fixed(applied: set[str]) -> bool:
+        return name not in violated(case, applying({*applied, finding.repair}))
+
+    rest = others(finding)
+    return name in violated(case, applying(rest)) and is_fixed(rest), is_fixed({*finding.shown_with})
+
+
+@cache
+def _violations(bounds: Bounds, repairs: Repairs) -> tuple[int, list[tuple[Case, set[str]]]]:
+    """Return the number of runs, and those that violate a property."""
+    every = [*runs(bounds, repairs)]
+    return len(every), [(case, names) for case, names in every if names]
 
 
 def smallest(finding: Finding, name: str) -> tuple[Case, int] | None:
-    """Return the smallest case that shows a finding best, and the number of runs that were searched.
+    """Return the simplest everyday case that shows a finding best, and the number of runs that were searched.
 
     At best the repair is necessary and sufficient, and the thread does not notice anything.
     """
-    shown, needed = applying(finding.shown_with), without(finding.repair)
+    shown, needed = applying(finding.shown_with), applying(others(finding))
 
     def rank(case: Case) -> tuple[bool, bool, bool]:
         necessary, sufficient = evidence(case, finding, name)
         return necessary, sufficient, (necessary or sufficient) and history_of(case, shown).outcome.end == "done"
 
+    def simplicity(case: Case) -> tuple[int, ...]:
+        return *size(case)[:3], len(history_of(case, shown).outcome.log)
+
+    def shrunk(case: Case) -> Case:
+        most_oddities, least_rank = oddities(case), rank(case)
+        return shrink(case, lambda it: oddities(it) <= most_oddities and rank(it) >= least_rank)
+
     searched = 0
     for repairs, stage in (*product((needed, shown), STAGES[:-1]), (needed, STAGES[-1])):
         found: list[Case] = []
         for bounds in stage:
-            every = [*runs(bounds, repairs)]
-            searched += len(every)
+            count, every = _violations(bounds, repairs)
+            searched += count
             # A schedule that was found with some repairs may miss the defect upstream, so also try the simplest.
             found += [it for case, names in every if name in names for it in (at_once(case), case)]
-        if found and any(best := rank(case := max(sorted(dict.fromkeys(found), key=size)[:RANKED], key=rank))):
-            return shrink(case, lambda it: rank(it) >= best), searched
+        candidates = sorted(sorted(dict.fromkeys(found), key=size)[:RANKED], key=simplicity)
+        if candidates and any(rank(best := max(candidates, key=rank))):
+            return shrunk(best), searched
     return None

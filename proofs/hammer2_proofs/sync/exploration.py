@@ -6,40 +6,49 @@ from typing import Final, NamedTuple
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.sync.evaluation import at_once, history_of, violated_in
 from hammer2_proofs.sync.orders import every_order
-from hammer2_proofs.sync.worlds import ALL, FEW, FLAT, PAIR, Bounds, disturbed, worlds
-from hammer2_spec.sync.properties import assumed
+from hammer2_proofs.sync.worlds import ALL, CREATED, FEW, FLAT, PAIR, SMALL_FILES, WIDE, Bounds, disturbed, worlds
+from hammer2_spec.sync.assumptions import assumed
 from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import Case
 
 BOUNDS: Final = (
-    Bounds(1, 0, FLAT, 1, 1),
     Bounds(1, 1, ALL, 1, 0),
+    Bounds(1, 1, WIDE, 0, 0),
     Bounds(1, 1, FEW, 0, 1),
-    Bounds(1, 1, PAIR, 0, 2),
-    Bounds(1, 2, FEW, 1, 0),
-    Bounds(2, 0, FLAT, 1, 1),
-    Bounds(2, 1, FEW, 1, 0),
-    Bounds(2, 1, FLAT, 0, 1),
+    Bounds(1, 1, FEW[1:2], 1, 1),
+    Bounds(1, 2, (*FEW, *CREATED), 1, 0),
+    Bounds(2, 0, FLAT, 1, 0),
+    Bounds(2, 1, (*FEW, *SMALL_FILES), 1, 0),
+    Bounds(2, 1, FLAT[:1], 0, 1),
     Bounds(3, 0, FEW, 2, 0),
+    Bounds(3, 0, SMALL_FILES, 0, 1),
+    Bounds(3, 0, FLAT[:1], 1, 1),
+    Bounds(3, 1, FEW[:2], 1, 0),
+    Bounds(4, 0, FLAT, 1, 0),
+)
+DEEP_BOUNDS: Final = (
+    Bounds(1, 1, PAIR, 0, 2),
+    Bounds(1, 1, WIDE, 0, 1),
+    Bounds(1, 1, FEW, 1, 1),
+    Bounds(2, 1, FLAT, 1, 1),
     Bounds(3, 0, FEW, 0, 1),
     Bounds(3, 1, FEW, 1, 0),
     Bounds(3, 1, FLAT, 0, 1),
+    Bounds(3, 1, FLAT[:1], 1, 1),
     Bounds(4, 0, FEW, 1, 0),
     Bounds(4, 0, FLAT, 0, 1),
     Bounds(4, 1, FLAT, 1, 0),
 )
 SMALL_BOUNDS: Final = (
-    Bounds(1, 1, ALL, 0, 0),
+    Bounds(1, 1, (*ALL, *WIDE), 0, 0),
     Bounds(1, 1, (*FEW, ("last entry", "last entry")), 1, 0),
     Bounds(1, 1, (*FEW[:2], FLAT[0]), 0, 1),
-    Bounds(1, 2, FEW[:2], 1, 0),
-    Bounds(2, 0, FLAT, 1, 0),
-    Bounds(2, 1, (*FEW[:2], FLAT[1]), 1, 0),
+    Bounds(1, 2, (*FEW[:2], *CREATED), 1, 0),
+    Bounds(2, 0, SMALL_FILES, 0, 0),
+    Bounds(2, 1, (*FEW[:2], *SMALL_FILES), 1, 0),
     Bounds(3, 0, FEW[:2], 1, 0),
-    Bounds(3, 0, FLAT, 0, 1),
+    Bounds(3, 0, SMALL_FILES, 0, 1),
     Bounds(3, 1, FEW[:1], 1, 0),
-    Bounds(3, 1, FLAT[:1], 0, 1),
-    Bounds(4, 0, FLAT, 1, 0),
 )
 """For the quick check of the recommended steps, which explores once for each."""
 
@@ -63,7 +72,7 @@ def runs(bounds: Bounds, repairs: Repairs) -> Iterator[tuple[Case, set[str]]]:
             for history in every_order(case, repairs):
                 yield history.case, violated_in(history, batch)
                 if remaining:
-                    later |= dict.fromkeys(map(at_once, disturbed(history)))
+                    later |= dict.fromkeys(map(at_once, disturbed(history, long_writes=bounds.disturbances == 1)))
         cases = later
 
 

@@ -4,17 +4,26 @@ from collections.abc import Callable, Iterator
 
 from hammer2_proofs.sync.evaluation import at_once
 from hammer2_proofs.sync.worlds import with_limit
-from hammer2_spec.sync.properties import chains
-from hammer2_spec.sync.runs import Case, Path, Tree
+from hammer2_spec.sync.definitions import chains
+from hammer2_spec.sync.runs import DIRENT, Case, Path, Tree
 from hammer2_spec.transition_system import replaced
-from hammer2_spec.vote.constants import INODE, MASTER
+from hammer2_spec.vote.constants import MASTER, TOP
+
+
+def oddities(case: Case) -> int:
+    """Count what an everyday case lacks: hash collisions, the largest key, entries without a file, or an empty tree."""
+    nodes = [chains(root) for root in case.nodes]
+    entries = [(node, path, it) for node in nodes for path, it in node.items() if it.type == DIRENT]
+    collisions = len({(path, it.name) for _, path, it in entries}) - len({path for _, path, _ in entries})
+    is_dangling = any((it.target,) not in node for node, _, it in entries)
+    return 2 * (collisions + any(it.key == TOP for _, _, it in entries)) + is_dangling + (max(map(len, nodes)) == 1)
 
 
 def size(case: Case) -> tuple[int, ...]:
-    """Order cases by their disturbances and faults, slots, inodes, chains, passes and turns."""
+    """Order cases from the everyday to the rare, and then by disturbances and faults, slots, chains and passes."""
     every = [it for root in case.nodes for it in chains(root).values()]
     faults = len(case.events) + len(case.refuse) + case.nodes.count(None) + sum(it.error != 0 for it in every)
-    return faults, len(case.types), sum(it.type == INODE for it in every), len(every), case.passes, len(case.turns)
+    return oddities(case), faults, len(case.types), len(every), case.passes, len(case.turns)
 
 
 def shrink(case: Case, fails: Callable[[Case], bool]) -> Case:
@@ -40,8 +49,9 @@ def _simpler(case: Case) -> Iterator[Case]:
             own=kept.index(case.own),
             nodes=tuple(case.nodes[i] for i in kept),
             turns=tuple(tuple(turn[i] for i in kept) for turn in case.turns),
-            events=tuple(it for it in events if it.slots or it.kind != "fail"),
+            events=tuple(it for it in events if it.slots or it in case.events),
         )
+    yield case._replace(indirect=False)
     yield case._replace(passes=max(1, case.passes - 1))
     for field in ("events", "refuse", "turns"):
         items = getattr(case, field)

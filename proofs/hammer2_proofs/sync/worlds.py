@@ -1,15 +1,19 @@
 """The small clusters that are explored, and the disturbances that can strike them."""
 
 from collections.abc import Iterator
-from itertools import combinations, product
+from itertools import combinations, islice, product
 from typing import Final, NamedTuple
 
-from hammer2_spec.sync.properties import chains, enough_requests, goal, quorum
+from hammer2_spec.sync.assumptions import enough_requests, occurs_in_the_kernel
+from hammer2_spec.sync.definitions import chains, goal, quorum
 from hammer2_spec.sync.runs import DATA, DIRENT, QUEUE, Case, Event, History, Path, Tree
 from hammer2_spec.vote.constants import ECHECK, EIO, INODE, MASTER, SLAVE, TOP
 
 _BLOCK: Final = Tree(DATA, 0, 16, value=1)
 _ENTRY: Final = Tree(DIRENT, 8, bytes=0, name=1, target=2)
+_NEW_ENTRY: Final = _ENTRY._replace(key=20, name=3)
+STEADY_REQUESTS: Final = 18
+"""The number of requests during which steady writes arrive."""
 
 
 def _file(*blocks: Tree) -> Tree:
@@ -26,15 +30,28 @@ SHAPES: Final = {
     "grown": (_file(_BLOCK._replace(bytes=2048, value=2)),),
     "two blocks": (_file(_BLOCK, _BLOCK._replace(key=1 << 16)),),
     "two files": (_file(_BLOCK), Tree(INODE, 3, embedded=1)),
+    "two small files": (Tree(INODE, 2, embedded=1), Tree(INODE, 3, embedded=1)),
     "two inodes": (_file(), Tree(INODE, 3)),
     "named file": (_file(_BLOCK), _ENTRY),
     "directory": (_file(Tree(INODE, 4, children=(_BLOCK,))),),
 }
 """The children of a root."""
+NAMED_FILES: Final = {
+    f"named small files: {count}": (
+        *(Tree(INODE, 2 + i, embedded=1) for i in range(count)),
+        *(_ENTRY._replace(key=8 + i, name=1 + i, target=2 + i) for i in range(count)),
+    )
+    for count in (1, 2, 3)
+}
+"""More shapes, which ``ALL`` leaves out."""
 Steps = tuple[tuple[str, str], ...]
 ALL: Final[Steps] = tuple(product(SHAPES, SHAPES))
 FEW: Final[Steps] = (("empty", "file"), ("file", "grown"), ("entry", "named file"), ("two files", "embedded"))
 PAIR: Final[Steps] = (("empty", "two inodes"),)
+WIDE: Final[Steps] = (("empty", "named small files: 3"),)
+"""Enough children for an indirect block."""
+SMALL_FILES: Final[Steps] = (("embedded", "embedded"), ("embedded", "two small files"))
+CREATED: Final[Steps] = (("named small files: 1", "named small files: 2"),)
 FLAT: Final[Steps] = (("empty", "entry"), ("entry", "entry"), ("entry", "empty"))
 
 
@@ -43,7 +60,8 @@ class Bounds(NamedTuple):
 
     The own node has the old shape or the new one, or is ahead with the old shape. A *fault* is another node that is
     behind or not there, or a damaged chain on any node. A *disturbance* is a signal, flush, write, failing scan or
-    refused change at any point. Each is followed by one more pass. With two of them, the own node has the old shape.
+    refused change at any point, or steady writes throughout. Each is followed by one more pass. With two of them, the
+    own node has the old shape, and a write is a single event.
     """
 
     masters: int
@@ -67,7 +85,7 @@ def stamped(shape: Tree, old: Tree | None, tid: int) -> Tree:
 
 
 def _root(shape: str, old: Tree | None, tid: int) -> Tree:
-    return stamped(Tree(children=SHAPES[shape]), old, tid)._replace(tid=tid, attr=tid, snap=tid % 3)
+    return stamped(Tree(children=(SHAPES | NAMED_FILES)[shape]), old, tid)._replace(tid=tid, attr=tid, snap=tid % 3)
 
 
 def damaged(tree: Tree, path: Path) -> Tree:
@@ -91,7 +109,9 @@ def worlds(bounds: Bounds) -> Iterator[Case]:
                 for slots, faults in product(combinations(range(own), count), product(faulty, repeat=count)):
                     roots = [*(dict(zip(slots, faults, strict=True)).get(i, new) for i in range(own)), tree]
                     nodes = tuple(it and it._replace(rest=i) for i, it in enumerate(roots))
-                    yield with_limit(Case(bounds.masters, types, own, nodes, ((QUEUE,) * len(types),)))
+                    case = Case(bounds.masters, types, own, nodes, ((QUEUE,) * len(types),), indirect=True)
+                    if occurs_in_the_kernel(case):
+                        yield with_limit(case)
 
 
 def with_limit(case: Case) -> Case:
@@ -99,7 +119,7 @@ def with_limit(case: Case) -> Case:
     return case._replace(limit=enough_requests(case))
 
 
-def disturbed(history: History) -> Iterator[Case]:
+def disturbed(history: History, *, long_writes: bool) -> Iterator[Case]:
     """Yield the case with one more pass, and one more disturbance after the others at a point that this run reaches."""
     case, log = history.case, history.outcome.log
     longer = with_limit(case._replace(passes=case.passes + 1))
@@ -111,7 +131,24 @@ def disturbed(history: History) -> Iterator[Case]:
         events = [Event("stop", number), Event("freeze", number), Event("flush", number), *_writes(history, number)]
         if requests[number] == "scan":
             events += [Event("fail", number, (slot,), after, EIO) for slot in range(case.own) for after in (0, 1)]
-        yield from (with_limit(longer._replace(events=(*case.events, it))) for it in events)
+        added: list[tuple[Event, ...]] = [(it,) for it in events]
+        if long_writes:
+            added += _long_writes(history, number)
+        yield from (with_limit(longer._replace(events=(*case.events, *it))) for it in added)
+
+
+def _long_writes(history: History, number: int) -> Iterator[tuple[Event, ...]]:
+    """Add an entry on all current nodes: early or late on the own one, with late flushes, or again and again."""
+    for write in islice(_writes(history, number), 1):
+        mine, others = write.slots[-1:], write.slots[:-1]
+        for early, late in ((mine, others), (others, mine)):
+            yield write._replace(slots=early), write._replace(slots=late, request=number + 2)
+            yield write._replace(kind="deliver"), Event("flush", number, early), Event("flush", number + 2, late)
+        for period in (1, 3) if number == 0 else ():
+            yield tuple(
+                write._replace(request=it, tid=write.tid + it, chain=stamped(_NEW_ENTRY, None, write.tid + it))
+                for it in range(0, STEADY_REQUESTS, period)
+            )
 
 
 def _writes(history: History, number: int) -> Iterator[Event]:
@@ -125,7 +162,7 @@ def _writes(history: History, number: int) -> Iterator[Event]:
     if any(chain.error for i in current for chain in chains(moment.nodes[i]).values()):
         return  # a write that passes over a damaged inode is a write on fewer slots
     votes = case.types[case.own] == MASTER
-    entry = stamped(_ENTRY._replace(key=9), None, tid)
-    changes = [(9, entry), *([(2, None), (2, stamped(_file(), None, tid))] if (2,) in chains(tree) else [])]
+    entry = stamped(_NEW_ENTRY, None, tid)
+    changes = [(entry.key, entry), *([(2, None), (2, stamped(_file(), None, tid))] if (2,) in chains(tree) else [])]
     for slots in dict.fromkeys([(*current, case.own), (*current[: quorum(case) - votes], case.own)]):
         yield from (Event("write", number, slots, key=key, tid=tid, chain=chain) for key, chain in changes)

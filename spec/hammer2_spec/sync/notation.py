@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from hammer2_spec.sync.runs import DATA, EAGAIN, ENOSPC, Event, LogEntry, Tree
+from hammer2_spec.sync.runs import DATA, EAGAIN, ENOSPC, ROOT_NUMBER, Event, LogEntry, Tree
 from hammer2_spec.vote import notation
 from hammer2_spec.vote.constants import ECHECK, INODE
 
@@ -12,16 +12,21 @@ def code_name(code: int) -> str:
     return {0: "0", ECHECK: "CHECK", ENOSPC: "ENOSPC", EAGAIN: "EAGAIN"}.get(code) or notation.code_name(code)
 
 
+def inode_name(number: int) -> str:
+    """Name an inode by its number."""
+    return "the root" if number == ROOT_NUMBER else f"inode {number}"
+
+
 def chain_text(it: Tree, is_root: bool = False) -> str:
-    """Describe a chain without its children."""
+    """Describe a chain without its children. An inode's mtime stands for all its attributes."""
     if it.type == INODE:
-        text = f"{'root' if is_root else f'inode {it.key}'}, tid {it.tid}, attr {it.attr}"
-        text += "" if it.embedded is None else f", embedded data {it.embedded}"
+        text = f"{'root' if is_root else f'inode {it.key}'}, tid {it.tid}, mtime {it.attr}"
+        text += "" if it.embedded is None else ", a small file"
     elif it.type == DATA:
-        text = f"block {it.key}, tid {it.tid}, {it.bytes} bytes, value {it.value}"
+        text = f"block {it.key}, tid {it.tid}, {it.bytes} bytes of {f'version {it.value}' if it.value else 'nothing'}"
     else:
         text = f"entry {it.key}, tid {it.tid}, {'long ' * (it.bytes != 0)}name {it.name} -> inode {it.target}"
-    return f"{text}, DAMAGED ({code_name(it.error)})" if it.error else text
+    return f"{text}, DAMAGED" if it.error else text
 
 
 def tree_lines(tree: Tree | None) -> Iterator[str]:
@@ -34,13 +39,15 @@ def tree_lines(tree: Tree | None) -> Iterator[str]:
 
 def event_text(it: Event) -> str:
     """Describe an event."""
-    slots = f"slot{'s' * (len(it.slots) != 1)} {', '.join(map(str, it.slots))}"
+    nodes = f"node{'s' * (len(it.slots) != 1)} {', '.join(map(str, it.slots))}"
     if it.kind == "fail":
-        return f"the scan of {slots} fails with {code_name(it.code)} after {it.after} chain" + "s" * (it.after != 1)
-    if it.kind == "write":
-        change = f"stores {chain_text(it.chain)}" if it.chain else f"removes key {it.key}"
-        return f"a write with tid {it.tid} on {slots} {change} in {f'inode {it.path[-1]}' if it.path else 'the root'}"
-    return "the own node is flushed" if it.kind == "flush" else f"the thread is told to {it.kind}"
+        return f"the scan of {nodes} fails with {code_name(it.code)} after {it.after} chain" + "s" * (it.after != 1)
+    if it.is_write:
+        change = f"{'stores' if it.chain else 'removes'} key {it.key} in {inode_name((ROOT_NUMBER, *it.path)[-1])}"
+        return f"a write with tid {it.tid} reaches {nodes} and {change}" + ", without a flush" * (it.kind == "deliver")
+    if it.kind == "flush":
+        return f"a flush of {nodes if it.slots else 'the own node'}"
+    return f"the thread is told to {it.kind}"
 
 
 def entry_text(entry: LogEntry) -> str:

@@ -1,224 +1,98 @@
 """The guarantees that a cluster needs from the thread that resynchronizes one node, the *own* node.
 
-They hold for every history that ``assumed`` accepts. A property of all moments also covers an interruption at any
-point.
+They hold for every history that ``assumptions.assumed`` accepts. A property of all moments also covers an interruption
+at any point.
 """
 
-from collections.abc import Iterator, Mapping
-from functools import lru_cache
-from itertools import pairwise
-from typing import Final, NamedTuple
+from collections.abc import Iterator
+from itertools import islice, pairwise
+from typing import Final
 
-from hammer2_spec.sync.runs import ENOSPC, Case, Event, History, Moment, Path, Tree, last_key
-from hammer2_spec.vote.constants import ECHECK, EIO, INODE, MASTER, OK, SUPROOT
-
-# ---- definitions
-
-remembered: Final = lru_cache(4096)
-
-
-@remembered
-def intact(tree: Tree) -> Tree:
-    """Return a tree as it was before any damage."""
-    return tree._replace(error=0, children=tuple(map(intact, tree.children)))
-
-
-@remembered
-def chains(tree: Tree | None) -> Mapping[Path, Tree]:
-    """Map each path of a node to its chain."""
-    return dict(tree.walk()) if tree else {}
-
-
-@remembered
-def readable(tree: Tree | None) -> Mapping[Path, Tree]:
-    """Map each path that a node can read to its chain, without the children."""
-    if tree is None or tree.error:
-        return {}
-    below = {(child.key, *path): it for child in tree.children for path, it in readable(child).items()}
-    return {(): tree._replace(children=()), **below}
-
-
-def same(path: Path, a: Tree, b: Tree) -> bool:
-    """Compare two copies. A root's ``rest`` and ``snap`` are the node's own."""
-    return a == b if path else (a.tid, a.attr, a.children) == (b.tid, b.attr, b.children)
-
-
-def quorum(case: Case) -> int:
-    """Return the size of a majority of the configured masters."""
-    return case.nmasters // 2 + 1
-
-
-def masters(case: Case, moment: Moment, *without: int) -> list[Tree]:
-    """List the roots of the masters that are present, except some slots."""
-    return [it for i, it in enumerate(moment.nodes) if it and case.types[i] == MASTER and i not in without]
-
-
-def own(case: Case, moment: Moment) -> Tree:
-    """Return the own node."""
-    return moment.nodes[case.own] or Tree()
-
-
-def goal(case: Case, moment: Moment) -> Tree | None:
-    """Return the tree on which a quorum of the other masters agrees, if there is one."""
-    roots = masters(case, moment, case.own)
-    return next((intact(it) for it in roots if sum(root.tid == it.tid for root in roots) >= quorum(case)), None)
-
-
-def is_agreed(case: Case, moment: Moment, path: Path, chain: Tree) -> bool:
-    """Test whether a quorum of all masters, which may include the own node, has this version of a chain."""
-    copies = (chains(root).get(path) for root in masters(case, moment))
-    return sum(it is not None and it.tid == chain.tid for it in copies) >= quorum(case)
-
-
-def is_outvoted(case: Case, moment: Moment, path: Path) -> bool:
-    """Test whether so many masters lack a path that no quorum can have it."""
-    return case.nmasters - sum(path not in chains(root) for root in masters(case, moment)) < quorum(case)
-
-
-def is_synchronized(case: Case, moment: Moment) -> bool:
-    """Test whether the own node equals the goal."""
-    tree = goal(case, moment)
-    return tree is not None and same((), own(case, moment), tree)
-
-
-def changes(history: History) -> Iterator[tuple[Mapping[Path, Tree], Mapping[Path, Tree], tuple[Moment, ...]]]:
-    """Yield the own node before and after each change by the thread, and the moments up to that change."""
-    for i, (before, after) in enumerate(pairwise(history.moments), 1):
-        if after.cause == "change":
-            yield readable(own(history.case, before)), readable(own(history.case, after)), history.moments[:i]
-
-
-class Pass(NamedTuple):
-    """One pass of the thread."""
-
-    code: int | None
-    """None: the run ended during this pass."""
-    last: Moment
-    events: list[Event]
-    refused: bool
-
-
-def passes(history: History) -> Iterator[Pass]:
-    """Yield the passes that began."""
-    case, moments, (log, end, _) = history
-    ends = iter([*(it for it in moments if it.cause == "pass"), moments[-1]])
-    first, requests, refused = 0, 0, False
-    for entry in (*log, *[("end",)] * (end != "done")):
-        requests += entry[0] in ("ask", "scan")
-        refused |= entry[0] in ("create", "modify", "delete") and entry[-1] == ENOSPC
-        if entry[0] in ("pass", "end"):
-            events = [it for it in case.events if first <= it.request < requests]
-            yield Pass(entry[1] if len(entry) > 1 else None, next(ends), events, refused)
-            first, refused = requests, False
-
-
-def can_converge(case: Case, it: Pass) -> bool:
-    """Test whether the own node is undisturbed, and a quorum of other masters can read each chain of the goal."""
-    tree = goal(case, it.last)
-    if not tree or it.refused or own(case, it.last).error or any(e.kind not in ("fail", "flush") for e in it.events):
-        return False
-    failing = [slot for event in it.events for slot in event.slots]
-    sources = [readable(root) for root in masters(case, it.last, case.own, *failing) if root.tid == tree.tid]
-    return all(sum(path in source for source in sources) >= quorum(case) for path in chains(tree))
-
-
-def has_faults(case: Case, it: Pass) -> bool:
-    """Test whether another node is missing, damaged or out of date, or fails during a pass."""
-    tree, others = goal(case, it.last), [root for i, root in enumerate(it.last.nodes) if i != case.own]
-    healthy = all(root and tree and root == intact(root) and root.tid == tree.tid for root in others)
-    return not healthy or any(event.kind == "fail" for event in it.events)
-
-
-def is_certified(case: Case, moment: Moment) -> bool:
-    """Test whether each readable chain of the own node that has the goal's tid also has the goal's contents."""
-    mine, theirs = chains(own(case, moment)), chains(goal(case, moment))
-    paths = (path for path in readable(own(case, moment)) if path in theirs and mine[path].tid == theirs[path].tid)
-    return all(same(path, mine[path], theirs[path]) for path in paths)
-
-
-# ---- assumptions
-
-
-def enough_requests(case: Case) -> int:
-    """Return a limit that a correct thread stays below: it visits an inode at most twice per pass and write."""
-    written = [it.chain for it in case.events if it.kind == "write"]
-    inodes = {
-        (bool(path), it.key)
-        for root in (*case.nodes, *written)
-        for path, it in chains(root).items()
-        if it.type == INODE
-    }
-    return 6 * len(inodes) * (case.passes + len(written))
-
-
-def assumed(history: History) -> bool:
-    """Test whether a run is one of a real cluster.
-
-    Every node answers eventually. The other nodes' tids identify their contents. So do the own node's at the start,
-    when it has no damage below a current inode: finding that is the job of a scrub. Tids are positive, a write has a
-    new one, overlapping siblings have the same range and type, and errors are I/O or check errors.
-    """
-    case, start = history.case, history.moments[0]
-    writes = [it for it in case.events if it.kind == "write"]
-    trees = {root for it in history.moments for i, root in enumerate(it.nodes) if i != case.own or it is start}
-    versions: dict[tuple[Path, int], Tree] = {}
-    layouts = set()
-    for path, chain in (it for root in trees for it in chains(root).items()):
-        if not same(path, versions.setdefault((path, chain.tid), intact(chain)), intact(chain)):
-            return False
-        if chain.tid == 0 or chain.error not in (OK, EIO, ECHECK) or (not path and chain.embedded is not None):
-            return False
-        layouts.add((path[:-1] if path else (-1,), chain.key, last_key(chain.key, chain.keybits), chain.type))
-    tids = [max(it.tid for root in case.nodes for it in chains(root).values()), *(it.tid for it in writes)]
-    return (
-        SUPROOT not in case.types
-        and case.types.count(MASTER) <= case.nmasters
-        and all(any(turn[i] for turn in case.turns) for i, root in enumerate(case.nodes) if root and i != case.own)
-        and case.limit >= enough_requests(case)
-        and all(is_certified(case, it._replace(nodes=_with_own(case, it))) for it in history.moments)
-        and all(a < b for a, b in pairwise(tids))
-        and all(it.code in (EIO, ECHECK) for it in case.events if it.kind == "fail")
-        and all(a[0] != b[0] or (a[2] < b[1] and a[0] != (-1,)) for a, b in pairwise(sorted(layouts)))
-    )
-
-
-def _with_own(case: Case, moment: Moment) -> tuple[Tree | None, ...]:
-    return tuple(case.nodes[i] if i == case.own else it for i, it in enumerate(moment.nodes))
-
+from hammer2_spec.sync.definitions import (
+    SIGNALS,
+    Pass,
+    can_converge,
+    chains,
+    changes,
+    copies,
+    falsely_certified,
+    goal,
+    has_faults,
+    inode_count,
+    is_from_the_front_end,
+    is_synchronized,
+    own,
+    passes,
+    quorum,
+    readable,
+    same,
+    votes,
+)
+from hammer2_spec.sync.runs import History, Path
+from hammer2_spec.vote.constants import INODE, MASTER, OK
 
 # ---- deleting and overwriting
 
 
+def lost_chains(history: History) -> Iterator[Path]:
+    """Yield the chains that violate ``no_agreed_chain_is_lost``."""
+    case = history.case
+    for change in changes(history):
+        voters = copies(case, change.past[-1])
+        yield from (path for path, it in change.removed() if votes(voters, path, it) >= quorum(case))
+
+
 def no_agreed_chain_is_lost(history: History) -> bool:
     """The thread never deletes or alters a readable chain whose version a quorum has (C97)."""
+    return not [*lost_chains(history)]
+
+
+def no_write_in_flight_is_undone(history: History) -> bool:
+    """The thread never deletes or alters a chain that a write has brought, and is about to bring to a quorum (C97)."""
+    case = history.case
+    tids = {it.tid for it in case.events if it.is_write}
+    needed = quorum(case) - (case.types[case.own] == MASTER)
     return not any(
-        after.get(path) != chain and is_agreed(history.case, past[-1], path, chain)
-        for before, after, past in changes(history)
-        for path, chain in before.items()
+        votes(copies(case, change.past[-1], case.own), path, chain) < needed
+        and any(votes(copies(case, later, case.own), path, chain) >= needed for later in change.future)
+        for change in changes(history)
+        if change.future
+        for path, chain in change.removed()
+        if chain.tid in tids
     )
+
+
+def wrongly_deleted_chains(history: History) -> Iterator[Path]:
+    """Yield the chains that violate ``only_outvoted_chains_are_deleted``."""
+    case = history.case
+    for before, after, past, _ in changes(history):
+        if deleted := [path for path in before if path not in after]:
+            states = [copies(case, moment) for moment in past]
+            for path in deleted:
+                most_lacking = max(sum(path not in voter for voter in voters) for voters in states)
+                if case.nmasters - most_lacking >= quorum(case):
+                    yield path
 
 
 def only_outvoted_chains_are_deleted(history: History) -> bool:
     """The thread deletes a readable chain only if no quorum can have had any version of it (C97)."""
-    return all(
-        any(is_outvoted(history.case, moment, path) for moment in past)
-        for before, after, past in changes(history)
-        for path in before.keys() - after.keys()
-    )
+    return not [*wrongly_deleted_chains(history)]
+
+
+def wrongly_written_chains(history: History) -> Iterator[Path]:
+    """Yield the chains that violate ``only_agreed_contents_are_written``."""
+    case = history.case
+    for before, after, past, _ in changes(history):
+        if written := [path for path, it in after.items() if it.type != INODE and it.tid and before.get(path) != it]:
+            states = [copies(case, moment) for moment in past]
+            for path in written:
+                if all(sum(voter.get(path) == after[path] for voter in voters) < quorum(case) for voters in states):
+                    yield path
 
 
 def only_agreed_contents_are_written(history: History) -> bool:
     """A block or directory entry to which the thread gives a tid is an exact copy of one that a quorum had (C95)."""
-    case = history.case
-    return all(
-        any(
-            sum(chains(intact(it)).get(path) == chain for it in masters(case, moment)) >= quorum(case)
-            for moment in past
-        )
-        for before, after, past in changes(history)
-        for path, chain in after.items()
-        if chain.type != INODE and chain.tid != 0 and before.get(path) != chain
-    )
+    return not [*wrongly_written_chains(history)]
 
 
 def the_root_keeps_its_identity(history: History) -> bool:
@@ -231,8 +105,8 @@ def the_root_keeps_its_identity(history: History) -> bool:
 
 
 def an_equal_tid_means_equal_contents(history: History) -> bool:
-    """At every moment, a chain with the quorum's tid has the quorum's contents, and so has all below it (C92)."""
-    return all(is_certified(history.case, it) for it in history.moments)
+    """Between writes, a chain with the quorum's tid has the quorum's contents, and so has all below it (C92)."""
+    return not any([*falsely_certified(history.case, it)] for it in history.moments if it.settled)
 
 
 def current_inodes_are_not_scanned(history: History) -> bool:
@@ -240,7 +114,7 @@ def current_inodes_are_not_scanned(history: History) -> bool:
     case, start = history.case, history.moments[0]
     theirs, mine = chains(goal(case, start)), readable(own(case, start))
     current = {path[-1] if path else 1 for path, it in mine.items() if path in theirs and theirs[path].tid == it.tid}
-    return any(it.kind == "write" for it in case.events) or all(("scan", n) not in history.outcome.log for n in current)
+    return any(it.is_write for it in case.events) or all(("scan", n) not in history.outcome.log for n in current)
 
 
 # ---- termination
@@ -256,6 +130,11 @@ def the_thread_never_hangs(history: History) -> bool:
     return history.outcome.end != "hang"
 
 
+def no_worker_is_stranded(history: History) -> bool:
+    """No node's worker looks for the children of a chain that is not an inode, from which it would never return."""
+    return not history.stranded
+
+
 def every_pass_ends(history: History) -> bool:
     """A pass makes a number of requests that is linear in the number of inodes."""
     return history.outcome.end != "limit"
@@ -263,8 +142,7 @@ def every_pass_ends(history: History) -> bool:
 
 def a_signal_ends_the_pass(history: History) -> bool:
     """After a signal, the pass ends within two visits, which are six requests."""
-    signals = ("stop", "freeze", "remaster")
-    return all(it.last.requests - e.request <= 6 for it in passes(history) for e in it.events if e.kind in signals)
+    return all(it.last.requests - e.request <= 6 for it in passes(history) for e in it.events if e.kind in SIGNALS)
 
 
 # ---- results
@@ -272,8 +150,7 @@ def a_signal_ends_the_pass(history: History) -> bool:
 
 def success_means_synchronized(history: History) -> bool:
     """A pass without a concurrent write returns 0 only if the own node equals the quorum's tree (C97)."""
-    quiet = (it for it in passes(history) if all(event.kind != "write" for event in it.events))
-    return all(is_synchronized(history.case, it.last) for it in quiet if it.code == OK)
+    return all(is_synchronized(history.case, it.last) for it in passes(history) if it.is_quiet and it.code == OK)
 
 
 def an_undisturbed_pass_converges(history: History) -> bool:
@@ -290,6 +167,22 @@ def a_minority_cannot_stop_a_pass(history: History) -> bool:
     return all(it.code == OK and is_synchronized(case, it.last) for it in due)
 
 
+def a_node_catches_up_under_writes(history: History) -> bool:
+    """However many writes a healthy cluster takes, the node catches up within two passes of bounded length (C97)."""
+    case, start = history.case, history.moments[0]
+    writes = [it for it in case.events if it.is_write]
+    if case.passes < 2 or not writes or case.refuse or not all(map(is_from_the_front_end, case.events)):
+        return True
+    reached = {(it.tid, slot) for it in writes for slot in it.slots}
+    if len(reached) < len({it.tid for it in writes}) * len(case.types):
+        return True  # a node that misses a write is not healthy
+    before = Pass(None, start, [], refused=False)
+    if not can_converge(case, before) or has_faults(case, before):
+        return True
+    deadline = min(12 * inode_count(case), max(it.last.requests for it in islice(passes(history), 2)))
+    return any(is_synchronized(case, it) for it in history.moments if it.requests <= deadline)
+
+
 def arrival_order_is_irrelevant(history: History, at_once: History) -> bool:
     """The own node and the end of the run are the same as when all nodes answer at once."""
     return history.outcome.end == at_once.outcome.end and same((), history.outcome.tree, at_once.outcome.tree)
@@ -297,6 +190,7 @@ def arrival_order_is_irrelevant(history: History, at_once: History) -> bool:
 
 PROPERTIES: Final = (
     no_agreed_chain_is_lost,
+    no_write_in_flight_is_undone,
     only_outvoted_chains_are_deleted,
     only_agreed_contents_are_written,
     the_root_keeps_its_identity,
@@ -304,11 +198,13 @@ PROPERTIES: Final = (
     current_inodes_are_not_scanned,
     the_thread_never_panics,
     the_thread_never_hangs,
+    no_worker_is_stranded,
     every_pass_ends,
     a_signal_ends_the_pass,
     success_means_synchronized,
     an_undisturbed_pass_converges,
     a_minority_cannot_stop_a_pass,
+    a_node_catches_up_under_writes,
 )
 """The properties of one history. ``arrival_order_is_irrelevant`` compares two."""
 BY_NAME: Final = {it.__name__: it for it in (*PROPERTIES, arrival_order_is_irrelevant)}

@@ -8,7 +8,7 @@ from hammer2_spec.vote import repairs as of_vote
 
 
 class Repairs(NamedTuple):
-    """The repairs that are applied. The last two change the flush and the front end, the others the thread."""
+    """The repairs that are applied. The findings say which of them are recommended."""
 
     vote: of_vote.Repairs = of_vote.UPSTREAM
     resize: bool = False
@@ -20,6 +20,9 @@ class Repairs(NamedTuple):
     drop_stack: bool = False
     quiet_flush: bool = False
     skip_stale: bool = False
+    scan_inodes_only: bool = False
+    avoid_panics: bool = False
+    hold_writes: bool = False
 
 
 OF_THE_VOTE: Final = of_vote.Repairs._fields

@@ -9,8 +9,11 @@ DATA: Final = 3
 DIRENT: Final = 4
 ENOSPC: Final = 0x20
 EAGAIN: Final = 0x100
+ROOT_NUMBER: Final = 1
 QUEUE: Final = 16
 """The capacity of a node's queue."""
+DIRECT_CHILDREN: Final = 4
+"""The number of children that an inode holds without an indirect block."""
 
 Path: TypeAlias = tuple[int, ...]
 """The keys that lead from the root to a chain."""
@@ -52,12 +55,16 @@ def last_key(key: int, keybits: int) -> int:
 
 
 class Event(NamedTuple):
-    """A signal, a flush of the own node, a failing scan or a front-end write, just before a request."""
+    """A signal, a flush, a failing scan or a front-end write, just before a request.
 
-    kind: Literal["stop", "freeze", "remaster", "flush", "fail", "write"]
+    ``deliver`` brings a write to some nodes, and leaves the tids above it to a later flush. ``write`` includes that
+    flush. Such events with the same tid are one write, which reaches the nodes at different times.
+    """
+
+    kind: Literal["stop", "freeze", "remaster", "flush", "fail", "write", "deliver"]
     request: int
     slots: tuple[int, ...] = ()
-    """The slot whose scan fails, or the slots that are written."""
+    """The slot whose scan fails, or the slots that are written or flushed. A flush of none is of the own node."""
     after: int = 0
     """The number of chains that a failing scan delivers."""
     code: int = 0
@@ -66,6 +73,11 @@ class Event(NamedTuple):
     key: int = 0
     tid: int = 0
     chain: Tree | None = None
+
+    @property
+    def is_write(self) -> bool:
+        """Whether it brings a write to some nodes."""
+        return self.kind in ("write", "deliver")
 
 
 class Case(NamedTuple):
@@ -83,6 +95,8 @@ class Case(NamedTuple):
     passes: int = 1
     limit: int = 30
     """The number of requests after which the run is cut off."""
+    indirect: bool = False
+    """Whether the own node needs an indirect block for a fifth child, as in the kernel."""
 
 
 class Outcome(NamedTuple):
@@ -100,6 +114,8 @@ class Moment(NamedTuple):
     nodes: tuple[Tree | None, ...]
     requests: int = 0
     """The number of requests so far."""
+    settled: bool = True
+    """Whether each write that has begun has reached all its nodes, and has been flushed there."""
 
 
 class History(NamedTuple):
@@ -108,3 +124,5 @@ class History(NamedTuple):
     case: Case
     moments: tuple[Moment, ...]
     outcome: Outcome
+    stranded: bool = False
+    """Whether another node's worker has gone to sleep for ever."""

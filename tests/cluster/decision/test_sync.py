@@ -8,8 +8,8 @@ import icontract
 import pytest
 
 from hammer2_cluster.decision.sync.thread import synchronize
-from hammer2_spec.sync.repairs import REPAIRED
-from hammer2_spec.sync.runs import DATA, Case, Tree
+from hammer2_spec.sync.repairs import REPAIRED, UPSTREAM, parse
+from hammer2_spec.sync.runs import DATA, Case, Event, Tree
 from hammer2_spec.vote.constants import MASTER, SLAVE
 from tests.support.paths import ROOT
 
@@ -24,6 +24,55 @@ GROWN = Case(1, (MASTER, SLAVE), 1, (node(2, 2048), node(1, 1024)), ((1, 0),))
 def test_upstream_truncates_a_block_that_has_grown_and_the_repaired_thread_does_not():
     assert synchronize(GROWN).tree == node(2, 1024)
     assert synchronize(GROWN, REPAIRED).tree == node(2, 2048)
+
+
+def test_a_resize_that_fails_leaves_the_old_tid():
+    [file] = synchronize(GROWN._replace(refuse=(1,)), parse("+resize")).tree.children
+    assert file.children == node(1, 1024).children[0].children
+
+
+def test_a_fifth_child_passes_its_tid_up_only_with_indirect_blocks():
+    blocks = tuple(Tree(DATA, key << 16, 16, tid=2, value=2) for key in range(5))
+    case = GROWN._replace(nodes=(Tree(tid=2, children=blocks), Tree(tid=1)), limit=2)
+    assert [synchronize(case._replace(indirect=it)).tree.tid for it in (False, True)] == [1, 2]
+    assert synchronize(case._replace(indirect=True), parse("+stamp_last")).tree.tid == 1
+
+
+@pytest.mark.parametrize("semantics", ["upstream", "+quiet_flush"])
+def test_a_delivered_write_raises_the_tids_above_it_only_at_a_flush(semantics):
+    write = Event("deliver", 0, (0, 1), path=(2,), tid=9, chain=Tree(DATA, 0, 16, tid=9))
+    case = GROWN._replace(nodes=(node(1, 1024),) * 2, events=(write,))
+    assert [it.tid for _, it in synchronize(case, parse(semantics)).tree.walk()] == [1, 1, 9]
+    flushed = case._replace(events=(write, Event("flush", 0, (0, 1))))
+    assert [it.tid for _, it in synchronize(flushed, parse(semantics)).tree.walk()] == [9, 9, 9]
+
+
+@pytest.mark.parametrize("semantics", ["+replace_damaged", "+resize,+scan_inodes_only,+avoid_panics", "repaired"])
+def test_a_damaged_inode_that_cannot_be_deleted_is_not_inserted_again(semantics):
+    file = Tree(key=2, tid=1, embedded=7)
+    nodes = Tree(tid=2, children=(file,)), Tree(tid=1, children=(file._replace(error=2),))
+    assert synchronize(GROWN._replace(nodes=nodes, refuse=(0,), passes=2), parse(semantics)).end == "done"
+
+
+@pytest.mark.parametrize("delay", [1, 2, 3])
+def test_a_write_in_flight_survives_only_if_writes_are_held_off(delay):
+    file = Tree(key=2, tid=3, embedded=7)
+    events = tuple(Event("write", n, (slot,), key=2, tid=3, chain=file) for n, slot in ((0, 2), (delay, 0)))
+    case = Case(3, (MASTER,) * 3, 2, (Tree(tid=2),) * 3, ((16,) * 3,), events, passes=3)
+    assert synchronize(case, UPSTREAM).tree.children == ()
+    assert synchronize(case, REPAIRED).tree.children == (file,)
+
+
+def test_a_node_that_is_left_out_of_steady_writes_catches_up_only_if_they_are_held_off():
+    [busy], small = node(2, 1024).children, Tree(key=4, tid=3, embedded=7)
+    nodes = Tree(tid=3, children=(busy, small)), Tree(tid=2, children=(busy,))
+    events = tuple(
+        Event("write", n, (0, 1), path=(2,), tid=10 + n, chain=Tree(DATA, 0, 16, 10 + n)) for n in range(1, 200, 5)
+    )
+    case = GROWN._replace(nodes=nodes, events=events, limit=200)
+    assert synchronize(case, parse("-hold_writes")).end == "limit"
+    assert synchronize(case, REPAIRED).end == "done"
+    assert small in synchronize(case, REPAIRED).tree.children
 
 
 def test_a_silent_master_makes_the_thread_hang():

@@ -10,9 +10,12 @@ import jsonschema
 import msgspec
 import pytest
 
+from hammer2_cluster.decision.sync.thread import synchronize
 from hammer2_oracle import schemas
 from hammer2_oracle.cli import main
 from hammer2_oracle.sync.records import SyncRecord, record_of
+from hammer2_proofs.sync.worlds import with_limit
+from hammer2_spec.sync.repairs import REPAIRED
 from tests.support.paths import ROOT
 
 
@@ -85,6 +88,85 @@ def test_a_divergence_lists_its_fields_and_needs_no_semantics(check):
     assert "--semantics" not in out
 
 
+def test_a_refused_record_is_not_reproduced_with_other_semantics(check):
+    status, out, _ = check([edited(["limit"], 200_000)], "--semantics", "upstream")
+    assert (status, "Reproduce with" in out, "--semantics" in out) == (2, True, False)
+
+
+def test_the_optional_inputs_are_written_as_they_were_read():
+    events = [["deliver", 0, [1], [2], 0, 9, [3, 0, 16, 9, 1024, 0, 5]], ["flush", 1, [0, 1]], ["flush", 2]]
+    given = {key: it for key, it in example().items() if key not in ("id", "k")} | {"ev": events, "indirect": True}
+    record = msgspec.convert(given, SyncRecord)
+    assert json.loads(json.dumps(record_of(record.case(), record.outcome()))) == given
+
+
+def result(**changes):
+    return {key: example()[key] for key in ("m", "t", "own", "nodes", "end", "tree")} | changes
+
+
+def root(tid, *children, attr=6, rest=2):
+    return [1, 0, 0, tid, 1024, 0, attr, rest, 2, [*children]]
+
+
+def file(*blocks):
+    return [1, 2, 0, 4, 1024, 0, 5, 5, 0, [*blocks]]
+
+
+def test_a_right_result_passes_with_or_without_its_log(check):
+    assert check([result(), example()], "--properties-only")[:2] == (0, "2 records: 2 agreed, 0 diverged\n")
+    assert "--properties-only" in check([result()])[2]
+
+
+@pytest.mark.parametrize(
+    ("changes", "name", "shown"),
+    [
+        ({"end": "crash"}, "the_thread_never_panics", "got crash"),
+        ({"end": "hang"}, "the_thread_never_hangs", "got hang"),
+        ({"end": "limit"}, "every_pass_ends", "got limit"),
+        ({"tree": root(6, file())}, "an_equal_tid_means_equal_contents", "tree at /2/0: expected [3,"),
+        ({"tree": root(6, file([3, 0, 16, 4, 512, 0, 5]))}, "only_agreed_contents_are_written", "tree at /2/0: "),
+        ({"tree": root(6, rest=1)}, "the_root_keeps_its_identity", "tree at /: "),
+        ({"tree": root(5, attr=5)}, "an_undisturbed_pass_converges", "tree at /2: "),
+        ({"tree": root(6, file(), file())}, "an_equal_tid_means_equal_contents", "tree at /2/0: "),
+        ({"nodes": [root(6, file()), root(5, file())], "tree": root(5)}, "no_agreed_chain_is_lost", "got no chain"),
+    ],
+)
+def test_a_wrong_result_names_the_property_and_the_chain(check, changes, name, shown):
+    status, out, _ = check([result(**changes)], "--properties-only")
+    assert status == 1
+    assert shown in out.partition(f"    {name}: ")[2].splitlines()[1]
+    assert "check --properties-only " in out.splitlines()[-1]
+    assert name in [
+        it["field"] for it in json.loads(check([result(**changes)], "--properties-only", "--json")[1])["divergences"]
+    ]
+
+
+def test_a_disturbed_pass_may_leave_its_node_behind(check):
+    assert check([result(tree=root(5, attr=5), refuse=[0])], "--properties-only")[0] == 0
+    assert check([result(tree=root(6), refuse=[0])], "--properties-only")[0] == 1
+
+
+@pytest.mark.parametrize(
+    "changes", [{"nodes": [root(6, file()), root(6)]}, {"m": 0}, {"ev": [["write", 0, [0], [], 2, 9, None]]}]
+)
+def test_a_result_that_the_properties_do_not_cover_is_undecided_unless_it_is_a_panic(check, changes):
+    status, out, _ = check([result(**changes)], "--properties-only")
+    assert (status, "runs.jsonl:1: undecided: " in out) == (3, True)
+    assert check([result(**changes, end="panic")], "--properties-only")[0] == 1
+
+
+@pytest.mark.parametrize("options", [["--semantics", "repaired"], ["--decision", "check"], ["--records", "2"]])
+def test_properties_only_refuses_what_it_cannot_do(check, options):
+    assert check([result()], "--properties-only", *options)[0] == 2
+
+
+def test_no_result_of_the_repaired_thread_is_blamed(check):
+    cases = [with_limit(msgspec.convert(it, SyncRecord).case()) for it in recordings() if it["k"] != "wide"]
+    status, out, _ = check([record_of(it, synchronize(it, REPAIRED)) for it in cases], "--properties-only", "--json")
+    assert (status, json.loads(out)["diverged"]) == (3, 0)
+    assert json.loads(out)["agreed"] > len(cases) / 2
+
+
 def nested(depth):
     return [1, 2, 0, 1, 1024, 0, 0, 0, 0, [nested(depth - 1)] if depth else []]
 
@@ -111,7 +193,9 @@ BLOCK = [3, 0, 16, 4, 1024, 0, 5]
         (["turns"], [], "turns"),
         (["turns", 0], [1], "turns[0]"),
         (["ev"], [["fail", 0, 2, 0, 1]], "ev[0][2]"),
-        (["ev"], [["flush", 0, 1]], "ev[0]"),
+        (["ev"], [["flush", 0, 1]], "ev[0][2]"),
+        (["ev"], [["flush", 0, [2]]], "ev[0][2]"),
+        (["ev"], [["stop", 0, 1]], "ev[0]"),
         (["ev"], [["thaw", 0]], "ev[0][0]"),
         (["ev"], [["write", 0, [0], [], 1, 9, BLOCK]], "ev[0][6][1]"),
         (["limit"], 20_001, "limit"),

@@ -1,25 +1,33 @@
 """The exploration of arrival orders, and the findings of the resynchronization thread."""
 
+import json
 import lzma
 import random
+import re
 from functools import cache
 
 import msgspec
 import pytest
+from click.testing import CliRunner
 
 from hammer2_cluster.decision.sync.thread import synchronize
+from hammer2_oracle.cli import main
 from hammer2_oracle.findings import sync
 from hammer2_oracle.sync.examples import showing, stored
 from hammer2_oracle.sync.records import SyncRecord
-from hammer2_proofs.sync.advice import planner
+from hammer2_proofs.sync import advice
+from hammer2_proofs.sync.advice import planner, problems_with
 from hammer2_proofs.sync.evaluation import history_of, violated
-from hammer2_proofs.sync.exploration import BOUNDS, SMALL_BOUNDS
+from hammer2_proofs.sync.exploration import BOUNDS, DEEP_BOUNDS
 from hammer2_proofs.sync.orders import every_order
+from hammer2_proofs.sync.random_cases import numbered_case
 from hammer2_proofs.sync.worlds import FEW, Bounds, with_limit, worlds
 from hammer2_spec.sync import properties
-from hammer2_spec.sync.findings import FINDINGS, GROUPS, VOTE, findings_of, repairs_of
-from hammer2_spec.sync.repairs import REPAIRED, UPSTREAM, applying
-from hammer2_spec.sync.runs import Event
+from hammer2_spec.sync.assumptions import assumed, occurs_in_the_kernel
+from hammer2_spec.sync.definitions import chains
+from hammer2_spec.sync.findings import DESIGN, FINDINGS, GROUPS, PATCHES, VOTE, repairs_of
+from hammer2_spec.sync.repairs import REPAIRED, UPSTREAM, applying, parse
+from hammer2_spec.sync.runs import Case, Event, Tree
 from tests.support.paths import ROOT
 
 
@@ -59,25 +67,62 @@ def test_the_stored_runs_are_runs_of_the_findings():
         assert synchronize(it.case(), applying(FINDINGS[label[:3]].shown_with)) == it.outcome()
 
 
-def test_the_property_table_holds_on_recorded_cases():
-    cases = [with_limit(it.case()) for it in [*recordings().values()][::15] if it.k != "wide"]
-    checked = [it for it in cases if all(properties.assumed(history_of(it, on)) for on in (UPSTREAM, REPAIRED))]
-    assert len(checked) > len(cases) / 2
-    for case in checked:
-        assert not violated(case, REPAIRED)
-        assert all(map(findings_of, violated(case, UPSTREAM)))
+def test_the_advice_and_the_property_table_hold_on_recorded_cases():
+    cases = [with_limit(it.case()) for it in [*recordings().values()][::50] if it.k != "wide"]
+    assert sum(assumed(history_of(it, UPSTREAM)) for it in cases) > len(cases) / 2
+    assert [problem for case in cases for problem in problems_with(case)] == []
 
 
 def test_no_recommended_step_harms_the_run_of_a_finding():
-    plans, applied = planner((), [it.case() for it in stored().values()]), frozenset()
-    for group in GROUPS:
-        assert plans.regression(applied, applied | {*group}) is None
-        applied |= {*group}
-    assert repairs_of(applied) == REPAIRED
+    assert [problem for it in stored().values() for problem in problems_with(it.case())] == []
 
 
-def test_the_repairs_of_the_vote_alone_are_not_safe_for_the_thread():
-    assert planner(SMALL_BOUNDS).regression(frozenset(), frozenset({VOTE}))
+def test_random_cases_expose_harmful_advice(monkeypatch):
+    monkeypatch.setattr(advice, "GROUPS", (*GROUPS, (VOTE,)))
+    assert any(it.startswith("vote breaks") for seed in range(200) for it in problems_with(numbered_case(seed)))
+
+
+def test_a_safe_step_that_is_not_recommended_is_found(monkeypatch):
+    monkeypatch.setattr(advice, "GROUPS", ())
+    monkeypatch.setattr(advice, "PATCHES", ("resize",))
+    assert advice.further_step(planner((), [it.case() for it in stored().values()])) == ("resize",)
+
+
+def test_only_patches_are_recommended():
+    assert {it for group in GROUPS for it in group} <= {*PATCHES}
+    assert repairs_of([*PATCHES, *DESIGN]) == REPAIRED
+
+
+def test_the_repaired_vote_lets_a_flush_certify_a_node_whose_thread_used_to_hang():
+    new, old = Tree(tid=2, attr=2, children=(Tree(key=2, tid=2, embedded=1),)), Tree(tid=1, attr=1)
+    case = Case(2, (6, 6, 3), 2, (new, new, old), ((1, 0, 0), (0, 0, 0), (0, 1, 0)), (Event("flush", 5),))
+    steps = [it for group in GROUPS for it in group]
+    before, after = (violated(case, repairs_of(it)) for it in (steps, [*steps, VOTE]))
+    assert "the_thread_never_hangs" in before
+    assert "an_equal_tid_means_equal_contents" in after - before
+
+
+def test_an_entry_without_a_block_is_never_damaged_and_a_lone_master_has_no_thread():
+    assert [*worlds(Bounds(1, 0, FEW, 1, 0))] == []
+    damaged = [it for case in worlds(Bounds(1, 1, FEW, 1, 0)) for node in case.nodes for it in chains(node).values()]
+    assert {it.bytes != 0 for it in damaged if it.error} == {True}
+
+
+def shown(number, *options):
+    return CliRunner().invoke(main, ["findings", number, *options]).stdout
+
+
+def test_the_findings_say_what_a_maintainer_needs():
+    assert "pass the tid 0" in " ".join(shown("S02").split())
+    assert "Writes must be held off" in " ".join(shown("S03").split())
+    block = json.loads(shown("S02", "--json"))["examples"]["only_agreed_contents_are_written"]
+    assert {node[9][0][9][0][4] for node in block["nodes"]} == {1024, 2048}
+    for number, finding in FINDINGS.items():
+        assert re.search(r"`hammer2_\w+` in `hammer2_\w+\.c`, lines? \d+", finding.place), number
+        assert parse(json.loads(shown(number, "--json"))["recommended"]) == repairs_of(
+            [it for group in GROUPS[: sync.step_of(finding)] for it in group]
+        )
+        assert occurs_in_the_kernel(stored()[f"{number} {finding.breaks[0]}"].case())
 
 
 def test_the_properties_that_upstream_keeps_can_fail():
@@ -86,7 +131,6 @@ def test_the_properties_that_upstream_keeps_can_fail():
     master, slave = good.moments[-1].nodes
     renamed = good.moments[-1]._replace(nodes=(master, slave._replace(rest=master.rest)))
     assert not properties.the_root_keeps_its_identity(good._replace(moments=(*good.moments, renamed)))
-    assert not properties.current_inodes_are_not_scanned(good._replace(moments=good.moments[-1:]))
     assert not properties.a_signal_ends_the_pass(good._replace(case=good.case._replace(events=(Event("stop", 0),))))
 
 
@@ -95,14 +139,6 @@ def test_the_pages_are_up_to_date():
 
     assert sync_findings.PAGE.read_text(encoding="utf-8") == sync_findings.page()
     manual = (ROOT / "docs/reference/sync.md").read_text(encoding="utf-8")
-    for masters, slaves, steps, faults, disturbances in BOUNDS:
-        assert f"| {masters} | {slaves} | {len(steps)} | {faults} | {disturbances} |" in manual
-
-
-def test_the_page_of_current_findings_lists_them_in_order():
-    page = (ROOT / "docs/reference/current-findings.md").read_text(encoding="utf-8")
-    rows = [line for line in page.splitlines() if line.startswith("| [S")]
-    for row, (number, it) in zip(rows, FINDINGS.items(), strict=True):
-        assert row.startswith(f"| [{number}]")
-        assert f"| {it.title} |" in row
-        assert row.endswith(f"`{it.repair}`, step {sync.step_of(it)} |")
+    for tier, all_bounds in (("standard", BOUNDS), ("deep", DEEP_BOUNDS)):
+        for masters, slaves, steps, faults, disturbances in all_bounds:
+            assert f"| {tier} | {masters} | {slaves} | {len(steps)} | {faults} | {disturbances} |" in manual

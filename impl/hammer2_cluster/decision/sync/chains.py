@@ -1,4 +1,4 @@
-"""A stand-in for the chain layer, without indirect blocks, locks or media."""
+"""A stand-in for the chain layer, without locks or media. Of indirect blocks it has only the effect on tids."""
 
 from bisect import insort
 from dataclasses import dataclass, field
@@ -26,6 +26,8 @@ class Chain:
     embedded: int | None = None
     children: list["Chain"] = field(default_factory=list)
     deleted: bool = False
+    is_written: bool = False
+    """Whether the front end has given it a tid that no flush has passed up yet."""
 
     @property
     def last(self) -> int:
@@ -85,26 +87,42 @@ def unlink(parent: Chain, child: Chain) -> None:
     child.deleted = True
 
 
-def flush(chain: Chain) -> None:
-    """Raise each inode's tid to the highest among its children, from the leaves up."""
+def resize(chain: Chain, size: int, tid: int, *, has_space: bool) -> None:
+    """Store the tid unless it is 0, and only then try to allocate, as hammer2_chain_resize does."""
+    chain.tid = tid or chain.tid
+    if has_space:
+        chain.bytes = size
+
+
+def flush(chain: Chain, *, only_writes: bool) -> None:
+    """Raise each inode's tid to the highest among its children, or among the written ones, from the leaves up."""
     for child in chain.children:
-        flush(child)
-        chain.tid = max(chain.tid, child.tid)
+        flush(child, only_writes=only_writes)
+        if child.is_written or not only_writes:
+            chain.tid = max(chain.tid, child.tid)
+        chain.is_written |= child.is_written
+        child.is_written = False
 
 
 def write(root: Chain, event: Event) -> None:
-    """Carry out a front-end write and its flush, unless the node cannot reach the inode."""
+    """Carry out a front-end write, unless the node cannot reach the inode."""
     inodes = [root]
     for key in event.path:
         inode = child_at(inodes[-1], key)
         if inode is None:
             return
         inodes.append(inode)
-    if not inodes[-1].can_have_children:
+    parent = inodes[-1]
+    if not parent.can_have_children:
         return
-    if old := child_at(inodes[-1], event.key):
-        unlink(inodes[-1], old)
-    if event.chain:
-        link(inodes[-1], load(event.chain))
-    for inode in inodes:
-        inode.tid = max(inode.tid, event.tid)
+    if old := child_at(parent, event.key):
+        unlink(parent, old)
+    new = load(event.chain) if event.chain else None
+    if new:
+        link(parent, new)
+    if event.kind == "write":
+        for inode in inodes:
+            inode.tid = max(inode.tid, event.tid)
+    else:
+        changed = new or parent  # a delete gives its tid to the parent at once
+        changed.tid, changed.is_written = max(changed.tid, event.tid), True

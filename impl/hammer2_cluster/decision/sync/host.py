@@ -6,12 +6,13 @@ from typing import Final, Literal, NamedTuple
 from hammer2_cluster.decision import xop
 from hammer2_cluster.decision.sync import chains
 from hammer2_cluster.decision.sync.chains import Chain
+from hammer2_cluster.decision.sync.front_end import FrontEnd
 from hammer2_spec.sync.repairs import Repairs
 from hammer2_spec.sync.runs import ENOSPC, QUEUE, Case, End, Event, LogEntry
 from hammer2_spec.vote import calls
 from hammer2_spec.vote import repairs as of_vote
 from hammer2_spec.vote.calls import Entry
-from hammer2_spec.vote.constants import EINPROGRESS, INODE, MASTER, NOWAIT, OK, PFSBOUNDARY
+from hammer2_spec.vote.constants import EINPROGRESS, INODE, NOWAIT, OK, PFSBOUNDARY
 
 Feeds = tuple[tuple[Entry, ...], ...]
 """For each slot, all that it will feed in one request."""
@@ -66,6 +67,9 @@ class Host:
     def __init__(self, case: Case, repairs: Repairs) -> None:
         self.case, self.repairs = case, repairs
         self.roots = [None if tree is None else chains.load(tree) for tree in case.nodes]
+        self.front_end = FrontEnd(case, repairs, self.roots)
+        self.stranded = False
+        """Whether another node's worker has gone to sleep for ever. Here it misses only that one request."""
         self.log: list[LogEntry] = []
         self.signals: set[str] = set()
         self.requests = self.changes = self.turns = 0
@@ -80,6 +84,14 @@ class Host:
 
     def observe(self, cause: Literal["change", "event", "pass"]) -> None:
         """Mark a moment at which the thread holds no lock. Checkers override this."""
+
+    def end_pass(self) -> None:
+        """Forget the signals, and let the writes in that were held off."""
+        self.signals.clear()
+        self.observe("pass")
+        while self.front_end.held:
+            self.front_end.release_one()
+            self.observe("event")
 
     def change(self, *entry: *LogEntry) -> int:
         """Number and log a change of the own node. Return ENOSPC if the node refuses it."""
@@ -109,6 +121,7 @@ class Host:
                     source = [inode]
                 else:
                     source, marks = _listing(inode, failures.get(slot))
+                    self.stranded |= not marks and not self.repairs.scan_inodes_only
             flags = PFSBOUNDARY if kind == "ask" and inode is self.roots[slot] else 0
             fed = [Entry(calls.Chain(it.key, it.keybits, it.type, it.bytes, it.tid, it.error, flags)) for it in source]
             self.sources.append(source)
@@ -152,20 +165,13 @@ class Host:
 
     def _happen(self, event: Event) -> None:
         if event.kind == "flush":
-            if (root := self.roots[self.case.own]) and not self.repairs.quiet_flush:
-                chains.flush(root)
-        elif event.kind == "write":
-            roots = [root for slot in event.slots if (root := self.roots[slot])]
-            for root in [it for it in roots if self._is_current(it) or not self.repairs.skip_stale]:
-                chains.write(root, event)
+            self.front_end.flush(event)
+        elif event.is_write:
+            self.front_end.write(event)
         else:
             self.signals.add(event.kind)
             return
         self.observe("event")
-
-    def _is_current(self, root: Chain) -> bool:
-        masters = [it for kind, it in zip(self.case.types, self.roots, strict=True) if it and kind == MASTER]
-        return sum(it.tid == root.tid for it in masters) > self.case.nmasters // 2
 
 
 def _listing(inode: Chain, failure: Event | None) -> tuple[list[Chain], tuple[Entry, ...]]:

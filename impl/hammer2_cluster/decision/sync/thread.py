@@ -9,14 +9,13 @@ from typing import Final
 import icontract
 
 from hammer2_cluster.core import slow_contracts
-from hammer2_cluster.decision.sync.chains import Chain, child_after, child_at, link, lookup, save, unlink
+from hammer2_cluster.decision.sync.chains import Chain, child_after, child_at, link, lookup, resize, save, unlink
 from hammer2_cluster.decision.sync.host import Halt, Host
 from hammer2_spec.sync.repairs import UPSTREAM, Repairs
-from hammer2_spec.sync.runs import DATA, DIRENT, EAGAIN, Case, End, Outcome
+from hammer2_spec.sync.runs import DATA, DIRECT_CHILDREN, DIRENT, EAGAIN, ROOT_NUMBER, Case, End, Outcome
 from hammer2_spec.vocabulary import MAXCLUSTER
 from hammer2_spec.vote.constants import EINPROGRESS, EIO, ENOENT, INODE, OK, TOP
 
-ROOT_NUMBER: Final = 1
 STACK_LIMIT: Final = 1000
 """A scan is put off when the stack grows beyond this."""
 GARBLED: Final = -1
@@ -39,6 +38,11 @@ def _is_copy(mine: Chain, theirs: Chain, tid: int) -> bool:
     """Test the tid, the range and the main field of the contents. ``copy_contents`` states the other fields."""
     field = {DATA: "value", DIRENT: "target"}.get(mine.type, "attr")
     return (mine.tid, mine.keybits, getattr(mine, field)) == (tid, theirs.keybits, getattr(theirs, field))
+
+
+def _has_room(parent: Chain, key: int) -> bool:
+    """Test what insert asserts: the inode can have children, and none of them covers the key."""
+    return parent.can_have_children and not any(it.key <= key < it.key + (1 << it.keybits) for it in parent.children)
 
 
 @slow_contracts.require(lambda parent, mine: mine in parent.children)
@@ -65,12 +69,14 @@ def destroy(host: Host, parent: Chain, mine: Chain) -> int:
 )
 def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Chain | None]:
     """Create a copy of a chain, without its children. Return the code and the new chain, or raise Halt."""
-    if not parent.can_have_children or any(it.key <= theirs.key < it.key + (1 << it.keybits) for it in parent.children):
+    if not _has_room(parent, theirs.key):
         raise Halt("panic")
     first_tid = 0 if host.repairs.stamp_last else tid
     code = host.change("create", theirs.key, first_tid)
     if code != OK:
         return code, None
+    if host.case.indirect and len(parent.children) == DIRECT_CHILDREN:
+        parent.tid = first_tid or parent.tid  # making an indirect block modifies the parent with the child's tid
     mine = Chain(theirs.type, theirs.key, theirs.keybits, first_tid, theirs.bytes)
     link(parent, mine)
     code = modify(host, mine, tid)
@@ -94,12 +100,16 @@ def insert(host: Host, parent: Chain, theirs: Chain, tid: int) -> tuple[int, Cha
 )
 def replace(host: Host, mine: Chain, theirs: Chain, tid: int) -> int:
     """Overwrite a chain with their contents. Return the code, or raise Halt."""
-    code = mine.error or modify(host, mine, tid)
+    if mine.error:
+        return mine.error
+    code = modify(host, mine, tid)
+    # Upstream resizes the chain to the size that it already has. A resize and its modify count as one change.
+    if host.repairs.resize and mine.bytes != theirs.bytes:
+        resize(mine, theirs.bytes, tid=0, has_space=code == OK)
     if code != OK:
+        host.observe("change")  # a failed resize may have left its tid
         return code
     mine.keybits = theirs.keybits
-    if host.repairs.resize:  # upstream resizes the chain to the size that it already has
-        mine.bytes = theirs.bytes
     if mine is host.roots[host.case.own]:
         mine.attr = theirs.attr
         mine.snap = max(mine.snap, theirs.snap)
@@ -161,8 +171,7 @@ class Thread:
                 if "stop" in host.signals:
                     self.abandoned += self.stack
                     self.stack = []
-                host.signals.clear()
-                host.observe("pass")
+                host.end_pass()
         except Halt as halt:
             end = halt.end
         return Outcome(tuple(host.log), end, save(self.own_inode(self.root)))
@@ -201,6 +210,8 @@ class Thread:
         code, theirs = host.collect()
         if theirs is None:
             return EIO if self.repairs.report_no_quorum else OK
+        if self.repairs.avoid_panics and handle.chains[self.own] is None:
+            return EIO
         inode, tid = self.own_inode(handle), theirs.tid
         if self.repairs.replace_damaged and inode.error != 0:
             return inode.error
@@ -219,6 +230,8 @@ class Thread:
         if theirs is None:
             return code
         if inode.deleted:
+            if self.repairs.avoid_panics:
+                return EIO
             raise Halt("panic")
         code = replace(host, inode, theirs, tid)
         return code if self.repairs.check_changes else OK
@@ -232,7 +245,7 @@ class Thread:
         while code == OK or (code == ENOENT and mine is not None):
             if mine is not None and (theirs is None or self.must_go(mine, theirs)):
                 failure = destroy(host, inode, mine)
-                if failure != OK and self.repairs.check_changes:
+                if failure != OK and (self.repairs.check_changes or self.is_to_be_renewed(mine)):
                     return failure
                 mine = lookup(inode, min(mine.key + 1, TOP))
                 continue
@@ -240,6 +253,8 @@ class Thread:
             if mine is None or mine.key > theirs.last or mine.tid != theirs.tid:
                 tid = 0 if theirs.type == INODE else theirs.tid  # an inode gets its tid after its children
                 if mine is None or mine.key > theirs.last:
+                    if self.repairs.avoid_panics and not _has_room(inode, theirs.key):
+                        return EIO
                     failure, mine = insert(host, inode, theirs, tid)
                 else:
                     failure = replace(host, mine, theirs, tid)
@@ -255,7 +270,11 @@ class Thread:
 
     def must_go(self, mine: Chain, theirs: Chain) -> bool:
         """Test whether the vote has passed over my chain, or it is damaged and about to be copied afresh."""
-        return mine.last < theirs.key or (self.repairs.replace_damaged and mine.error != 0 and mine.key <= theirs.last)
+        return mine.last < theirs.key or (self.is_to_be_renewed(mine) and mine.key <= theirs.last)
+
+    def is_to_be_renewed(self, mine: Chain) -> bool:
+        """Test whether a chain is damaged, and must be deleted before its key can be inserted again."""
+        return self.repairs.replace_damaged and mine.error != 0
 
     def push(self, parent: Handle, number: int, mine: Chain | None) -> None:
         """Defer the visit of an inode. A handle that is still in memory keeps its chains of the other nodes."""

@@ -9,9 +9,15 @@ from pathlib import Path
 import click
 
 from hammer2_cluster.decision.registry import SYNC, Decision
-from hammer2_oracle.terminal.options import SECONDS, decision_or_sync_option, json_option, semantics_option
+from hammer2_oracle.terminal.options import (
+    SECONDS,
+    decision_or_sync_option,
+    given_options,
+    json_option,
+    semantics_option,
+)
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_spec.semantics import Semantics
+from hammer2_spec.semantics import SEED, Semantics
 
 
 def _initial_value(_context: click.Context, _option: click.Parameter, text: str | None) -> int | str | None:
@@ -36,6 +42,11 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
     default=20,
     show_default=True,
     help="Number of differing fields to list and of histories to explain, 0 for all. All are counted.",
+)
+@click.option(
+    "--properties-only",
+    is_flag=True,
+    help="Judge sync records by the properties alone. They need only m, t, own, nodes, end and tree.",
 )
 @click.option("--records", type=click.IntRange(min=1), help="Require exactly this many records, to detect truncation.")
 @click.option(
@@ -90,6 +101,7 @@ def check(  # noqa: PLR0913 - one for each option
     memory_limit: int = 2048,
     failed_cas: str | None = None,
     initial: int | str | None = None,
+    properties_only: bool = False,
 ) -> ExitStatus:
     """Check the records in FILE... (JSON or JSON Lines, optionally compressed; - for standard input).
 
@@ -98,6 +110,8 @@ def check(  # noqa: PLR0913 - one for each option
     """
     if bool(files) == (vectors is not None):
         raise click.UsageError("expected FILE... or --vectors DIR")
+    if properties_only:
+        return _check_results(files, decision, max_divergences, records, as_json)
     if html and html.exists() and any(Path(it).exists() and html.samefile(it) for it in files):
         raise click.UsageError(f"--html would overwrite the input {html}; choose another name")
     if html and vectors:
@@ -113,15 +127,12 @@ def check(  # noqa: PLR0913 - one for each option
     from hammer2_oracle.cli.reports.check import report
     from hammer2_oracle.cli.reports.histories import Histories
     from hammer2_oracle.records import check as judge
-    from hammer2_oracle.records.reading import Unreadable
     from hammer2_oracle.terminal.progress import reading_progress
 
     histories = Histories(time_limit, memory_limit, failed_cas, max_divergences, html, initial=initial)
     with reading_progress(files) as watcher:
         tally = judge.check(files, decision, semantics, max_divergences, watcher, partial(histories.take, watcher))
-    count = tally.records + len(histories.reports)
-    if records is not None and count != records:
-        tally.note(Unreadable(" ".join(files), None, None, f"{count:,} records, expected {records:,}"))
+    tally.expect(records, files, others=len(histories.reports))
     if histories.found:
         return histories.report(tally, files, decision, semantics, records, as_json)
     report(tally, files, decision, semantics, max_divergences, records, as_json)
@@ -129,4 +140,25 @@ def check(  # noqa: PLR0913 - one for each option
         raise click.UsageError("--html draws histories, and no file holds one")
     if initial is not None and not (tally.unreadable or tally.interrupted):
         raise click.UsageError("--initial applies to histories, and no file holds one")
+    return tally.status
+
+
+def _check_results(
+    files: tuple[str, ...], decision: Decision, max_divergences: int, records: int | None, as_json: bool
+) -> ExitStatus:
+    """Judge sync records by the properties alone."""
+    for option in given_options("semantics", "vectors", "html", "initial", "failed_cas"):
+        raise click.UsageError(f"{option.opts[0]} does not apply to --properties-only; leave it out")
+    if given_options("decision") and decision.name != SYNC.name:
+        raise click.UsageError("--properties-only judges sync records; leave out --decision")
+    from hammer2_oracle.cli.reports.check import report
+    from hammer2_oracle.records import check as judge
+    from hammer2_oracle.sync.results import KIND
+    from hammer2_oracle.terminal.progress import reading_progress
+
+    with reading_progress(files) as watcher:
+        tally = judge.check(files, SYNC, SEED, max_divergences, watcher, only=KIND)
+    tally.options = ("--properties-only",)
+    tally.expect(records, files)
+    report(tally, files, SYNC, SEED, max_divergences, records, as_json)
     return tally.status

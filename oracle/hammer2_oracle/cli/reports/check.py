@@ -9,7 +9,7 @@ import click
 
 from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decision.registry import SEED_DECISION, Decision, Vote
-from hammer2_oracle.records.check import Repairs, Tally
+from hammer2_oracle.records.check import Repairs, Row, Tally
 from hammer2_oracle.terminal.options import complain, reproduce, semantics_name
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted, listed
@@ -43,17 +43,13 @@ def show(tally: Tally, command: str | None, again: str) -> None:
     """Print the results as text, ending with a way to reproduce a failure."""
     screen = Screen()
     for row, differences in tally.divergences:
-        name = row.kind.identify(row.record)
-        where = f"{row.file}:{row.line}" + (f", {name}" if name else "")
-        screen.line(f"{where}: {listed([it.field for it in differences])}", "bold")
+        screen.line(f"{_place(row)}: {listed([it.field for it in differences])}", "bold")
         for line in row.kind.draw(row.record, differences):
             screen.line(f"    {line}")
     if len(tally.divergences) < tally.diverged:
         screen.line(f"... and {counted(tally.diverged - len(tally.divergences), 'more record')} not listed")
     for row, (step, reason) in tally.undecided:
-        screen.line(
-            f"{row.file}:{row.line}, {row.kind.identify(row.record)}: undecided at step {step}: {reason}", "bold"
-        )
+        screen.line(f"{_place(row)}: undecided{'' if step is None else f' at step {step}'}: {reason}", "bold")
     text = f"{counted(tally.records, 'record')}: {tally.agreed:,} agreed, {tally.diverged:,} diverged"
     if tally.skipped:
         text += f", {tally.skipped:,} not checked"
@@ -66,16 +62,16 @@ def show(tally: Tally, command: str | None, again: str) -> None:
         screen.line(f"Standard input cannot be replayed; save it with: ... | tee records.jsonl | {again}")
 
 
+def _place(row: Row) -> str:
+    name = row.kind.identify(row.record)
+    return f"{row.file}:{row.line}" + (f", {name}" if name else "")
+
+
 def _command(tally: Tally, decision: Decision | Vote, semantics: Semantics | Repairs, arguments: Sequence[str]) -> str:
     """Leave out the default semantics if no record is of the 2015 code, from which they have their name."""
-    if (
-        isinstance(semantics, Semantics)
-        and semantics == SEED
-        and tally.decisions
-        and SEED_DECISION not in tally.decisions
-    ):
-        return pasted("check", *arguments)
-    return reproduce("check", decision, semantics, arguments)
+    if isinstance(semantics, Semantics) and semantics == SEED and SEED_DECISION not in tally.decisions:
+        return pasted("check", *tally.options, *arguments)
+    return reproduce("check", decision, semantics, [*tally.options, *arguments])
 
 
 def _arguments(files: Sequence[str], records: int | None) -> list[str]:

@@ -110,9 +110,9 @@ STEPS: tuple[Step, ...] = (
     Step(
         "sync-orders",
         _module("sync", "explore"),
-        45,
+        25,
         Kind.EXPLORED,
-        "The repaired resynchronization is right in every order",
+        "With all patches and a change of design, resynchronization is right in every order",
     ),
     Step(
         "sync-advice",
@@ -189,7 +189,7 @@ STEPS: tuple[Step, ...] = (
         quick=True,
     ),
     Step(
-        "sync-random", _module("sync", "random"), 10, about="The results for resynchronization hold on random clusters"
+        "sync-random", _module("sync", "random"), 10, about="The advice on resynchronization holds on random clusters"
     ),
     Step(
         "mutation",
@@ -242,11 +242,18 @@ DEEP_STEPS: tuple[Step, ...] = (
         "The repaired xop_collect is right with one more fault",
     ),
     Step(
+        "sync-deep",
+        _module("sync", "explore", "--deep"),
+        120,
+        Kind.EXPLORED,
+        "The results for resynchronization hold within larger bounds",
+    ),
+    Step(
         "sync-derivation",
         _module("sync", "advice", "--derive"),
-        150,
+        70,
         Kind.EXPLORED,
-        "No step of resynchronization's repairs can be split",
+        "No further repair of resynchronization is safe",
     ),
     Step(
         "every-configuration-deep",

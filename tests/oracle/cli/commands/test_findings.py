@@ -163,7 +163,7 @@ def test_no_such_finding_is_bad_usage(number: str) -> None:
     result = run(number)
     assert result.exit_code == Status.BAD_INPUT
     assert f"unknown finding '{number}', expected F01 to " in result.stderr
-    assert ", Q01 to Q13, S01 to S15, V01 to V" in result.stderr
+    assert ", Q01 to Q13, S01 to S19, V01 to V" in result.stderr
 
 
 @pytest.mark.parametrize("number", ["F3", "f003", "p1"])

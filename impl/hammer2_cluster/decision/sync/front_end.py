@@ -1,0 +1,65 @@
+"""A stand-in for the front end: its writes, and the flushes of the nodes."""
+
+from collections import Counter
+from collections.abc import Sequence
+
+from hammer2_cluster.decision.sync import chains
+from hammer2_cluster.decision.sync.chains import Chain
+from hammer2_spec.sync.repairs import Repairs
+from hammer2_spec.sync.runs import Case, Event
+from hammer2_spec.vote.constants import MASTER
+
+
+class FrontEnd:
+    """The writes of one run. A write is known by its tid."""
+
+    def __init__(self, case: Case, repairs: Repairs, roots: Sequence[Chain | None]) -> None:
+        self.case, self.repairs = case, repairs
+        self.roots = {slot: root for slot, root in enumerate(roots) if root}
+        self.events_left = Counter(it.tid for it in case.events if it.is_write)
+        self.in_flight: set[int] = set()
+        self.unflushed_slots: set[int] = set()
+        self.held: list[int] = []
+        """With ``hold_writes``: the writes that wait for the end of the pass."""
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether each write that has begun has reached all its nodes, and has been flushed there."""
+        return not self.in_flight and not self.unflushed_slots
+
+    def flush(self, event: Event) -> None:
+        """Flush some nodes."""
+        for slot in self.roots.keys() & (event.slots or (self.case.own,)):
+            chains.flush(self.roots[slot], only_writes=self.repairs.quiet_flush)
+            self.unflushed_slots.discard(slot)
+
+    def write(self, event: Event) -> None:
+        """Bring a write to some nodes, or hold all of it back."""
+        if self.repairs.hold_writes:
+            if self.events_left.pop(event.tid, 0):
+                self.held.append(event.tid)
+            return
+        slots = self._admitted_slots() & {*event.slots}
+        for slot in slots:
+            chains.write(self.roots[slot], event)
+        if event.kind == "deliver":
+            self.unflushed_slots |= slots
+        self.events_left[event.tid] -= 1
+        if self.events_left[event.tid]:
+            self.in_flight.add(event.tid)
+        else:
+            self.in_flight.discard(event.tid)
+
+    def release_one(self) -> None:
+        """Complete the oldest held write on all its nodes, with its flush. The next pass waits for that."""
+        tid, admitted = self.held.pop(0), self._admitted_slots()
+        for event in (it for it in self.case.events if it.is_write and it.tid == tid):
+            for slot in admitted & {*event.slots}:
+                chains.write(self.roots[slot], event._replace(kind="write"))
+
+    def _admitted_slots(self) -> set[int]:
+        """Return the nodes that take writes. With ``skip_stale``, their roots have the tid of a quorum."""
+        if not self.repairs.skip_stale:
+            return {*self.roots}
+        votes = Counter(root.tid for slot, root in self.roots.items() if self.case.types[slot] == MASTER)
+        return {slot for slot, root in self.roots.items() if votes[root.tid] > self.case.nmasters // 2}

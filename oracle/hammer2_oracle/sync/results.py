@@ -1,0 +1,113 @@
+"""Judge the result of a port's own thread by the properties, from the trees before and after a pass."""
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Any, Final
+
+from hammer2_oracle.records.kinds import Difference, Undecided
+from hammer2_oracle.sync import kind
+from hammer2_oracle.sync.records import RESULT_DECODER, SyncResult, decode, row_of
+from hammer2_proofs.sync.evaluation import at_once
+from hammer2_spec.sync import properties
+from hammer2_spec.sync.assumptions import broken_assumptions, enough_requests
+from hammer2_spec.sync.definitions import chains, falsely_certified, goal, own
+from hammer2_spec.sync.runs import History, Moment, Outcome, Path, Tree
+from hammer2_spec.transition_system import replaced
+from hammer2_spec.vote.constants import OK
+
+OF_THE_END: Final = (properties.the_thread_never_panics, properties.the_thread_never_hangs, properties.every_pass_ends)
+OF_THE_CHANGES: Final = (
+    (properties.no_agreed_chain_is_lost, properties.lost_chains),
+    (properties.only_outvoted_chains_are_deleted, properties.wrongly_deleted_chains),
+    (properties.only_agreed_contents_are_written, properties.wrongly_written_chains),
+)
+"""Each with the function that yields the offending chains."""
+OF_AN_UNDISTURBED_PASS: Final = (properties.an_undisturbed_pass_converges, properties.a_minority_cannot_stop_a_pass)
+
+
+def history_of(record: SyncResult) -> History:
+    """Read a record as one pass that makes all its changes at once."""
+    case, (_, end, tree) = record.case(), record.outcome()
+    case = case if case.turns else at_once(case)
+    case = case._replace(limit=case.limit or enough_requests(case))
+    nodes = replaced(case.nodes, case.own, tree)
+    moments = Moment("start", case.nodes), Moment("change", nodes), Moment("pass", nodes)
+    return History(case, moments, Outcome((("pass", OK),), end, tree))
+
+
+def verdict(record: SyncResult) -> list[Difference] | Undecided:
+    """Return the violated properties, or the reason why the record cannot show them."""
+    history = history_of(record)
+    if any(it.is_write for it in history.case.events):
+        reason: str | None = "a write changes the other nodes, and the record has them only at the start"
+    else:
+        reason = next(broken_assumptions(history), None)
+    if reason is None:
+        return [*_violations_by_the_end(history), *_violations_by_the_tree(history)]
+    if properties.the_thread_never_panics(history):
+        return Undecided(None, reason)
+    return [*_violations_by_the_end(history)]  # nothing excuses a panic
+
+
+def _violations_by_the_end(history: History) -> Iterator[Difference]:
+    return (Difference(it.__name__, "done", history.outcome.end) for it in OF_THE_END if not it(history))
+
+
+def _violations_by_the_tree(history: History) -> Iterator[Difference]:
+    case, start, last = history.case, history.moments[0], history.moments[-1]
+    before, after, agreed = own(case, start), own(case, last), goal(case, last)
+
+    def violation(holds: Callable[[History], bool], path: Path, expected: Tree | None) -> Difference:
+        return Difference(holds.__name__, _chain_at(expected, path), _chain_at(after, path))
+
+    for holds, offenders in OF_THE_CHANGES:
+        if (path := next(offenders(history), None)) is not None:
+            yield violation(holds, path, agreed if offenders is properties.wrongly_written_chains else before)
+    if not properties.the_root_keeps_its_identity(history):
+        yield violation(properties.the_root_keeps_its_identity, (), before)
+    if agreed is None:
+        return
+    if (certified := next(falsely_certified(case, last), None)) is not None:
+        path = _first_difference(certified, after, agreed)
+        yield violation(properties.an_equal_tid_means_equal_contents, path, agreed)
+    if history.outcome.end == "done" and case.passes and not case.events and not case.refuse:
+        for holds in OF_AN_UNDISTURBED_PASS:
+            if not holds(history):
+                yield violation(holds, _first_difference((), after, agreed), agreed)
+
+
+def _first_difference(top: Path, mine: Tree, theirs: Tree) -> Path:
+    """Descend from a chain that differs, for as long as a child differs too."""
+    my_chains, their_chains = chains(mine), chains(theirs)
+    path = top
+    while path in my_chains and path in their_chains:
+        below = {(*path, it.key) for it in (*my_chains[path].children, *their_chains[path].children)}
+        if not (differing := [it for it in below if my_chains.get(it) != their_chains.get(it)]):
+            break
+        path = min(differing)
+    return path
+
+
+def _chain_at(tree: Tree | None, path: Path) -> dict[str, Any]:
+    chain = chains(tree).get(path)
+    return {"path": path, "chain": row_of(chain and chain._replace(children=()))}
+
+
+def judge(
+    records: Sequence[SyncResult], _decision: object, _repairs: object
+) -> Iterator[tuple[int, list[Difference] | Undecided]]:
+    """Yield the index and the verdict of each record."""
+    return enumerate(map(verdict, records))
+
+
+def draw(_record: SyncResult, found: list[Difference]) -> list[str]:
+    """State each violated property, and the first chain that shows it."""
+    lines = []
+    for name, expected, got, _ in found:
+        lines.append(f"{name}: {properties.BY_NAME[name].__doc__}")
+        text = f"end: expected done, got {got}" if isinstance(got, str) else kind.tree_difference_text(expected, got)
+        lines.append(f"    {text}")
+    return lines
+
+
+KIND: Final = kind.KIND._replace(decode=partial(decode, decoder=RESULT_DECODER), judge=judge, draw=draw)
