@@ -300,7 +300,7 @@ def damage(scene: Scene) -> None:
 def backup(scene: Scene) -> None:
     """A disk is restored from a backup."""
     scene.add("back_up")
-    scene.add("fail", "idle", node=scene.other_node, how="gone")
+    scene.add("fail", "fail", "fail", "idle", node=scene.other_node, how="gone")
     scene.add("change")
     scene.put()
     scene.add("restore")

@@ -83,6 +83,8 @@ class Tampering(Faults):
     def restore(self, node: int) -> None:
         """Put a disk's backup in its place, while all nodes are present and another master is up to date."""
         self._end_faults()
+        for drive in self.site.drives.all():  # as before a shutdown, which saves the receipts
+            drive.sync()
         self.site.cut_power()
         n, disks = self._node(node), self.world.disks()
         newest = max((disk.prepared or disk.version).tid for disk in disks)
