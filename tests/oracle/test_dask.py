@@ -14,6 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
+from hammer2_oracle.selfcheck.fuzz.machines import LEAST_RUNS
 from hammer2_oracle.selfcheck.verify.runner import run_steps
 from hammer2_oracle.selfcheck.verify.step import Step
 from hammer2_proofs.explorer import calibration
@@ -76,7 +77,7 @@ def test_results_equal_local_ones(dask):
     assert dask.run("explore protocol --masters 2 --writes 1 --without flush_before_ack --itf t.json").returncode == 1
     assert CliRunner().invoke(main, ["check", str(dask.directory / "t.json")]).exit_code == 0
     fuzzed = json.loads(dask.run("fuzz --minutes 1e-6 --seed 1 --machine resolve --json").stdout)
-    assert (fuzzed["status"], fuzzed["rounds"], fuzzed["runs"]) == (0, 2, {"resolve": 6})
+    assert (fuzzed["status"], fuzzed["rounds"], fuzzed["runs"]) == (0, 2, {"resolve": 2 * LEAST_RUNS})
     assert "94,112 agreed" in dask.run("verify recorded-traces").stdout
 
 

@@ -112,7 +112,7 @@ STEPS: tuple[Step, ...] = (
         _module("sync", "explore"),
         25,
         Kind.EXPLORED,
-        "With all patches and a change of design, resynchronization is right in every order",
+        "Patched and redesigned, resynchronization is right in any order",
     ),
     Step(
         "sync-advice",
