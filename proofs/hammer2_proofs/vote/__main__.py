@@ -14,6 +14,7 @@ from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.vote import reach
 from hammer2_proofs.vote.evaluation import PROPERTIES, decision_of, violated
 from hammer2_proofs.vote.exploration import BOUNDS, explore
+from hammer2_proofs.vote.shrinking import shrink
 from hammer2_spec.vote.advice import GROUPS
 from hammer2_spec.vote.findings import FINDINGS, findings_of
 from hammer2_spec.vote.notation import arguments
@@ -132,7 +133,7 @@ def random_scans(examples: int, seed: int) -> None:
     """Run the Hypothesis state machine."""
     import hypothesis.stateful  # noqa: PLC0415 - slow to import
 
-    from hammer2_proofs.vote.machine import VoteMachine  # noqa: PLC0415 - slow to import
+    from hammer2_proofs.vote.machine import VoteMachine, WrongAnswerError, is_wrong  # noqa: PLC0415 - slow to import
 
     checks = list(hypothesis.HealthCheck)
     settings = hypothesis.settings(
@@ -142,10 +143,13 @@ def random_scans(examples: int, seed: int) -> None:
         deadline=None,
         suppress_health_check=checks,
         report_multiple_bugs=False,
+        phases=[hypothesis.Phase.generate],  # shrinking the case is much quicker than shrinking the machine's run
     )
     run: Any = hypothesis.stateful.run_state_machine_as_test
     try:
         run(hypothesis.seed(seed)(VoteMachine), settings=settings)
+    except WrongAnswerError as error:
+        finish([str(WrongAnswerError(shrink(error.case, is_wrong)))], "")
     except AssertionError as error:
         finish([str(error)], "")
     summary = "collect: no step makes anything worse, and the property table holds"

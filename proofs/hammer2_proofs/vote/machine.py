@@ -19,9 +19,22 @@ KEYS = 6
 NODES = st.integers(0, MAXCLUSTER - 1)
 
 
+class WrongAnswerError(AssertionError):
+    """A case contradicts a recommended step, or the property table."""
+
+    def __init__(self, case: Case) -> None:
+        super().__init__(f"{'; '.join(problems_with(case))}: hammer2-cluster resolve {' '.join(arguments(case))}")
+        self.case = case
+
+
+def is_wrong(case: Case) -> bool:
+    """Test whether a case contradicts a recommended step, or the property table."""
+    return any(problems_with(case))
+
+
 def _check(case: Case) -> None:
-    if problems := [*problems_with(case)]:
-        raise AssertionError(f"{'; '.join(problems)}: hammer2-cluster resolve {' '.join(arguments(case))}")
+    if is_wrong(case):
+        raise WrongAnswerError(case)
 
 
 class VoteMachine(RuleBasedStateMachine):
