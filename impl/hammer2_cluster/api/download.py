@@ -68,7 +68,10 @@ class Download:
             with suppress(NotFoundError):
                 file = view.find(self._name, self._label)
             if not file or identity(leading(file)) != version:
-                raise lost
+                raise NoQuorumError(
+                    "the version being read is gone: the file was overwritten or removed, "
+                    "and no node has kept a view of it; download it again"
+                ) from lost
 
     def _read_frozen(self, operation: Operation, tid: int, file: Copies) -> None:
         connection = operation.connection

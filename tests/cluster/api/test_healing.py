@@ -343,6 +343,19 @@ def test_a_download_keeps_its_version_while_the_nodes_change(store, event):
     assert download() == LARGE[:200_000]
 
 
+@pytest.mark.parametrize("store", [{"layout": "local"}], indirect=True)
+def test_a_download_whose_version_is_gone_says_so(store):
+    store.put(0, "large", LARGE[:200_000])
+    download = slowly(store, 0, "large", 20)
+    store.put(0, "large", b"new")
+    for node in range(3):
+        store.call(0, lambda it, node=node: it.replace(node))
+    error = download()
+    assert isinstance(error, h2.NoQuorumError)
+    assert "the version being read is gone" in str(error)
+    assert "download it again" in str(error)
+
+
 @pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
 @pytest.mark.parametrize("clients", [[0, 0, 0], [0, 1]], ids=["threads wait", "clients resume"])
 def test_more_downloads_than_views_all_succeed(store, monkeypatch, clients):
