@@ -58,6 +58,8 @@ def locate(device: Device, wanted: str | None) -> Location:
         if wanted not in {None, WHOLE}:
             raise device.error(f"has no partition table, so no partition {wanted}; leave out --partition")
         return Location(device.name, Partition(WHOLE, 0, device.length))
+    if partial := device.length % min(tables.SECTOR_SIZES):
+        table.report(f"the image ends inside a sector, after {partial} of its bytes")
     volumes = _volumes(table)
     contents = {it: "HAMMER2" if it in volumes else _examine(table, it) for it in table.partitions}
     if wanted is None:
@@ -65,6 +67,9 @@ def locate(device: Device, wanted: str | None) -> Location:
     else:
         chosen = [it for it in volumes if it.name == re.sub(r"^[sp](?=\d)", "", wanted)]
     if len(chosen) == 1:
+        for other in volumes:
+            if other != chosen[0]:
+                _check_volume(table, other)
         skipped = [(it.name, content) for it, content in contents.items() if it != chosen[0]]
         return Location(device.name, chosen[0], table.damage, skipped)
     if volumes:
@@ -143,6 +148,19 @@ def _holds_hammer2(device: Device, partition: Partition) -> bool:
     places = range(ZONE_BYTES, min(partition.size, HEADER_COPIES * ZONE_BYTES), ZONE_BYTES)
     spares = (_header(device, partition.start + it) for it in places)
     return any(not it.problem and it.volu_size <= partition.size for it in spares)
+
+
+def _check_volume(table: Table, partition: Partition) -> None:
+    """Report a volume that is not read, if it has no valid header or does not fit its partition."""
+    places = range(0, min(partition.size, HEADER_COPIES * ZONE_BYTES), ZONE_BYTES)
+    copies = (_header(table.device, partition.start + it) for it in places)
+    if valid := [it for it in copies if not it.problem]:
+        # A reformatted partition can keep the later headers of an earlier volume.
+        newest = max((it for it in valid if it.fsid == valid[0].fsid), key=lambda it: it.mirror_tid)
+        if partition.size < newest.volu_size:
+            table.report(f"has {partition.size:,} bytes, but its volume has {newest.volu_size:,}", partition)
+    else:
+        table.report("has no valid volume header", partition)
 
 
 def _examine(table: Table, partition: Partition) -> str:

@@ -17,7 +17,10 @@ PARTITION_LIMIT: Final = 1024
 MBR_ENTRY: Final = Struct("<B3xB3xII")
 BOOT_FLAGS: Final = (0x00, 0x80)
 EXTENDED: Final = (0x05, 0x0F, 0x85)
+LINK_ENTRY: Final = 2
+"""The entry of an extended boot record that leads to the next record."""
 PROTECTIVE: Final = 0xEE
+MOST_MBR_SECTORS: Final = 2**32 - 1
 GPT_SIGNATURE: Final = b"EFI PART"
 GPT_HEADER: Final = Struct("<8s4xII12xQ32xQIII")
 GPT_ENTRY: Final = Struct("<16s16xQQ")
@@ -65,6 +68,7 @@ class _Gpt(NamedTuple):
     """One valid copy of a GPT."""
 
     sector: int
+    this_copy: int
     other_copy: int
     """The sector of the other header."""
     entries: list[bytes]
@@ -160,15 +164,25 @@ def _logical_partitions(table: Table, base: int, first_number: int, sector: int)
             cause = _absence(table.device, at * sector, sector)
             table.report(f"the extended boot record at sector {at} {cause}; logical partitions from there on are lost")
             return found
-        for entry in entries:
-            if entry.kind not in EXTENDED:
-                found.append(_mbr_partition(table, entry, first_number + len(found), at, sector))
         links = [it for it in entries if it.kind in EXTENDED]
+        for entry in entries:
+            if not links and _is_mistyped_link(table.device, entry, base, sector):
+                fault = f"has a link of type {entry.kind:#04x}; logical partitions after it are lost"
+                table.report(f"the extended boot record at sector {at} {fault}")
+            elif entry.kind not in EXTENDED:
+                found.append(_mbr_partition(table, entry, first_number + len(found), at, sector))
         if not links:
             return found
         at = base + links[0].first_sector
     table.report(f"the extended partitions form a cycle at sector {at}")
     return found
+
+
+def _is_mistyped_link(device: Device, entry: MbrEntry, base: int, sector: int) -> bool:
+    """Tell a link whose type is damaged from a second logical partition in one record, which is rare but valid."""
+    if entry.number != LINK_ENTRY:
+        return False
+    return not entry.kind or mbr_entries(device, (base + entry.first_sector) * sector) is not None
 
 
 def read_gpt(device: Device, mbr: list[MbrEntry]) -> Table | None:
@@ -192,6 +206,8 @@ def read_gpt(device: Device, mbr: list[MbrEntry]) -> Table | None:
         table.report(f"{error}; using the backup GPT")
     else:
         _check_backup(table, gpt)
+    if protective:
+        _check_protective(table, mbr, gpt)
     slices = []
     for number, entry in enumerate(gpt.entries, 1):
         kind, first, last = GPT_ENTRY.unpack(entry)
@@ -214,6 +230,20 @@ def _backup_places(device: Device, protective: list[MbrEntry]) -> list[tuple[int
             offsets.append(GPT_HEADER.unpack_from(device.peek(sector, sector).ljust(sector, b"\0"))[3] * sector)
         places += [(offset, sector) for offset in offsets if offset > sector]
     return places
+
+
+def _check_protective(table: Table, mbr: list[MbrEntry], gpt: _Gpt) -> None:
+    """The entry must cover the disk from sector 1, at its present size or at the size that the GPT was made for."""
+    entry = min((it for it in mbr if it.kind == PROTECTIVE), key=lambda it: it.first_sector)
+    expected = min(max(gpt.this_copy, gpt.other_copy), MOST_MBR_SECTORS)
+    lengths = {expected, table.device.length // gpt.sector - 1, MOST_MBR_SECTORS}
+    is_hybrid = any(it.kind not in {0, PROTECTIVE} for it in mbr)  # it leaves a part of the disk to the other entries
+    if entry.first_sector != 1:
+        table.report(f"the protective MBR starts at sector {entry.first_sector}, not at sector 1")
+    elif not entry.sectors or not (is_hybrid or entry.sectors in lengths):
+        table.report(f"the protective MBR has {entry.sectors:,} sectors, but the GPT has {expected:,}")
+    elif entry.boot_flag not in BOOT_FLAGS:
+        table.report("the protective MBR has an invalid boot flag")
 
 
 def _check_backup(table: Table, primary: _Gpt) -> None:
@@ -247,7 +277,9 @@ def _first_valid(device: Device, places: list[tuple[int, int]]) -> _Gpt:
 
 
 def _gpt_at(device: Device, offset: int, sector: int) -> _Gpt:
-    header = device.peek(offset, sector).ljust(sector, b"\0")
+    header = device.peek(offset, sector)
+    if len(header) < sector:
+        raise _Malformed(f"the GPT header {_absence(device, offset, sector)}")
     _, length, crc, other_copy, first, count, size, entries_crc = GPT_HEADER.unpack_from(header)
     if count > PARTITION_LIMIT or not 128 <= size <= 4096:
         raise _Malformed(f"the GPT claims {count:,} entries of {size:,} bytes")
@@ -256,7 +288,9 @@ def _gpt_at(device: Device, offset: int, sector: int) -> _Gpt:
     data = device.peek(first * sector, -(-count * size // sector) * sector)[: count * size]
     if len(data) < count * size or zlib.crc32(data) != entries_crc:
         raise _Malformed("the GPT entries are cut short or have a wrong CRC")
-    return _Gpt(sector, other_copy, [data[at : at + GPT_ENTRY.size] for at in range(0, len(data), size)])
+    return _Gpt(
+        sector, offset // sector, other_copy, [data[at : at + GPT_ENTRY.size] for at in range(0, len(data), size)]
+    )
 
 
 def _absence(device: Device, offset: int, size: int) -> str:

@@ -40,7 +40,11 @@ LABELLED = {0: mbr(PRIMARY, (0x6C, 4 * S, S)), 4 * GIB: label((4096, 4096))}
 HEALTHY = {
     "GPT": GPT,
     "GPT on a larger disk": gpt(FIRST, last=9 * S),
+    "protective MBR of the largest length": GPT | {0: mbr((0xEE, 1, 2**32 - 1))},
+    "protective MBR of the larger disk": gpt(FIRST, last=9 * S) | {0: GPT[0]},
+    "hybrid MBR": GPT | {0: mbr((0xEE, 1, S - 1), PRIMARY)},
     "logical partitions": CHAIN,
+    "two logical partitions in one record": CHAIN | {4 * GIB: mbr((0x83, 1, 9), (0x83, 20, 9))},
     "disklabel": LABELLED,
     "MBR over an old GPT": GPT | {0: mbr(PRIMARY)},
     "reformatted slice": {0: LABELLED[0], 4 * GIB + 1080: b"\x53\xef"},
@@ -51,6 +55,13 @@ DAMAGED = {
     "wrong CRC; using the backup": GPT | {1024 + 32: b"x"},
     "the protective MBR of the GPT is missing": GPT | {0: bytes(512), 512: bytes(512)},
     "protective MBR": GPT | {450: b"\x83"},
+    "protective MBR starts at sector 77": GPT | {454: number(77, 4)},
+    "protective MBR has 0 sectors": GPT | {458: bytes(4)},
+    "protective MBR has 5 sectors": GPT | {458: number(5, 4)},
+    "protective MBR has 20,971,521 sectors": GPT | {458: number(10 * S + 1, 4)},
+    "protective MBR has an invalid boot flag": GPT | {446: b"x"},
+    "has a link of type 0x00": CHAIN | {4 * GIB + 466: b"\0"},
+    "has a link of type 0x04": CHAIN | {4 * GIB + 466: b"\4"},
     "in the backup at sector 20971519, the GPT header is missing": GPT | {END - 512: bytes(512)},
     "in the backup at sector 20971519, the GPT entries": GPT | {END - 33 * 512: b"x"},
     "list different partitions": GPT | gpt_copy([FIRST], 1, 2, 10 * S - 1),
@@ -112,6 +123,24 @@ def test_a_partition_that_is_cut_off_is_reported(two_volumes):
         assert len(volume["disk_damage"]) == 2  # the backup GPT is gone too
     with Image(two_volumes.path) as image:
         assert len(compare([image, image]).locations[1][0].damage) == 2
+
+
+@pytest.mark.parametrize(("tables", "cause"), [(GPT, "the GPT header is cut off"), (CHAIN, "ends inside a sector")])
+def test_an_image_that_lacks_one_byte_is_reported(tables, cause, tmp_path):
+    path = whole_disk(tmp_path, tables, {GIB: "node-a"}).path
+    os.truncate(path, END - 1)
+    assert_reported(path, cause)
+
+
+@pytest.mark.parametrize(
+    ("damage", "cause"),
+    [(gpt(FIRST, (4 * S, 4 * S + 2047)), "has 1,048,576 bytes, but"), ({4 * GIB + 99: b"x"}, "has no valid volume")],
+)
+def test_another_volume_that_cannot_be_opened_is_reported(two_volumes, damage, cause):
+    for offset, data in damage.items():
+        two_volumes.write(offset, data)
+    checked = run("fsck", two_volumes.path, "--partition=1")
+    assert (checked.exit_code, f"partition 2: {cause}" in checked.stdout) == (1, True), checked.output
 
 
 def test_a_volume_without_headers_is_reported_whatever_its_type(two_volumes):
