@@ -16,6 +16,7 @@ from hammer2_proofs.c_prover.indexing import Index, Kind, closing, declared, nor
 from hammer2_proofs.c_prover.preprocessing import preprocess
 from hammer2_proofs.c_prover.program import Place, Unsupported, outside
 from hammer2_proofs.c_prover.tokens import MISSING_INCLUDE, Sources, Token, Tokens, split
+from hammer2_proofs.c_prover.unread_headers import doubt_declared_names
 
 Node: TypeAlias = Any
 """A node of pycparser's syntax tree."""
@@ -81,11 +82,20 @@ class Unit:
         self.source, self.constants = sources.source, constants
         self.text = preprocess(sources)
         self.assumptions = Assumptions()
-        self._index = Index(normalized(self.text.tokens, self.assumptions.functions))
+        self._index = self._indexed()
         self.enumerators = self._index.enumerators
         self.assembler_names = self._index.assembler_names
         self._parsed: dict[tuple[str, str], Node] = {}
         self._refuse_names_that_a_header_may_redefine()
+
+    def _indexed(self) -> Index:
+        tokens = normalized(self.text.tokens, self.assumptions.functions)
+        index = Index(tokens)
+        if self.text.reads_system_headers:
+            return index
+        names = {name for kind, name in index.order if kind != "tag"} | {*index.enumerators}
+        marked = doubt_declared_names(tokens, names)
+        return index if marked == tokens else Index(marked)
 
     def _refuse_names_that_a_header_may_redefine(self) -> None:
         """A missing system header may turn a name into a macro after the port has declared it as something else."""

@@ -1,7 +1,8 @@
 """The built-in preprocessor, for a machine without a compiler.
 
 If the value of a condition is not certain, all its groups are read, and their tokens and macros are marked as doubtful.
-The function is refused if it depends on any of them.
+The function is refused if it depends on any of them. A system header is not read, so it may define any name that is not
+the port's own, and redefine any such macro.
 """
 
 import re
@@ -24,6 +25,7 @@ from hammer2_proofs.c_prover.tokens import (
     read,
     require_harmless,
 )
+from hammer2_proofs.c_prover.unread_headers import ADVICE, USED_BY_THE_SYSTEM
 
 MOST_DEPTH: Final = 30
 INCLUDE_WORK: Final = 100
@@ -49,10 +51,10 @@ class Preprocessor:
 
     def __init__(self, sources: Sources) -> None:
         self._sources, self._macros = sources, Macros()
-        self._result = Preprocessed("built-in, because no C compiler was found")
+        self._result = Preprocessed("built-in, because no C compiler was found", reads_system_headers=False)
         self._lines: dict[Path, list[Tokens]] = {}
         self._once: set[Path] = set()
-        self._guards: set[str | None] = set()
+        self._guards: set[str] = set()
 
     def preprocess(self) -> Preprocessed:
         """Return the tokens. Raise Unsupported or OSError."""
@@ -61,6 +63,10 @@ class Preprocessor:
                 self._define(line, "")
         for path in (*self._sources.headers, self._sources.source):
             self._file(path, 0, "")
+        for name in sorted({*self._result.macros, *self._result.changed}) if self._result.missing else ():
+            if USED_BY_THE_SYSTEM.fullmatch(name):
+                reason = f"the macro {name} needs a compiler: it may change a header that was not read; {ADVICE}"
+                raise Unsupported(str(self._sources.source), reason)
         return self._result
 
     def _read(self, path: Path) -> list[Tokens]:
@@ -70,7 +76,9 @@ class Preprocessor:
             code = "\n".join("".join(it.text for it in line if it.text[0] != '"') for line in self._lines[path])
             if "??/" in text or TRIGRAPH.search(code):
                 raise Unsupported(str(path), "a trigraph needs a compiler; install one, or set $CC")
-            self._guards.add(include_guard(self._lines[path]))
+            if guard := include_guard(self._lines[path]):
+                self._guards.add(guard)
+                self._macros.unread.add_guard(guard, path)
             self._result.files[str(path)] = None
         return self._lines[path]
 
@@ -133,13 +141,17 @@ class Preprocessor:
 
     def _is_defined(self, name: Token) -> bool:
         if name.text in self._macros.doubts:
-            raise conditions.Uncertain(f"{name.text} depends on another such condition")
+            raise conditions.Uncertain(
+                f"{name.text} depends on another such condition, or on a header that was not read"
+            )
         if name.text in self._macros.defined:
             return True
         if name.text not in self._guards:
             self._result.undefined.setdefault(name.text, name.place)
         if PREDEFINED.fullmatch(name.text) and not (name.text in self._guards and "_H" in name.text.upper()):
             raise conditions.Uncertain(f"a compiler may define {name.text}")
+        if self._macros.may_come_from_header(name.text):
+            raise conditions.Uncertain(f"a header that was not read may define {name.text}")
         return False
 
     def _operand(self, token: Token) -> str:
@@ -190,3 +202,4 @@ class Preprocessor:
             self._file(found, depth + 1, doubt)
         else:
             self._result.add_missing(text[1:-1], place)
+            self._macros.pass_unread_header(text[1:-1])

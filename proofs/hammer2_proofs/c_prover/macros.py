@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from hammer2_proofs.c_prover.program import Place, Unsupported
 from hammer2_proofs.c_prover.tokens import MOST_TOKENS, NAME, TOKEN, Token, Tokens
+from hammer2_proofs.c_prover.unread_headers import ADVICE, UnreadHeaders, is_foreign_to
 
 OF_THE_COMPILER: Final = ("_Pragma", "__VA_OPT__")
 
@@ -41,6 +42,8 @@ def _pasted(left: Token, right: Token) -> Token:
     doubt = left.doubt or right.doubt
     if any(re.fullmatch(r"__[A-Z_]+__", it.text) for it in (left, right)):
         doubt = f"## on a macro of the compiler makes {text}; install a compiler, or set $CC"
+    elif name := next((it.text for it in (left, right) if it.may_be_macro), None):
+        doubt = f"## on {name} needs a compiler: a header that was not read may define it; {ADVICE}"
     return Token(text, left.place, doubt, left.spaced)
 
 
@@ -51,7 +54,24 @@ class Macros:
         self.defined: dict[str, Macro] = {}
         self.doubts: dict[str, str] = {}
         """The macros that a compiler might define otherwise, with the reason."""
+        self.unread = UnreadHeaders()
+        self._settled: set[str] = set()
+        """The names that were certainly defined or undefined, and that no unread header may have changed since."""
         self._work = 0
+
+    def pass_unread_header(self, header: str) -> None:
+        """Doubt the macros that a header may redefine or undefine."""
+        self.unread.add(header)
+        spared = {name for name in self._settled if is_foreign_to(header, name)}
+        for name in self._settled - spared:
+            if name in self.defined and self.unread.may_define(name):
+                reason = f"the macro {name} needs a compiler: {header} was not read, and may redefine it; {ADVICE}"
+                self.doubts.setdefault(name, reason)
+        self._settled = spared
+
+    def may_come_from_header(self, name: str) -> bool:
+        """Test whether a name that the port has not defined may be a macro all the same."""
+        return name not in self._settled and self.unread.may_define(name)
 
     def define(self, name: Token, rest: Tokens, doubt: str) -> None:
         """Define a macro. In doubt, it keeps both bodies, so that no declaration in either is overlooked."""
@@ -68,6 +88,7 @@ class Macros:
         else:
             self.defined.pop(name, None)
             self.doubts.pop(name, None)
+            self._settled.add(name)
 
     def spend(self, work: int, place: Place) -> None:
         """Count tokens towards the limit on time and memory."""
@@ -92,7 +113,8 @@ class Macros:
             body = self._substituted(macro, arguments, token.place)
             self.spend(len(used) + sum(1 + len(it.hidden) // 8 for it in body) + len(hidden), token.place)
             ahead += [
-                Token(it.text, token.place, it.doubt or doubt, it.spaced, it.hidden | hidden) for it in body[::-1]
+                Token(it.text, token.place, it.doubt or doubt, it.spaced, it.hidden | hidden, it.may_be_macro)
+                for it in body[::-1]
             ]
             done += [Token("", token.place, doubt)] if doubt else []
         return done
@@ -119,6 +141,12 @@ class Macros:
             raise Unsupported(name.place, f"the macro {name.text} is called with the wrong number of arguments")
         return dict(zip(parameters, found, strict=False)), [*used, ahead.pop()]
 
+    def _expanded_argument(self, argument: Tokens) -> Tokens:
+        return [
+            it._replace(may_be_macro=True) if NAME.fullmatch(it.text) and self.may_come_from_header(it.text) else it
+            for it in self.expand(argument)
+        ]
+
     def _substituted(self, macro: Macro, arguments: dict[str, Tokens], place: Place) -> Tokens:
         body, done = macro.body, Tokens()
         expanded: dict[str, Tokens] = {}
@@ -132,7 +160,7 @@ class Macros:
                 piece, before = [_quoted(piece, place)], body[i - 2].text if i > 1 else ""
             elif token.text in arguments and "##" not in (before, after):
                 if token.text not in expanded:
-                    expanded[token.text] = self.expand(piece)
+                    expanded[token.text] = self._expanded_argument(piece)
                 piece = expanded[token.text]
             self.spend(len(piece), place)
             if before != "##" or not done:

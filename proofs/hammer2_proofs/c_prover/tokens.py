@@ -45,6 +45,8 @@ class Token(NamedTuple):
     """Whether white space precedes it."""
     hidden: frozenset[str] = frozenset()
     """The macros whose expansion produced it."""
+    may_be_macro: bool = False
+    """Whether it is in an expanded argument, where a macro of an unread header would have replaced it."""
 
 
 Tokens: TypeAlias = list[Token]
@@ -64,6 +66,7 @@ class Preprocessed:
     """The tokens of a file with its headers, and everything that they depend on."""
 
     preprocessor: str
+    reads_system_headers: bool = True
     tokens: Tokens = field(default_factory=list)
     files: dict[str, None] = field(default_factory=dict)
     system_headers: dict[str, None] = field(default_factory=dict)
@@ -148,6 +151,10 @@ def lines_of(text: str, file: str) -> Iterator[Tokens]:
 def include_guard(lines: Sequence[Tokens]) -> str | None:
     """Return the macro that keeps a header from being read twice."""
     match [[it.text for it in line] for line in (*lines[:2], *lines[-1:])]:
-        case [["#", "ifndef", name], ["#", "define", defined, *value], ["#", "endif"]]:
+        case [
+            ["#", "ifndef", name] | ["#", "if", "!", "defined", name] | ["#", "if", "!", "defined", "(", name, ")"],
+            ["#", "define", defined, *value],
+            ["#", "endif"],
+        ]:
             return name if name == defined and (not value or (value == ["1"] and "_H" in name)) else None
     return None

@@ -231,3 +231,67 @@ def test_a_name_that_a_later_missing_header_may_turn_into_a_macro_is_refused():
     declaration, include = "enum { INT_MAX = 7 };", "#include <no/such/limits.h>"
     assert "INT_MAX is declared before a missing header" in outcome(f"{declaration}\n{include}", "return INT_MAX;")
     assert outcome(f"{include}\n{declaration}", "return INT_MAX;") == 7
+
+
+PARAM = "#include <sys/param.h>\n"
+PASTE = "#define GLUE(a, b) a##b\n#define JOIN(a, b) GLUE(a, b)\n"
+
+
+@pytest.mark.parametrize(
+    ("top", "body"),
+    [
+        ("#include <errno.h>", choice("defined(ESRCH)")),
+        ('#include "errno.h"\n#ifndef ESRCH\n#define ESRCH 0\n#endif', "return ESRCH > 0;"),
+        ("#undef ESRCH\n#include <errno.h>", choice("defined ESRCH")),
+        (f"#define powerof2(x) 0\n{PARAM}", "return powerof2(0);"),
+        (f"#define powerof2(x) 0\n#define HAMMER2_ONE powerof2(0)\n{PARAM}", "return HAMMER2_ONE;"),
+        (f"#define KKASSERT(x) 1\n#include <stdbool.h>\n{PARAM}", "return KKASSERT(0);"),
+        ("#define ESRCH 0\n#include <errno.h>", choice("ESRCH")),
+        (f"static int powerof2(int x) {{ return 0; }}\n{PARAM}", "return powerof2(0);"),
+        (f"{PARAM}static int (powerof2)(int x) {{ return 0; }}", "return powerof2(0);"),
+        ("enum { ESRCH };\n#include <errno.h>", "return ESRCH > 0;"),
+        (f"#include <errno.h>\n{PASTE}enum {{ vESRCH, v3 }};", "return JOIN(v, ESRCH);"),
+        ("#include <limits.h>\n#undef __INT_MAX__\n#define __INT_MAX__ 1", "return INT_MAX;"),
+    ],
+)
+def test_code_that_an_unread_system_header_may_change_is_refused(preprocessor, top, body):
+    got = outcome(top, body)
+    assert got == 1 if preprocessor == "cc" else "needs a compiler" in got
+
+
+@pytest.mark.parametrize(
+    ("top", "body"),
+    [
+        (f"#define HAMMER2_ONE 1\nenum {{ hammer2_zero }};\n{PARAM}", "return HAMMER2_ONE + hammer2_zero;"),
+        (PARAM, choice("!defined(HAMMER2_NOWHERE) && !defined(NDEBUG)")),
+        ("#define KKASSERT(x) 1\n#include <stdbool.h>", "return KKASSERT(0);"),
+        (f"{PARAM}#undef ESRCH", choice("!defined(ESRCH)")),
+        (f"#define ONE 0\n{PARAM}#undef ONE\n#define ONE 1", "return ONE;"),
+        (
+            f"#define UNUSED 0\nenum {{ IDLE }};\n{PARAM}#ifdef ESRCH\nint f(void) {{ return IDLE; }}\n#endif",
+            "return 1;",
+        ),
+    ],
+)
+def test_code_that_no_system_header_can_change_needs_no_compiler(monkeypatch, top, body):
+    monkeypatch.setenv("CC", "no-such-compiler")
+    assert outcome(top, body) == 1
+
+
+@pytest.mark.parametrize(
+    ("file", "guard", "is_private"),
+    [
+        ("port.h", "MY_HEADER_H", True),
+        ("port.h", "_PORT_H_", True),
+        ("port.h", "ESRCH", False),
+        ("port.h", "_FEATURES_H", False),
+        ("types.h", "_SYS_TYPES_H", False),
+        ("errno.h", "_ERRNO_H", False),
+    ],
+)
+@pytest.mark.parametrize("test", ["ifndef", "if !defined"])
+def test_an_include_guard_is_trusted_unless_the_system_may_have_it(monkeypatch, file, guard, is_private, test):
+    monkeypatch.setenv("CC", "no-such-compiler")
+    Path(file).write_text(f"#{test} {guard}\n#define {guard}\n#define HAMMER2_ONE 1\n#endif\n")
+    got = outcome(f'#include <errno.h>\n#include "{file}"\n' * 2, "return HAMMER2_ONE;")
+    assert got == 1 if is_private else "needs a compiler" in got

@@ -37,6 +37,8 @@ class Rewrite(NamedTuple):
 
     top: str
     code: str
+    first: str = ""
+    """Text before the example's header. A system header there cannot redefine the example's macros."""
 
 
 ORDINARY: Final = (
@@ -128,6 +130,9 @@ RISKY: Final = (
         "{ hammer2_cluster_t *c __attribute__((cleanup(undo@))) = cluster; }",
     ),
     Rewrite("", "(void)({ if (key == $small) $fault 0; });"),
+    Rewrite("", "\n#ifdef $system_name\n$fault\n#endif\n", first="#include <errno.h>"),
+    Rewrite("", "if (powerof2(0)) $fault", first="#define powerof2(x) ((x) == 1)\n#include <sys/param.h>"),
+    Rewrite("", "if (howmany(1, 1)) $fault", first="int howmany(int a, int b) { return 0; }\n#include <sys/param.h>"),
 )
 """Each may change an answer, depending on the choices."""
 
@@ -153,6 +158,7 @@ def _choices(random: Random) -> dict[str, str]:
     options = {
         "fault": FAULTS,
         "type": TYPES,
+        "system_name": ("ESRCH", "EOF", "errno", "NOWHERE"),
         "small": ("0", "1", "2"),
         "number": ("1", "-1", "300", "0x80000000", "0x100000000"),
         "continuation": ("", "\\", "\\ ", "??/"),
@@ -175,8 +181,8 @@ def generate(example: str, random: Random) -> Generated:
     for number, rewrite in enumerate([*random.sample(ORDINARY, random.randint(1, 4)), *risky]):
         site = random.choice(VALUE_SITES if "$value" in rewrite.code else STATEMENT_SITES)
         choices = _choices(random) | {"value": site}
-        top, code = (Template(it.replace("@", str(number))).substitute(choices) for it in rewrite)
+        top, code, first = (Template(it.replace("@", str(number))).substitute(choices) for it in rewrite)
         before, found, after = text.rpartition(site)
         text = before + (f"({code})" if site in VALUE_SITES else f"\t{code}\n{found}") + after
-        text = text.replace(INCLUDE, f"{INCLUDE}{top}\n")
+        text = text.replace(INCLUDE, f"{first}\n{INCLUDE}{top}\n")
     return Generated(text, not risky)
