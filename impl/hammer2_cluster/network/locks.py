@@ -154,6 +154,7 @@ class NodeLocks:
         greetings = []
         for n in self._usable():
             self._queues[n].resume()
+            self._queues[n].call(self.remote[n].unlock)  # a failed queue may have dropped the last release
             greetings.append(self._queues[n].call(self.remote[n].hello))
         wait_for_queues(lambda: all(greeting.done() for greeting in greetings), self._queues.values())
 

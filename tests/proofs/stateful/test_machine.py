@@ -196,6 +196,15 @@ REGRESSIONS = {
             ("change", ("put", "aa", 65537)),
         ),
     ),
+    "the nodes restart while a failed queue has dropped the release of its lock": Program(
+        Setup(4, 0, 61275, "network"),
+        (
+            ("link", (0, 1, "replies")),
+            ("change", ("snapshot", "aa")),
+            ("restart_nodes", (False,)),
+            ("change", ("put", "aa", 200000)),
+        ),
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),
