@@ -194,6 +194,10 @@ class FaultHistory:
         lasting = (episode for episode in absences if episode.began <= began and episode.ended == math.inf)
         return {episode.node for episode in lasting if episode.node is not None}
 
+    def nodes_absent_since_restart(self) -> set[int]:
+        """Return the nodes that no running client has ever reached. Until a client uses a node, it trusts it."""
+        return self.absent_nodes(self._restarted_at)
+
     def is_client_impaired(self, client: int, began: float) -> bool:
         """Return whether the client itself was paused, short of resources or interfered with."""
         own = (episode for episode in self.since(began) if episode.node is None and episode.client == client)

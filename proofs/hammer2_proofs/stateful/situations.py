@@ -236,7 +236,11 @@ def crowd(scene: Scene) -> None:
     """Threads put at once and time out, while a fault strikes."""
     scene.add("burst", "change")
     for _ in range(2):
-        scene.add("glitch", "slow_disk", "cut_power", *scene.faults)
+        if scene.pick((False, False, True)):
+            for node in (scene.node, scene.other_node):
+                scene.add("fail", node=node, how="write", after=scene.pick(range(8, 24)))
+        else:
+            scene.add("glitch", "slow_disk", "cut_power", *scene.faults)
         scene.add("burst", "burst", "put_many")
     scene.add("read")
     scene.end_faults()
@@ -245,8 +249,12 @@ def crowd(scene: Scene) -> None:
 def absence(scene: Scene) -> None:
     """A node misses changes, and its resync meets writes or a fault."""
     scene.put(_LARGE_SIZES)
+    if misses_snapshot := scene.pick((False, False, True)):
+        scene.add("put_many", files=2, size=scene.pick(_LARGE_SIZES), wait=30, timeout=None)
+        scene.take_node_away(scene.node)
     scene.add("change", kind="snapshot", name="aa")
-    scene.take_node_away(scene.node)
+    if not misses_snapshot:
+        scene.take_node_away(scene.node)
     for _ in range(3):
         scene.add("change", name=scene.pick(("aa", "bb")), size=scene.pick((8, 700, *_LARGE_SIZES)))
     scene.add("status", "status_between_puts", "command", "idle")

@@ -64,7 +64,7 @@ class Reports:
         """After an acknowledged change, the warnings name the absent nodes, and no node of a store without faults."""
         history = self._history
         if call.is_alone:
-            for n in history.absent_nodes(call.began):
+            for n in history.nodes_absent_since_restart():
                 require(n in warnings, f"a change has not warned of the absent node {n}, only of {warnings}")
             if self._is_untroubled(call) and len({disk.tid for disk in call.disks}) == 1:
                 require(not warnings, f"a change warns of sound nodes: {warnings}")
