@@ -102,6 +102,8 @@ class _Unreadable(Interrupted):
 class _Sources:
     """The nodes whose flushed trees a pass has pinned."""
 
+    source: int
+    """The node whose version is copied. The others only lend blocks."""
     volumes: dict[int, Volume] = field(default_factory=dict)
     super_roots: dict[int, Entry] = field(default_factory=dict)
     lineage: bytes = b""
@@ -153,6 +155,8 @@ class Resync:
         """Set to ask for a checkpoint before the next block. It is cleared once the copy so far is durable."""
         self._reads_all = False
         """Whether this run has met damage, and reads from all nodes."""
+        self._failed_lenders: Final[dict[int, str]] = {}
+        """The nodes that this run does without, and why. A full one fails again and again, and would end every pass."""
         self.on: Final = on
         self.target: Final = target
         self._turn: Final = Copying(target)
@@ -170,6 +174,7 @@ class Resync:
         """Run passes within the present session until the node is in sync. Raises Interrupted."""
         self.progress = Progress()
         self._reads_all = False
+        self._failed_lenders.clear()
         if self.control.state.nodes[self.target].full:
             await self._make_room()
         try:
@@ -291,7 +296,7 @@ class Resync:
         if (found := next(self._sources(), None)) is None:
             raise Interrupted("there is no node to copy from")
         c, source = found
-        begun = self._begun = _Sources()
+        begun = self._begun = _Sources(source)
         try:
             top = await self._at(source, partial(self._snapshot, c, source, begun))
             await self._at_target(self._take_up)
@@ -417,10 +422,22 @@ class Resync:
                 self._pin(volume, begun)
 
         for n in range(len(self._chains.volumes)):
-            if n not in begun.volumes and self.failures.is_mounted(n):
-                await self._at(n, partial(pin, n))
+            if n in self._failed_lenders and n != begun.source:
+                begun.outage = self._failed_lenders[n]
+            elif n not in begun.volumes and self.failures.is_mounted(n):
+                await self._at_lender(n, partial(pin, n))
         begun.are_all = True
         return await self._replicas(()).roots(dict(begun.super_roots))
+
+    async def _at_lender(self, n: int, step: Callable[[], Awaitable[Result]]) -> Result:
+        """Run a step at a node that is read. If a node that only lends blocks fails, the next pass leaves it out."""
+        try:
+            return await self._at(n, step)
+        except Interrupted as error:
+            if n in (deref(self._begun).source, self.target):
+                raise
+            self._failed_lenders[n] = str(error)
+            raise _Overtaken from error
 
     def _replicas(self, path: Path) -> Replicas:
         return Replicas(partial(self._read, path))
@@ -442,7 +459,7 @@ class Resync:
                 return Block(b"", False)
             return Block(bytes(data), not error)
 
-        block = await self._at(n, read)
+        block = await self._at_lender(n, read)
         if not block.is_good:
             # A repair queues no other: two nodes that have lost the same block would take turns for ever.
             if n != self.target and self.target not in self.failures.unreadable:
