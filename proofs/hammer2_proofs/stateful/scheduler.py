@@ -1,5 +1,6 @@
 """Threads in virtual time. Only one runs at a time, and a seed chooses the next one."""
 
+import gc
 import heapq
 import math
 from collections.abc import Callable
@@ -162,6 +163,8 @@ class Scheduler:
         self.running = thread
         thread.greenlet.parent = getcurrent()
         before = host.substitute(thread.owner)
+        was_collecting = gc.isenabled()
+        gc.disable()  # a finalizer could switch threads, and the collector keeps its lists on the stack that is swapped
         try:
             if error is None:
                 thread.greenlet.switch()
@@ -170,6 +173,8 @@ class Scheduler:
         finally:
             host.substitute(before)
             self.running = None
+            if was_collecting:
+                gc.enable()
             if thread.greenlet.dead:
                 self.threads.remove(thread)
                 self._ready.remove(thread)

@@ -9,6 +9,7 @@ import pytest
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Cancelled
+from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.device.memory import MemoryDevice
 from hammer2_cluster.filesystem.directory import UnavailableError
@@ -630,6 +631,26 @@ def test_resync_combines_readable_blocks_from_several_sources() -> None:
     cluster.mount_again(2)
     assert cluster.sim.run("task 2", cluster.resync(2).run()).passes == 2
     assert cluster.control.state.nodes[2].eligible
+
+
+def test_node_that_fails_whenever_it_lends_a_block_does_not_end_the_resync(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Cluster(5, tasks=5)
+    cluster.failures.disconnected(2)
+    cluster.sim.run(0, cluster.put(0, b"2", b"".join(BLOCKS)))
+    cluster.sim.settle()
+    with_unreadable_data(cluster, (0, 0))
+    cluster.mount_again(2)
+    read = Volume.read
+
+    async def read_except_on_node_4(volume, entry):
+        if volume.hmp == 4:
+            raise DisconnectedError("it is gone again")
+        return await read(volume, entry)
+
+    monkeypatch.setattr(Volume, "read", read_except_on_node_4)
+    assert cluster.sim.run("task 2", cluster.resync(2).run()).passes == 3
+    assert cluster.control.state.nodes[2].eligible
+    assert not problems(cluster.devices[2:3])
 
 
 def test_block_that_no_source_can_read_is_copied_as_damaged() -> None:
