@@ -6,7 +6,8 @@ from typing import Final
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError
 from hammer2_cluster.api.nodes import NodeSet
-from hammer2_cluster.device.device import BusyError, DisconnectedError, WriteError
+from hammer2_cluster.device.device import BusyError, DeviceError, DisconnectedError, ReadError, WriteError
+from hammer2_cluster.device.queued import queue_of
 from hammer2_cluster.filesystem.directory import about, with_name
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failures import DisabledError
@@ -23,14 +24,22 @@ def agreed_version(engine: Engine[Inline]) -> int | None:
     return next((node.durable_tid for n, node in enumerate(state.nodes) if quorum_answers(setup, state, n)), None)
 
 
+def _first_error(volume: Volume) -> DeviceError | None:
+    """Return why a volume has failed. After a queued write has failed, the volume may first notice it in a read."""
+    queue = queue_of(volume.device)
+    if isinstance(volume.failed, ReadError) and queue is not None and isinstance(queue.problem, WriteError):
+        return queue.problem
+    return volume.failed
+
+
 def _has_failed_to_write(volume: Volume) -> bool:
-    return isinstance(volume.failed, WriteError) and volume.is_settled
+    return isinstance(_first_error(volume), WriteError) and volume.is_settled
 
 
 def _disk_errors(volumes: dict[int, Volume]) -> dict[int, str]:
     """Return the errors of the devices that have refused a write."""
     return {
-        n: str(volume.failed)
+        n: str(_first_error(volume))
         for n, volume in volumes.items()
         if _has_failed_to_write(volume) and not (isinstance(volume.failed, DisabledError) or volume.refused)
     }

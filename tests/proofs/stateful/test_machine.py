@@ -205,6 +205,16 @@ REGRESSIONS = {
             ("change", ("put", "aa", 200000)),
         ),
     ),
+    "a volume notices a failed write in a read": Program(
+        Setup(4, 0, 35576, "local", "zoned"),
+        (
+            ("rot", ("bb", -5, 2)),
+            ("change", ("put", "bb", 513, 1)),
+            ("fail", (2, "write", 4)),
+            ("fail", (3, "write", 0)),
+            ("status_between_puts", (1,)),
+        ),
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),

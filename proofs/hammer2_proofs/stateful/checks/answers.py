@@ -72,8 +72,9 @@ class Answers:
         if history.is_client_impaired(call.client, call.began):
             return False
         impaired = history.impaired_nodes(call.client, call.began)
-        if call.replaces in world.site.served and history.has_had_faults:  # an older request to it may yet fail
-            if call.replaces in history.impaired_nodes(call.client, call.began - timing.ANSWER_SECONDS):
+        if call.replaces in world.site.served:  # the node must take part, and an older request to it may yet fail
+            since = call.began - (timing.ANSWER_SECONDS if history.has_had_faults else 0)
+            if call.replaces in history.impaired_nodes(call.client, since):
                 return False
         usable = {n for n in world.masters if call.disks[n].tid and world.disk(n).tid and self._has_room(call, n)}
         usable -= impaired | {call.replaces}
