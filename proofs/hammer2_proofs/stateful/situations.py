@@ -236,12 +236,14 @@ def crowd(scene: Scene) -> None:
     """Threads put at once and time out, while a fault strikes."""
     scene.add("burst", "change")
     for _ in range(2):
-        if scene.pick((False, False, True)):
-            for node in (scene.node, scene.other_node):
-                scene.add("fail", node=node, how="write", after=scene.pick(range(8, 24)))
-        else:
+        if scene.pick(_EITHER):
             scene.add("glitch", "slow_disk", "cut_power", *scene.faults)
-        scene.add("burst", "burst", "put_many")
+            scene.add("burst", "burst", "put_many")
+        else:
+            after = scene.pick(range(30))
+            for node in (scene.node, scene.other_node):
+                scene.add("glitch", node=node, how="write", after=after)
+            scene.add("burst", size=700)
     scene.add("read")
     scene.end_faults()
 
