@@ -6,11 +6,12 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
+from hammer2_cluster.core import timing
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_proofs.stateful.audit import Version
 from hammer2_proofs.stateful.contents import markers_of
 from hammer2_proofs.stateful.drives import Drive
-from hammer2_proofs.stateful.world import World
+from hammer2_proofs.stateful.world import Call, World
 
 
 class Trouble(Enum):
@@ -187,6 +188,14 @@ class FaultHistory:
         """Return the nodes that may have failed a client."""
         episodes = (episode for episode in self.since(began) if episode.client in (None, client))
         return {episode.node for episode in episodes if episode.node is not None} | self.worn
+
+    def nodes_that_may_fail_a_repair(self, call: Call) -> set[int]:
+        """Return the impaired nodes, and those served ones at which a request from before the call may yet fail."""
+        impaired = self.impaired_nodes(call.client, call.began)
+        if self.has_had_faults:
+            earlier = self.impaired_nodes(call.client, call.began - timing.ANSWER_SECONDS)
+            impaired |= earlier.intersection(self._world.site.served)
+        return impaired
 
     def absent_nodes(self, began: float) -> set[int]:
         """Return the nodes that were away all the time, and so cannot have failed in the middle of a call."""

@@ -12,7 +12,6 @@ from hammer2_cluster.api.errors import (
     TimedOutError,
     UnknownOutcomeError,
 )
-from hammer2_cluster.core import timing
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.images import CHUNK_BYTES
@@ -72,10 +71,8 @@ class Answers:
         if history.is_client_impaired(call.client, call.began):
             return False
         impaired = history.impaired_nodes(call.client, call.began)
-        if call.replaces in world.site.served:  # the node must take part, and an older request to it may yet fail
-            since = call.began - (timing.ANSWER_SECONDS if history.has_had_faults else 0)
-            if call.replaces in history.impaired_nodes(call.client, since):
-                return False
+        if call.replaces in world.site.served and call.replaces in history.nodes_that_may_fail_a_repair(call):
+            return False
         usable = {n for n in world.masters if call.disks[n].tid and world.disk(n).tid and self._has_room(call, n)}
         usable -= impaired | {call.replaces}
         if self._has_failed_midway(call):
