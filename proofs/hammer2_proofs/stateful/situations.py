@@ -242,7 +242,7 @@ def crowd(scene: Scene) -> None:
         else:
             after = scene.pick(range(30))
             for node in (scene.node, scene.other_node):
-                scene.add("glitch", node=node, how="write", after=after)
+                scene.add("fail", "fail", "glitch", node=node, how="write", after=after)
             scene.add("burst", size=700)
     scene.add("read")
     scene.end_faults()
