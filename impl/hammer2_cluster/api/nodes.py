@@ -244,9 +244,13 @@ class NodeSet:
         stale = self.changed() | self.media.postponed()
         if stale:
             self.reopen(stale, patient=True)
-        if failed := self.failed():
-            self.readmit(failed)
-        return bool(stale or failed)
+        if left_out := self.failed() | self._unrecognized():
+            self.readmit(left_out)
+        return bool(stale or left_out)
+
+    def _unrecognized(self) -> set[int]:
+        """Return the open nodes that were not found to be members, for example because no header could be read."""
+        return {n for n in self.queues if self._members is not None and self._members.trouble[n]}
 
     def retry(self, nodes: Collection[int] | None = None) -> None:
         """For a repair: mount anew, and try these nodes again if they are out; by default all."""

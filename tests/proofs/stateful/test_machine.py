@@ -215,6 +215,10 @@ REGRESSIONS = {
             ("status_between_puts", (1,)),
         ),
     ),
+    "the headers of a needed node are unreadable for a while": Program(
+        Setup(2, 0, 63874, "local", "zoned"),
+        (("rot", ("bb", -3, 2)), ("fail", (1, "read", 8)), ("replace", (1,)), ("replace", (0,)), ("recover", ())),
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),
