@@ -263,6 +263,7 @@ def absence(scene: Scene) -> None:
     if scene.pick(_EITHER):
         scene.add("fail", "away", node=scene.other_node, how="write", after=0)
         scene.add("idle", seconds=5)
+        scene.add("status", "status_between_puts")
     elif scene.pick(_EITHER):
         scene.add("away")
         scene.add("cut_power", "glitch", "idle")
@@ -287,8 +288,8 @@ def outage(scene: Scene) -> None:
     """Disks fail in the same way on top of another fault, and an operator attends to both nodes."""
     scene.add("rot", "slow_disk", *("swap", "swap", "echo") * (scene.setup.layout != "local"), nodes=~(1 << scene.node))
     scene.add("read", "change")
-    how = scene.pick(("read", "read", "write", "full"))
-    for node in (scene.node, scene.other_node)[: scene.pick((0, 1, 1, 2))]:
+    how = scene.pick(("read", "read", "write", "full", "gone"))
+    for node in (scene.node, scene.other_node)[: scene.pick((0, 1, 1, 2, 2))]:
         scene.add("fail", node=node, how=how)
     scene.add("status_between_puts", "replace", "replace", wait=_FOREVER)
     scene.add("status", "replace", node=scene.other_node, wait=_FOREVER)
@@ -356,13 +357,13 @@ def half_confirmed(scene: Scene) -> None:
     """Without one node, a writer dies between the copies of a header. Another disk then fails during a read."""
     scene.add("fail", node=scene.other_node, how="gone")
     scene.put((700,), source="bytes")
-    scene.add("cut_power", after=scene.pick(range(4 * scene.setup.masters)), at_header=True)
+    writers = max(scene.setup.masters - 1, 1)  # each has two header writes and two syncs
+    scene.add("cut_power", after=scene.pick(range(2 * writers, 4 * writers)), at_header=True)
     scene.put((700,), source="bytes")
-    scene.add("fail", how=scene.pick(("write", "full")), after=0)
-    if scene.pick(_EITHER):
+    scene.add("fail", how=scene.pick(("full", "full", "full", "write")), after=0)
+    if scene.pick((True, True, True, False)):
         scene.add("command", name="get")
-    else:
-        scene.add("look", method="get", label="")
+    scene.add("look", method="get", label="")
     scene.end_faults()
 
 
