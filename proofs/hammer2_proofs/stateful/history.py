@@ -215,7 +215,9 @@ class FaultHistory:
     @property
     def has_had_faults(self) -> bool:
         """Whether there was any fault since all machines last started."""
-        return any(it.trouble is not Trouble.ABSENCE or it.began > self._restarted_at for it in self._episodes)
+        return any(
+            episode.trouble is not Trouble.ABSENCE or episode.began > self._restarted_at for episode in self._episodes
+        )
 
     def is_lasting(self, trouble: Trouble) -> bool:
         """Return whether a fault of this kind has begun and not ended."""

@@ -60,7 +60,8 @@ class Operations(Run):
             self._request(client, change, wait=0, timeout=timeout if change is changes[1] else None)
             for change in changes
         ]
-        if world.wait(wait, lambda: not world.calls) and was_idle and all(it == [None] for it in outcomes):
+        has_ended = world.wait(wait, lambda: not world.calls)
+        if has_ended and was_idle and all(outcome == [None] for outcome in outcomes):
             check_group(world, changes, has_timeout=timeout is not None, is_calm=not self.history.since(began))
 
     def put_many(self, client: int, files: int, size: int, wait: float, timeout: float | None = None) -> None:

@@ -34,7 +34,8 @@ class Headers:
             header = VolumeHeader.unpack(block)
             if header and (n := self._world.site.node_of(drive)) is not None and n not in self._history.worn:
                 self._check_copies(n, drive, place)
-                if all(block != drive.disk.image.get(header_offset(it), HEADER_BYTES) for it in range(HEADER_COUNT)):
+                synced = [drive.disk.image.get(header_offset(slot), HEADER_BYTES) for slot in range(HEADER_COUNT)]
+                if block not in synced:
                     self._check_new_header(n, drive, header)
 
     def _check_promise(self, drive: Drive, epoch: int) -> None:

@@ -178,11 +178,11 @@ class PageRun:
     def _win(self, first: Flushed) -> int:
         """Win an epoch with the promises that report nothing newer than the content of its first version."""
         asked = [self.state.clients[c] for c in self._candidates.get(first.tid.epoch, ())]
-        same = [it.prior for it in asked if self._last_writes[it.prior.tid] == first.last_write]
+        same = [asker.prior for asker in asked if self._last_writes[asker.prior.tid] == first.last_write]
         prior = max(same, key=lambda version: version.tid, default=page.EMPTY)
-        counted = [it for it in asked if it.prior.tid <= prior.tid]
-        votes = frozenset(n for it in counted for n in it.votes)
-        later = frozenset(record for it in counted for record in it.later)
+        counted = [asker for asker in asked if asker.prior.tid <= prior.tid]
+        votes = frozenset(n for asker in counted for n in asker.votes)
+        later = frozenset(record for asker in counted for record in asker.later)
         c = self._add(page.Client(page.Phase.ELECT, first.tid.epoch, prior=prior, votes=votes, later=later))
         self._take(page.win, c, first.tid)
         return c
