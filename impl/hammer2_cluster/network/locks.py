@@ -114,10 +114,18 @@ class NodeLocks:
 
     def _request(self, n: int, *, unchanged: bool) -> Future[None]:
         self._asked[n] = next(self._numbers)
-        request = self._queues[n].call(partial(self.remote[n].lock, self._ticket, unchanged=unchanged))
+        request = self._queues[n].call(partial(self._lock, n, self._ticket, unchanged=unchanged))
         if n not in self._oldest or self._oldest[n][0].done():
             self._oldest[n] = request, host.now()
         return request
+
+    def _lock(self, n: int, ticket: int, *, unchanged: bool) -> None:
+        try:
+            self.remote[n].lock(ticket, unchanged=unchanged)
+        except BusyError:
+            if n not in self._asked:  # the operation is over, and this failure drops the release that it has queued
+                self.remote[n].unlock()
+            raise
 
     def _was_silent(self, n: int, at: float) -> bool:
         """Return whether a node had used up its time before a moment, and has not answered since.

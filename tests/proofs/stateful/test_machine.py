@@ -219,6 +219,20 @@ REGRESSIONS = {
         Setup(2, 0, 63874, "local", "zoned"),
         (("rot", ("bb", -3, 2)), ("fail", (1, "read", 8)), ("replace", (1,)), ("replace", (0,)), ("recover", ())),
     ),
+    "a lock is granted after the timeout, on a node that another client has written": Program(
+        Setup(4, 0, 59705, "network"),
+        (
+            ("change", ("put", "aa", 3000, 1, "pieces")),
+            ("download", (1, "bgdollijchebbgen", 3, 0)),
+            ("change", ("put", "aa", 65536, 0, "pieces")),
+            ("status", (0, True)),
+            ("change", ("put", "bb", 700, 0, "slow")),
+            ("status", (1, False)),
+            ("start", (1, "put", "aa", 512, 0, 0.02)),
+            ("look", (0, "get", "", "bgdollijchebbgen")),
+            ("look", (2, "names", "", "aa")),
+        ),
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),
