@@ -72,6 +72,7 @@ class FaultHistory:
         self._world: Final = world
         self._episodes: list[Episode] = []
         self._restarted_at = -math.inf
+        self._has_restarted_without_a_node = False
         self.rotted: Final[set[bytes]] = set()
         """The markers of file blocks that have a damaged copy."""
         self.lost: Final[set[bytes]] = set()
@@ -150,6 +151,7 @@ class FaultHistory:
     def _restarted(self) -> None:
         """No process remembers the faults that have ended."""
         self._restarted_at = self._world.now
+        self._has_restarted_without_a_node = bool(self._world.site.gone)
         self.end_all(Trouble.PAUSE)
         self._episodes = [episode for episode in self._episodes if episode.ended > self._world.now]
 
@@ -215,7 +217,7 @@ class FaultHistory:
     @property
     def has_had_faults(self) -> bool:
         """Whether there was any fault since all machines last started."""
-        return any(
+        return self._has_restarted_without_a_node or any(
             episode.trouble is not Trouble.ABSENCE or episode.began > self._restarted_at for episode in self._episodes
         )
 
