@@ -96,6 +96,15 @@ class Diagnosis:
         cut_off = {n for n, queue in queues.items() if isinstance(queue.problem, DisconnectedError | BusyError)}
         return {n: volume for n, volume in enumerate(engine.chains.volumes) if volume is not None and n not in cut_off}
 
+    def _failed_mounts(self, engine: Engine[Inline]) -> dict[int, str]:
+        """Return the errors of the devices that have refused a write or sync before they were mounted."""
+        problems = {n: queue.problem for n, queue in self._nodes.queues.items() if engine.chains.volumes[n] is None}
+        return {
+            n: str(problem)
+            for n, problem in problems.items()
+            if isinstance(problem, WriteError) and not isinstance(problem, DisconnectedError)
+        }
+
     def keep_write_errors(self, engine: Engine[Inline]) -> None:
         """Remember the write errors of an engine that is about to be dropped."""
         self._write_errors |= _disk_errors(self._reached(engine))
@@ -110,7 +119,7 @@ class Diagnosis:
             return
         volumes = self._reached(engine)
         unreadable = {n: volume.unreadable for n, volume in volumes.items() if volume.unreadable}
-        refusing = _disk_errors(volumes)
+        refusing = _disk_errors(volumes) | self._failed_mounts(engine)
         written = [n for n, node in enumerate(engine.control.state.nodes) if node.eligible]
         self._write_errors = {n: why for n, why in self._write_errors.items() if n not in written} | refusing
         self.warnings.clear()

@@ -53,24 +53,23 @@ class Inspection(Tampering):
         began = world.now
         first = self._request(client, self._new_change("put", "cc", 8))
         world.wait(0.1)
-        faults = [fault for n in world.nodes for fault in self.site.drive(n).faults]
-        is_steady = all(fault.times > 1 and not fault.after for fault in faults) and not self.site.drives.fuse
+        has_met_all_faults = self._have_all_faults_struck(client)
         status = self._status(client + 1)
         second = self._request(client, self._new_change("put", "cc", 8))
         is_plain = all(episode.trouble in (Trouble.WRITES, Trouble.ABSENCE) for episode in history.since(began))
         has_room = all(disk.version.has_room_for(world.newest_version(), 0) for disk in world.disks())
-        if (
-            is_steady
-            and is_plain
-            and has_room
-            and status
-            and first
-            and second
-            and not (self.site.old_nodes or history.worn)
-        ):
+        can_be_known = has_met_all_faults and is_plain and has_room and not (self.site.old_nodes or history.worn)
+        if can_be_known and status and first and second:
             works = first == [None]
             if works == (second == [None]) and not any(isinstance(error, NoSpaceError) for error in first + second):
                 require(status.writable == works, f"puts {'work' if works else 'fail'}, but {status}")
+
+    def _have_all_faults_struck(self, client: int) -> bool:
+        """Return whether every fault of a disk is a lasting one that has struck. Status cannot know of others."""
+        struck = self.history.impaired_nodes(self._client(client), self.world.now)
+        faults = [(n, fault) for n in self.world.nodes for fault in self.site.drive(n).faults]
+        is_lasting = all(n in struck and fault.times > 1 and not fault.after for n, fault in faults)
+        return is_lasting and not self.site.drives.fuse
 
     def command(self, client: int, name: str, file: str = "aa", node: int = 0) -> None:
         """Run "fsck", "get" of a file, or "rescue" of a node as a further process."""

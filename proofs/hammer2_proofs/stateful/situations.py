@@ -354,15 +354,20 @@ def broken_write(scene: Scene) -> None:
 
 
 def half_confirmed(scene: Scene) -> None:
-    """Without one node, a writer dies between the copies of a header. Another disk then fails during a read."""
-    scene.add("fail", node=scene.other_node, how="gone")
+    """On a bare majority, the power fails between the header copies of the slowest disk. It is then full in a read."""
+    masters = scene.setup.masters
+    slowest = scene.node % masters
+    absent = [(slowest + 1 + k) % masters for k in range((masters - 1) // 2)]
+    for node in absent:
+        scene.add("fail", node=node, how="gone")
     scene.put((700,), source="bytes")
-    writers = max(scene.setup.masters - 1, 1)  # each has two header writes and two syncs
-    scene.add("cut_power", after=scene.pick(range(2 * writers, 4 * writers)), at_header=True)
+    scene.add("slow_disk", node=slowest, seconds=0.04, hangs=False)
+    quick_calls = 4 * (len(scene.nodes) - len(absent) - 1)  # each node writes and syncs two copies of a header
+    kills = scene.pick((False, False, False, True))
+    scene.add("cut_power", after=quick_calls + scene.pick((2, 2, 2, 1, 3)), kills=kills, at_header=True)
     scene.put((700,), source="bytes")
-    scene.add("fail", how=scene.pick(("full", "full", "full", "write")), after=0)
-    if scene.pick((True, True, True, False)):
-        scene.add("command", name="get")
+    scene.add("fail", node=slowest, how="full", after=0)
+    scene.add("command", name="get")
     scene.add("look", method="get", label="")
     scene.end_faults()
 

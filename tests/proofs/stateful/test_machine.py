@@ -233,6 +233,16 @@ REGRESSIONS = {
             ("look", (2, "names", "", "aa")),
         ),
     ),
+    "a disk fails its sync while it is mounted": Program(
+        Setup(3, 0, 51080),
+        (
+            ("fail", (2, "write")),
+            ("change", ("put", "aa", 200000, 0, "short")),
+            ("fail", (0, "write")),
+            ("idle", (5,)),
+            ("status_between_puts", ()),
+        ),
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),
