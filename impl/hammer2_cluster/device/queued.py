@@ -252,6 +252,7 @@ class QueuedDevice:
         check_block(self.size, offset, len(data))
         step = Write(offset, bytes(data))
         if self.writes_through:
+            self.first_unsynced = min(self.first_unsynced, offset)  # even a failed write may leave a part
             self._perform_now(step)
             return
         if self.backlog >= self.limit:

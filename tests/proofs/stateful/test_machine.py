@@ -243,6 +243,17 @@ REGRESSIONS = {
             ("status_between_puts", ()),
         ),
     ),
+    "a full node is left with half of a header's second copy, unsynced": Program(
+        Setup(3, 0, 30283, "network"),
+        (
+            ("fail", (1, "gone")),
+            ("slow_disk", (0, 0.04)),
+            ("cut_power", (6, False, True)),
+            ("change", ("put", "aa")),
+            ("fail", (0, "full")),
+            ("command", (0, "get")),
+        ),
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),

@@ -120,7 +120,11 @@ class Answers:
             case TimedOutError():  # another client has held the locks for too long
                 return bool(others) and history.has_had(call.began, Trouble.DISK_DELAY, Trouble.PAUSE, Trouble.LINK)
             case DamagedError() | StoreError() if call.request is None:  # replace protects the last good copies
-                return history.has_damage or any(disk.version.missing_snapshots for disk in call.disks)
+                return (
+                    history.has_damage
+                    or self._has_failed_midway(call)
+                    or any(disk.version.missing_snapshots for disk in call.disks)
+                )
         return False
 
     def _may_lack_a_sound_node(self, call: Call) -> bool:
