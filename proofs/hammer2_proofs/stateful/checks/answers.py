@@ -115,6 +115,8 @@ class Answers:
                 return self._may_lack_a_sound_node(call) or history.has_had_faults or bool(self._behind(call))
             case UnknownOutcomeError() | NoSpaceError():
                 return self._has_failed_midway(call) and self._may_lack_a_sound_node(call)
+            case NoQuorumError() if "in use by another client" in str(error):  # it holds a master, but no majority
+                return self._has_another_client_failed(call)
             case NoQuorumError() if call.is_slow and MOST_VIEWS in thresholds:  # other clients have taken its views
                 return any(other.is_slow or other.request is None for other in others) or bool(history.suspects)
             case TimedOutError():  # another client has held the locks for too long
@@ -129,10 +131,10 @@ class Answers:
 
     def _may_lack_a_sound_node(self, call: Call) -> bool:
         """A call goes on without a node that lags by a short queue, or that a failed client has locked."""
-        has_failed_client = any(
-            episode.client not in (None, call.client) for episode in self._history.since(call.began)
-        )
-        return QUEUE_BYTES in self._world.thresholds or call.is_slow or has_failed_client
+        return QUEUE_BYTES in self._world.thresholds or call.is_slow or self._has_another_client_failed(call)
+
+    def _has_another_client_failed(self, call: Call) -> bool:
+        return any(episode.client not in (None, call.client) for episode in self._history.since(call.began))
 
     def may_be_unreadable(self, call: Call, key: tuple[str, str], data: bytes) -> bool:
         """Return whether a call may report a file as damaged: only if no node that it could use has a good copy."""
