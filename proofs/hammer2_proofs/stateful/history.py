@@ -194,10 +194,11 @@ class FaultHistory:
     def nodes_that_may_fail_a_repair(self, call: Call) -> set[int]:
         """Return the impaired nodes, and those served ones at which a request from before the call may yet fail."""
         impaired = self.impaired_nodes(call.client, call.began)
-        if self.has_had_faults:
-            earlier = self.impaired_nodes(call.client, call.began - timing.ANSWER_SECONDS)
-            impaired |= earlier.intersection(self._world.site.served)
-        return impaired
+        began = call.began - timing.ANSWER_SECONDS if self.has_had_faults else call.began
+        impaired |= self.impaired_nodes(call.client, began).intersection(self._world.site.served)
+        own = {episode.trouble for episode in self.since(began) if episode.node == call.replaces}
+        is_cured = own == {Trouble.DELETION} and call.replaces not in self.worn
+        return {n for n in impaired if not (is_cured and n == call.replaces)}
 
     def absent_nodes(self, began: float) -> set[int]:
         """Return the nodes that were away all the time, and so cannot have failed in the middle of a call."""

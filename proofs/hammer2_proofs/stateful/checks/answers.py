@@ -82,7 +82,7 @@ class Answers:
 
     def _has_failed_midway(self, call: Call) -> bool:
         """Return whether a master may have failed during a call, rather than before it."""
-        present = {*self._world.masters} - self._history.absent_nodes(call.began)
+        present = {*self._world.masters} - self._history.absent_nodes(call.began) - {call.replaces}
         return not present.isdisjoint(self._history.impaired_nodes(call.client, call.began))
 
     def _behind(self, call: Call) -> set[int]:
@@ -109,6 +109,8 @@ class Answers:
                 return True
             case UnknownOutcomeError() if call.overlaps and history.has_had(call.began, Trouble.INTERRUPT):
                 return True  # it has shared the commit of the interrupted call
+            case NoSpaceError() if self._may_pin_space(call):
+                return True
             case UnknownOutcomeError() | NoSpaceError() if not all(
                 self._has_room(call, n) for n in self._world.masters
             ):
@@ -129,6 +131,13 @@ class Answers:
                     or any(disk.version.missing_snapshots for disk in call.disks)
                 )
         return False
+
+    def _may_pin_space(self, call: Call) -> bool:
+        """Return whether a resync may be under way. The version that it copies keeps its blocks on all nodes."""
+        newest = max(call.disks, key=lambda disk: disk.tid).version
+        present = [call.disks[n] for n in {*self._world.nodes} - self._history.absent_nodes(call.began)]
+        lagging = [disk for disk in present if (disk.prepared or disk.version).tid < newest.tid]
+        return any(disk.version.has_room_for(newest) for disk in lagging)
 
     def _may_lack_a_sound_node(self, call: Call) -> bool:
         """A call goes on without a node that lags by a short queue, or that a failed client has locked."""
