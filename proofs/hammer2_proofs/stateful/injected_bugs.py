@@ -57,16 +57,23 @@ def store(exposures: dict[str, Exposure]) -> None:
     STORED.write_text("{\n" + ",\n".join(lines) + "\n}\n")
 
 
+def _with_edits(edits: Iterable[Edit], source: str) -> str:
+    for edit in edits:
+        source = rewritten(source, edit.old, edit.new)
+    return source
+
+
 @contextmanager
 def injected(bug: str) -> Iterator[None]:
     """Inject a bug for the duration of a ``with`` block. Raises ValueError if an edit no longer fits the code."""
     with ExitStack() as stack:
-        for edit in BUGS[bug]:
-            module, _, path = edit.function.partition(":")
+        for function in dict.fromkeys(edit.function for edit in BUGS[bug]):
+            edits = [edit for edit in BUGS[bug] if edit.function == function]
+            module, _, path = function.partition(":")
             class_name, _, name = path.rpartition(".")
             try:
                 owner = resolve_name(f"{module}:{class_name}")
-                stack.enter_context(with_source(owner, name, partial(rewritten, old=edit.old, new=edit.new)))
+                stack.enter_context(with_source(owner, name, partial(_with_edits, edits)))
             except (ValueError, ImportError, AttributeError) as error:
                 raise ValueError(f"the bug {bug!r} in {DEFINED.name} no longer fits: {error}") from None
         yield
