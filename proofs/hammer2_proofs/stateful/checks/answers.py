@@ -115,9 +115,8 @@ class Answers:
                 self._has_room(call, n) for n in self._world.masters
             ):
                 return self._may_lack_a_sound_node(call) or history.has_had_faults or bool(self._behind(call))
-            case UnknownOutcomeError() | NoSpaceError():
-                unforeseen = history.impaired_nodes(call.client, call.began) - history.nodes_absent_since_restart()
-                return not unforeseen.isdisjoint(self._world.masters) and self._may_lack_a_sound_node(call)
+            case UnknownOutcomeError() | NoSpaceError():  # the client may learn of an earlier fault only now
+                return history.has_had_faults and self._may_lack_a_sound_node(call)
             case NoQuorumError() if "in use by another client" in str(error):  # it holds a master, but no majority
                 return self._has_another_client_failed(call)
             case NoQuorumError() if call.is_slow and MOST_VIEWS in thresholds:  # other clients have taken its views
