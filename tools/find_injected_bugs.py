@@ -6,7 +6,8 @@ not found in its time.
 
 import os
 
-os.environ["ICONTRACT_SLOW"] = "1"  # as in fuzz; icontract reads it when it is first imported
+if __name__ == "__main__":
+    os.environ["ICONTRACT_SLOW"] = "1"  # as in fuzz; icontract reads it when it is first imported
 
 import ast
 import logging

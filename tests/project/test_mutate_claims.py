@@ -32,7 +32,7 @@ def test_each_mutant_compiles_and_its_test_checks_its_claim() -> None:
         ({}, 0, "noticed by test_cached_data_is_delivered_without_reading"),
         ({"new": "if len(ready):"}, 1, "survives: C71"),
         ({"old": "from hammer2_cluster.core.outcomes import deref", "new": "import no_such_module"}, 3, "crashed: C71"),
-        ({"old": "no_such_name"}, 2, "0 times"),
+        ({"old": "if no_such_name:"}, 2, "0 times"),
     ],
 )
 def test_a_mutant_is_killed_only_if_its_test_runs_and_fails(

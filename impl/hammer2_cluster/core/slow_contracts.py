@@ -28,6 +28,8 @@ def _compiled(decorated: Function) -> Function:
     """Return a function that checks the same contracts as one that icontract has decorated."""
     function = inspect.unwrap(decorated)
     declared = cast("Any", icontract._checkers.find_checker(decorated))  # noqa: SLF001 - icontract documents it for tools
+    if declared is None:  # python -O switches contracts off
+        return decorated
     signature = inspect.signature(function)
     known = {*signature.parameters, "result", "OLD"}
     now = declared.__preconditions__, declared.__postconditions__

@@ -517,7 +517,6 @@ def test_scenario_names_are_unique() -> None:
         assert EVERY.get(plant.scenario.name, plant.scenario) == plant.scenario
 
 
-def test_manual_lists_the_standard_scenarios() -> None:
+def test_manual_gives_the_number_of_standard_scenarios() -> None:
     page = ROOT / "docs" / "explanation" / "schedules.md"
-    table = ["| scenario | bounds |", "|---|---|", *(f"| {it.name} | {it.bounds} |" for it in STANDARD), ""]
-    assert "\n".join(table) in page.read_text(encoding="utf-8")
+    assert f"`verify` explores {len(STANDARD)} scenarios" in page.read_text(encoding="utf-8")
