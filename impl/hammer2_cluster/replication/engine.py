@@ -46,7 +46,7 @@ from hammer2_cluster.store.promises import EPOCH_BITS, SOFT_WRITE, read_promise
 from hammer2_cluster.store.volume import Volume
 from hammer2_cluster.store.volume_header import BadVolumeError, confirmed_tid, generations
 from hammer2_cluster.store.write_digest import Journal
-from hammer2_spec.protocol.state import majority
+from hammer2_spec.protocol.state import Phase, majority
 from hammer2_spec.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
@@ -227,10 +227,13 @@ class Engine(Generic[Scheduler]):
 
         A majority behind the node does not count: it may include an image that was restored from a backup.
         """
-        nodes, setup = self.control.state.nodes, self.control.setup
+        nodes, clients, setup = self.control.state.nodes, self.control.state.clients, self.control.setup
         lagging = {n for n, queue in self.queues.items() if queue.problem or queue.backlog > queue.limit // 2} | {node}
         others = [nodes[n] for n in range(setup.masters) if n not in lagging]
-        tids = [other.durable_tid for other in others if other.connected and not other.blank]
+        # A recovery restamps the nodes in turn, so one that is waiting for its turn is as good as one that is done.
+        restamped = {client.prior_tid: client.tid for client in clients if client.phase is Phase.RECOVER}
+        held = [other.durable_tid for other in others if other.connected and not other.blank]
+        tids = [restamped.get(tid, tid) for tid in held]
         return any(tid >= nodes[node].durable_tid and tids.count(tid) >= majority(setup) for tid in tids)
 
     async def _mount(self, on: FrontEnd) -> tuple[Cluster, InodeData, list[int]]:

@@ -254,6 +254,9 @@ REGRESSIONS = {
             ("command", (0, "get")),
         ),
     ),
+    "a slow disk has its turn in the middle of a recovery": Program(
+        Setup(5, 0, 42496, "mixed"), (("slow_disk", (2, 100)), ("change", ("put", "aa")))
+    ),
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),
