@@ -36,7 +36,7 @@ Result = TypeVar("Result")
 
 LAYOUTS: Final = ("local", "network", "mixed")
 """Where the images are: in the client's directory, at served nodes, or both. Local images admit only one client."""
-LONGEST_SECONDS: Final = 1000.0
+LONGEST_SECONDS: Final = 3000
 """A call that takes longer hangs."""
 
 
