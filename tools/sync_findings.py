@@ -54,7 +54,8 @@ If your time is short, read the table, the safe order and the first three findin
 ORDER: Final = """
 ## The safe order
 
-Apply these steps in order. You may stop after any of them. Pass a step's options to `check FILE` to compare your records with it.
+Apply these steps in order. You may stop after any of them.
+Pass a step's options to `check FILE` to compare your records with it.
 
 {steps}
 

@@ -84,7 +84,7 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
     "drop": {"node": _NODES, "stall": _EITHER, "events": range(80)},
     "fail": {"node": _NODES, "how": ("gone", "write", "full", "read"), "after": (0, 0, 0, *range(0, 30, 2))},
     "glitch": {"node": _NODES, "how": ("write", "write", "full", "read", "flip"), "after": range(30)},
-    "slow_disk": {"node": _NODES, "seconds": (0.04, 0.7, 12, 50), "hangs": _EITHER},
+    "slow_disk": {"node": _NODES, "seconds": (0.04, 0.7, 12, 100), "hangs": _EITHER},
     "cut_power": {"after": range(60), "kills": _EITHER, "at_header": (False,)},
     "restart": {},
     "crash": {"node": _NODES, "how": ("power", "power", "kill", "protocol"), "seconds": (0, 0, 0.002, 3)},
