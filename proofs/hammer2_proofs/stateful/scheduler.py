@@ -12,6 +12,7 @@ from typing import Final, ParamSpec
 from greenlet import getcurrent, greenlet
 
 from hammer2_cluster.core import host
+from hammer2_cluster.core.deadline import never
 from hammer2_proofs.stateful.model import Violation
 
 Arguments = ParamSpec("Arguments")
@@ -21,11 +22,6 @@ MOST_TURNS: Final = 300_000
 _SHORTEST_SECONDS: Final = 1e-7
 """A wait for less could round to no time at all."""
 _REAL_HOST: Final = host.Host()
-
-
-def never() -> bool:
-    """Return False, as the condition of a wait that only time ends."""
-    return False
 
 
 class Killed(BaseException):

@@ -10,13 +10,13 @@ from typing import Final, TypeVar, cast
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.core import host
+from hammer2_cluster.core.deadline import never
 from hammer2_proofs.stateful.audit import Disk, Version
 from hammer2_proofs.stateful.contents import SIZE, first_contents, first_images
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS, Deployment
 from hammer2_proofs.stateful.drives import Fuse
 from hammer2_proofs.stateful.model import Change, Model, require
 from hammer2_proofs.stateful.process import Process
-from hammer2_proofs.stateful.scheduler import never
 from hammer2_proofs.stateful.thresholds import applied, draw_thresholds
 
 Result = TypeVar("Result")
