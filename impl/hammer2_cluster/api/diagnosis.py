@@ -6,7 +6,14 @@ from typing import Final
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError
 from hammer2_cluster.api.nodes import NodeSet
-from hammer2_cluster.device.device import BusyError, DeviceError, DisconnectedError, ReadError, WriteError
+from hammer2_cluster.device.device import (
+    BusyError,
+    DeviceError,
+    DisconnectedError,
+    ReadError,
+    ReadOnlyError,
+    WriteError,
+)
 from hammer2_cluster.device.queued import queue_of
 from hammer2_cluster.filesystem.directory import about, with_name
 from hammer2_cluster.replication.engine import Engine
@@ -33,7 +40,8 @@ def _first_error(volume: Volume) -> DeviceError | None:
 
 
 def _has_failed_to_write(volume: Volume) -> bool:
-    return isinstance(_first_error(volume), WriteError) and volume.is_settled
+    error = _first_error(volume)
+    return isinstance(error, WriteError) and not isinstance(error, ReadOnlyError) and volume.is_settled
 
 
 def _disk_errors(volumes: dict[int, Volume]) -> dict[int, str]:
@@ -102,7 +110,7 @@ class Diagnosis:
         return {
             n: str(problem)
             for n, problem in problems.items()
-            if isinstance(problem, WriteError) and not isinstance(problem, DisconnectedError)
+            if isinstance(problem, WriteError) and not isinstance(problem, DisconnectedError | ReadOnlyError)
         }
 
     def keep_write_errors(self, engine: Engine[Inline]) -> None:

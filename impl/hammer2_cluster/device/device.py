@@ -22,6 +22,10 @@ class FullError(WriteError):
     """The underlying storage is full, as with a thin volume or a sparse file on a full filesystem."""
 
 
+class ReadOnlyError(WriteError):
+    """This process has opened the device only for reading. That is no fault of the device."""
+
+
 class DisconnectedError(ReadError, WriteError):
     """The device is disconnected."""
 

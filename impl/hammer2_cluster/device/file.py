@@ -16,6 +16,7 @@ from hammer2_cluster.device.device import (
     DeviceError,
     FullError,
     ReadError,
+    ReadOnlyError,
     ShortageError,
     WriteError,
     check_block,
@@ -87,7 +88,7 @@ class FileDevice:
     def __init__(self, path: Path, *, writable: bool = True, locked: bool = True) -> None:
         """Open an existing file, or raise a DeviceError that names the path.
 
-        writable: if False, every write raises WriteError.
+        writable: if False, every write raises ReadOnlyError.
         locked: False lets an observer read while another process holds the lock.
         """
         self.path: Final = path
@@ -172,6 +173,8 @@ class FileDevice:
     async def write(self, offset: int, data: bytes | bytearray) -> None:
         """Write a block."""
         check_block(self._size, offset, len(data))
+        if not self._is_writable:
+            raise ReadOnlyError(f"{self.path}: it is read-only")
         self.first_unsynced = min(self.first_unsynced, offset)
         rest = memoryview(data)
         try:

@@ -188,7 +188,7 @@ def test_read_only_file_rejects_writes(tmp_path: Path, monkeypatch: pytest.Monke
         FileDevice(path)
     device = FileDevice(path, writable=False)
     assert at_once(device.read(0, 1024)) == A
-    with pytest.raises(WriteError, match="image: block 0x400: "):
+    with pytest.raises(WriteError, match="image: it is read-only"):
         at_once(device.write(1024, B))
     with pytest.raises(BusyError):
         FileDevice(path, writable=False)
