@@ -7,7 +7,7 @@ from typing import Final
 from hammer2_oracle.selfcheck.claims import evidence
 from hammer2_oracle.selfcheck.claims.evidence import Record
 from hammer2_oracle.selfcheck.verify.step import Kind
-from hammer2_oracle.selfcheck.verify.steps import CURRENT_RECORDINGS, ORIGINAL_RECORDINGS, level, present_name
+from hammer2_oracle.selfcheck.verify.steps import CURRENT_RECORDINGS, ORIGINAL_RECORDINGS, level
 from hammer2_spec.findings import FINDINGS
 from hammer2_spec.sync import findings as of_sync
 from properties import ROOT, replaced
@@ -35,7 +35,7 @@ def _lines(records: Sequence[Record]) -> Iterator[str]:
     kinds = {step.name: step.kind for step in level()}
     for kind in Kind:
         yield f"## {kind.value}\n\n| step | result | CPU-s | version |\n|---|---|---|---|"
-        yield from (_row(record) for record in records if kinds.get(present_name(record.step)) is kind)
+        yield from (_row(record) for record in records if kinds.get(record.step) is kind)
         yield ""
 
 

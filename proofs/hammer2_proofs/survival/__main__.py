@@ -189,7 +189,7 @@ DEEP_PARTS: dict[str, Callable[[Update], str]] = {
 @click.option("--deep", is_flag=True, help="Use the larger bounds of the parts that have them.")
 def main(parts: tuple[str, ...], deep: bool) -> None:
     """Prove that acknowledged writes and snapshots survive, or run the named parts of that proof."""
-    checks, step = (PARTS | DEEP_PARTS, "survival-deep") if deep else (PARTS, "survival")
+    checks, step = (PARTS | DEEP_PARTS, ("--deep", "survival")) if deep else (PARTS, ("survival",))
     summaries = []
     try:
         with progress_display("proving") as update:
@@ -198,7 +198,7 @@ def main(parts: tuple[str, ...], deep: bool) -> None:
                 summaries.append(checks[part](update))
                 print(f"{part}: holds, {time.process_time() - began:.0f} CPU-s", flush=True)
     except Failed as failure:
-        print(f"{failure}\n{failure.detail}\nReproduce with: {pasted('verify', '--verbose', step)}\n{failure}")
+        print(f"{failure}\n{failure.detail}\nReproduce with: {pasted('verify', '--verbose', *step)}\n{failure}")
         sys.exit(failure.status)
     except KeyboardInterrupt:
         print("interrupted")

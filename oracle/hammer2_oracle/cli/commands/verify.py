@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from hammer2_oracle.selfcheck.verify.step import Step
-from hammer2_oracle.selfcheck.verify.steps import level, present_name, selected
+from hammer2_oracle.selfcheck.verify.steps import level, named, selected
 from hammer2_oracle.terminal.files import require_writable, write_whole
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
@@ -58,13 +58,13 @@ def verify(  # noqa: PLR0913 - one parameter per option
 
     The exit status is the worst of the steps. Known defects of the C code are expected, and do not fail the run.
     """
-    if report and present_name(report) in [step.name for step in level()]:  # --json STEP
+    if report and named(report, level()):  # --json STEP
         names, report = (*names, report), "-"
     if quick and (names or deep or nightly):
         raise click.UsageError("--quick selects its own steps: leave out STEP and --deep")
     if keep and paths.INSTALLED:
         raise click.UsageError("--keep needs a checkout of the project")
-    asked = selected(level(), names) if names else level(deep=deep, nightly=nightly)
+    asked = selected(level(deep=deep, nightly=nightly), names) if names else level(deep=deep, nightly=nightly)
     steps = [step for step in asked if step.quick or not quick]
     if listing:
         for step in steps:

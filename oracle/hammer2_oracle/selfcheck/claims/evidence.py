@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from hashlib import sha256
 from importlib.metadata import distributions
+from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -41,6 +42,18 @@ GIT_HEAD: Final = ("git", "rev-parse", "--short", "HEAD")
 INCLUDE: Final = re.compile(r'#\s*include\s*["<](?:[^">]*/)?([^">]+)')
 NOTICED: Final = re.compile(r" *(?:noticed|killed|detected) by ([^:]+): (.+)")
 """Matches the output line in which a step names the checks that killed a mutant."""
+THEN: Final = "&&"
+"""Separates the parts of a step's command. As in a shell, a part runs only if those before it have passed."""
+
+
+def joined(first: Sequence[str], *others: Sequence[str]) -> tuple[str, ...]:
+    """Return the command that has these parts."""
+    return *first, *(word for part in others for word in (THEN, *part))
+
+
+def parts_of(command: Sequence[str]) -> list[tuple[str, ...]]:
+    """Return the parts of a command."""
+    return [tuple(words) for is_separator, words in groupby(command, THEN.__eq__) if not is_separator]
 
 
 class Record(NamedTuple):
@@ -164,6 +177,11 @@ def text_of(command: Sequence[str]) -> str:
 def files_of(command: Sequence[str]) -> list[Path]:
     """Return the inputs of a command, or all sources if they cannot be determined."""
     every = every_source()
+    inputs = {file for part in parts_of(command) for file in _inputs_of(part, every)}
+    return [file for file in every if file in inputs]
+
+
+def _inputs_of(command: Sequence[str], every: list[Path]) -> list[Path]:
     match command:
         case _ if any(word.startswith("tests/") for word in command):
             return every

@@ -61,7 +61,7 @@ def as_junit(run: Run) -> bytes:
             problem = (Failure if result.status is ExitStatus.DIFFER else Error)(
                 printable(result.summary), WORDS[result.status]
             )
-            problem.text = f"Reproduce with: {result.step.shown}"
+            problem.text = f"Reproduce with: {result.reproduction}"
             case.result = [problem]
         elif result.reused:
             case.result = [Skipped(f"reused: passed on the same inputs at {result.reused}")]

@@ -105,7 +105,27 @@ class Stopper:
 
 
 def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
-    """Run a step, passing each line of its output to ``say``."""
+    """Run the parts of a step until one does not pass, passing each line of their output to ``say``."""
+    results: list[Result] = []
+    killed: dict[str, list[str]] = {}
+    for part in step.parts:
+        results.append(last := _run_part(part, stopper, say, killed))
+        if last.status:
+            break
+    return Result(
+        step,
+        last.status,
+        summary=last.summary if last.status else "; ".join(result.summary for result in results),
+        output="".join(result.output for result in results),
+        seconds=sum(result.seconds for result in results),
+        cpu_seconds=sum(result.cpu_seconds for result in results),
+        memory=max(result.memory for result in results),
+        killed=killed,
+        last_part=last.step,
+    )
+
+
+def _run_part(step: Step, stopper: Stopper, say: Callable[[str], object], killed: dict[str, list[str]]) -> Result:
     started, limit = time.monotonic(), max(LIMIT_FACTOR * step.cpu_budget, MINIMUM_SECONDS)
     process = subprocess.Popen(  # noqa: S603 - our own commands
         [*GUARDED, *LIMITED, str(limit), *step.argv],
@@ -118,7 +138,7 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
         errors="replace",
         process_group=0,
     )
-    summary, output, killed = "", list[str](), dict[str, list[str]]()
+    summary, output = "", list[str]()
     with process, ThreadPoolExecutor(1) as pool, stopper.watching(process, DEADLOCK_FACTOR * limit) as running:
         ended = pool.submit(os.wait4, process.pid, 0)
         # The workers of a killed step would keep its output open.

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.program import NAME, from_here, pasted, python, quoted
+from hammer2_oracle.selfcheck.claims.evidence import THEN, parts_of
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.optional import missing
@@ -35,7 +36,7 @@ class Step(NamedTuple):
 
     name: str
     command: tuple[str, ...]
-    """Starts with ``python`` or ``hammer2-cluster``. Paths are relative to the checkout, or to this package."""
+    """Each part starts with ``python`` or ``hammer2-cluster``. Paths are relative to the checkout or this package."""
     cpu_budget: int
     """Expected CPU seconds. Exceeding them is reported, but is not a failure."""
     kind: Kind = Kind.TESTED
@@ -46,6 +47,11 @@ class Step(NamedTuple):
     quick: bool = False
     reusable: bool = True
     """False if it depends on the C compiler or on pages, which the hash of its inputs leaves out."""
+
+    @property
+    def parts(self) -> list["Step"]:
+        """A step for each part of the command."""
+        return [self._replace(command=part) for part in parts_of(self.command)]
 
     @property
     def needs_checkout(self) -> bool:
@@ -67,17 +73,19 @@ class Step(NamedTuple):
 
     @property
     def argv(self) -> list[str]:
-        """The command for this Python. -P keeps files in the user's directory from shadowing modules."""
+        """The command of a part, for this Python. -P keeps files in the user's directory from shadowing modules."""
         entry = ["-m", "hammer2_oracle"] if self.command[0] == NAME else []
         return [sys.executable, *([] if self.needs_checkout else ["-P"]), *entry, *self._arguments()]
 
     @property
     def shown(self) -> str:
         """The command as a user pastes it into a shell."""
-        if self.command[0] == NAME:
-            return pasted(*self._arguments())
         if self.directory not in (None, Path.cwd()):
             return pasted("verify", "--verbose", self.name)
+        if THEN in self.command:
+            return f" {THEN} ".join(part.shown for part in self.parts)
+        if self.command[0] == NAME:
+            return pasted(*self._arguments())
         return " ".join(map(quoted, [python(), *self._arguments()]))
 
     def _arguments(self) -> list[str]:
@@ -102,6 +110,13 @@ class Result:
     """The mutants that each check killed."""
     reused: str = ""
     """If the step did not run because its inputs are unchanged, the time at which it passed."""
+    last_part: Step | None = None
+    """The last part that ran."""
+
+    @property
+    def reproduction(self) -> str:
+        """The command that repeats a failure, without the parts that have passed."""
+        return (self.last_part or self.step).shown
 
     @property
     def word(self) -> str:

@@ -2,10 +2,12 @@
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Final
+from itertools import chain
+from typing import Any, Final
 
 import click
 
+from hammer2_oracle.selfcheck.claims.evidence import joined
 from hammer2_oracle.selfcheck.verify.step import Kind, Step
 
 PYTEST: Final = ("python", "-m", "pytest", "-q")
@@ -216,16 +218,65 @@ def _sampled(mutants: int, least_percent: int) -> tuple[str, ...]:
     return "--sample", str(mutants), "--least", str(least_percent), "--seed", DAILY_SEED
 
 
-VECTORS: Final = ("hammer2-cluster", "vectors", "--out", "build/vectors", "--strength", "--least", "75")
-STORE_TESTS: Final = ("tests/cluster/filesystem", "tests/oracle/cli/store/test_kills.py", "tests/stateful")
-GENERATED_PORTS: Final = ("python", "-m", "hammer2_oracle.selfcheck.fuzz.ports")
+def _standard(name: str) -> Step:
+    return next(step for step in STEPS if step.name == name)
+
+
+def _larger(name: str, cpu_budget: int, command: tuple[str, ...], **changes: Any) -> Step:  # noqa: ANN401 - fields
+    """Return the deep form of a standard step, whose command checks all that the standard one does."""
+    return _standard(name)._replace(command=command, cpu_budget=cpu_budget, quick=False, **changes)
+
+
+def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:
+    """Return the deep form of a standard step, which runs further commands after its own."""
+    return _larger(name, cpu_budget, joined(_standard(name).command, *commands))
+
+
 DEEP_STEPS: tuple[Step, ...] = (
-    Step(
-        "survival-deep",
-        _module("survival", "--deep"),
-        45,
-        Kind.PROVED,
-        "The store's actions follow the proved protocol on 8 nodes",
+    _extended("survival", 120, _module("survival", "--deep")),
+    _larger(
+        "contracts",
+        260,
+        joined(
+            _module("contracts.check"),
+            _module("contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
+        ),
+    ),
+    _larger("collect-interleavings", 200, _module("vote", "explore", "--more-faults", "1")),
+    _extended("sync-orders", 150, _module("sync", "explore", "--deep")),
+    _larger("sync-advice", 70, _module("sync", "advice", "--derive")),
+    _larger(
+        "every-small-configuration",
+        180,
+        _module("decision.enumeration", "--deep"),
+        about="resolve agrees with a naive version, for up to 4 nodes",
+    ),
+    _larger("operations", 140, _module("operations")),
+    _larger("original-advice", 60, _module("operations.advice", "--slots", "6")),
+    _extended(
+        "schedules",
+        600,
+        _module("schedules", "--complete"),
+        _module("schedules", "--deep", "--seconds", "3"),
+        _module("schedules.ablation", "--seconds", "1"),
+    ),
+    _extended("findings", 170, _module("protocol.ablations", "--again")),
+    _larger(
+        "state-machine",
+        400,
+        joined(_module("stateful", "--runs", "50", "--bugs", "--seed", DAILY_SEED), _module("stateful.reach")),
+    ),
+    _larger(
+        "mutation",
+        400,
+        joined(
+            (*PROVE, "--mutation"),
+            _module("vote", "mutate", *_sampled(300, 92)),
+            _module("protocol.mutation", *_sampled(150, 65)),
+            ("hammer2-cluster", "vectors", "--out", "build/vectors", "--mutation", "--least", "75", "--every", "10"),
+        ),
+        about="The proofs, explorers and vectors detect most random bugs",
+        needs=LLVM,
     ),
     Step(
         "protocol-proofs",
@@ -235,78 +286,11 @@ DEEP_STEPS: tuple[Step, ...] = (
         "The protocol reports the status of three masters truthfully",
     ),
     Step(
-        "collect-deep",
-        _module("vote", "explore", "--more-faults", "1"),
-        200,
-        Kind.EXPLORED,
-        "The repaired xop_collect is right with one more fault",
-    ),
-    Step(
-        "sync-deep",
-        _module("sync", "explore", "--deep"),
-        120,
-        Kind.EXPLORED,
-        "The results for resynchronization hold within larger bounds",
-    ),
-    Step(
-        "sync-derivation",
-        _module("sync", "advice", "--derive"),
-        70,
-        Kind.EXPLORED,
-        "No further repair of resynchronization is safe",
-    ),
-    Step(
-        "every-configuration-deep",
-        _module("decision.enumeration", "--deep"),
-        160,
-        Kind.EXPLORED,
-        "resolve agrees with a naive version, for up to 4 nodes",
-        ("numba",),
-    ),
-    Step(
-        "operations-deep",
-        _module("operations"),
-        140,
-        Kind.EXPLORED,
-        "The 2015 operations keep their contracts under two faults",
-    ),
-    Step(
-        "original-advice-deep",
-        _module("operations.advice", "--slots", "6"),
-        60,
-        Kind.EXPLORED,
-        "No recommended repair makes resolve worse, for up to 6 nodes",
-    ),
-    Step(
         "protocol-deep",
-        _module("protocol.verification", "--deep"),
-        300,
+        joined(_module("protocol.verification", "--deep"), _module("protocol.decisions")),
+        430,
         Kind.EXPLORED,
         "The protocol is safe and makes progress at larger bounds",
-        LLVM,
-    ),
-    Step(
-        "protocol-decisions",
-        _module("protocol.decisions"),
-        130,
-        Kind.EXPLORED,
-        "resolve is right in the states that the protocol reaches",
-        LLVM,
-    ),
-    Step(
-        "schedules-complete",
-        _module("schedules", "--complete"),
-        130,
-        Kind.EXPLORED,
-        "The replication code follows the protocol in larger scenarios",
-        LLVM,
-    ),
-    Step(
-        "protocol-findings",
-        _module("protocol.ablations", "--again"),
-        130,
-        Kind.DEFECTS,
-        "A new search finds the stored defects of the 2015 design",
         LLVM,
     ),
     Step(
@@ -317,112 +301,48 @@ DEEP_STEPS: tuple[Step, ...] = (
         "Without each repair, the listed properties fail",
         LLVM,
     ),
-    Step("contracts-deep", _module("contracts.check"), 100, about="A search refutes none of the other contracts"),
     Step(
-        "schedules-deep",
-        _module("schedules", "--deep", "--seconds", "3"),
-        180,
-        about="A partial search of the largest scenarios finds no violation",
-        needs=LLVM,
+        "tests",
+        joined(
+            (*PYTEST, "-m", "claims or hypothesis", f"--hypothesis-seed={DAILY_SEED}"),
+            (*PYTEST, "--hypothesis-profile=nightly", "tests/cluster/test_service.py"),
+        ),
+        400,
+        about="The random tests pass with a new seed, and on real threads",
     ),
     Step(
-        "state-machine-deep",
-        _module("stateful", "--runs", "0", "--seconds", "60", "--seed", DAILY_SEED),
+        "wrong-ports",
+        joined(
+            _tool("mutate_port"),
+            ("python", "-m", "hammer2_oracle.selfcheck.fuzz.ports", "--seed", DAILY_SEED, "--seconds", "60"),
+        ),
         130,
-        about="The simulated store passes every pair of steps, and new runs",
+        about="conform and the C prover reject wrong versions of a port",
+        reusable=False,
+    ),
+    Step(
+        "operations-mutation",
+        joined(
+            _tool("mutate_operations", "properties", *_sampled(150, 75)),
+            _tool("mutate_operations", "replay", *_sampled(300, 93)),
+        ),
+        720,
+        about="Contracts and traces detect most random bugs in the operations",
     ),
     Step(
         "injected-bugs",
-        _tool("find_injected_bugs"),
-        300,
-        about="Fuzzing has found each bug that is injected into the store",
+        joined(_tool("find_injected_bugs"), _tool("mutate_claims")),
+        350,
+        about="Fuzzing or a test finds each bug that we inject into the store",
     ),
-    Step("reach", _module("stateful.reach"), 200, about="The simulation reaches rare situations and the code in use"),
-    Step(
-        "tested-claims",
-        (*PYTEST, "-m", "claims and not hypothesis", "--ignore", "tests/cluster/test_service.py"),
-        120,
-        about="The tests of the 2015 comments' promises pass",
-    ),
-    Step(
-        "store",
-        (*PYTEST, "-m", "hypothesis", f"--hypothesis-seed={DAILY_SEED}", *STORE_TESTS),
-        120,
-        about="All of the store's property-based tests pass with a new seed",
-    ),
-    Step(
-        "stress",
-        (*PYTEST, "--hypothesis-profile=nightly", "tests/cluster/test_service.py"),
-        80,
-        about="The store survives faults on real threads",
-    ),
-    Step(
-        "generated-ports",
-        (*GENERATED_PORTS, "--seed", DAILY_SEED, "--seconds", "60"),
-        70,
-        about="The C prover proves no wrong port among random ones",
-        reusable=False,
-    ),
-    Step("mutation-deep", (*PROVE, "--mutation"), 90, about="The proofs detect every mutant that changes resolve"),
-    Step(
-        "vote-mutation",
-        _module("vote", "mutate", *_sampled(300, 92)),
-        60,
-        about="The vote's checks detect most mutants of it",
-    ),
-    Step(
-        "port-mutation",
-        _tool("mutate_port"),
-        60,
-        about="conform misses no mutant of the C example without a reason",
-        reusable=False,
-    ),
-    Step("vectors-mutation", (*VECTORS, "--every", "10"), 40, about="The test vectors detect most mutants"),
-    Step(
-        "operations-mutation",
-        _tool("mutate_operations", "properties", *_sampled(150, 75)),
-        650,
-        about="The operations' contracts detect most mutants of them",
-    ),
-    Step(
-        "replay-mutation",
-        _tool("mutate_operations", "replay", *_sampled(300, 93)),
-        70,
-        about="The recorded traces detect most mutants of the operations",
-    ),
-    Step(
-        "contracts-mutation",
-        _module("contracts.mutation", "--most", "12", "--least", "80", "--seed", DAILY_SEED),
-        160,
-        about="The proved contracts detect most mutants of their functions",
-    ),
-    Step(
-        "protocol-mutation",
-        _module("protocol.mutation", *_sampled(150, 65)),
-        200,
-        about="The protocol's properties detect most mutants of it",
-        needs=LLVM,
-    ),
-    Step(
-        "schedules-mutation",
-        _module("schedules.ablation", "--seconds", "1"),
-        250,
-        about="Each safety mechanism of the store is needed, or has a reason",
-    ),
-    Step("claims-mutation", _tool("mutate_claims"), 50, about="Breaking a promise about failures fails its test"),
     Step(
         "failures-mutation",
         _tool("mutate_store", "--of", "failures", *_sampled(40, 65)),
         900,
-        about="The tests detect most mutants of the failure handling",
-    ),
-    Step(
-        "survivors",
-        _module("hunt_survivors", "--seconds", "0.5", "--runs", "10", "--total-seconds", "40", "--seed", DAILY_SEED),
-        100,
-        about="A few mutants that the tests miss are found, or have a reason",
+        about="The tests detect most random bugs in the failure handling",
     ),
 )
+"""A deep run takes each of these in place of the standard step of the same name, if there is one."""
 NIGHTLY_STEPS: tuple[Step, ...] = ()
 """A released name. These steps are now deep ones."""
 
@@ -436,34 +356,62 @@ LEDGER: Final = Step(
 )
 """Part of every run: a claim without a check is a failure."""
 RELEASED: Final = {
-    "days": "state-machine-deep",
-    "stateful": "state-machine-deep",
-    "hostile-day": "stress",
-    "vectors-all-mutants": "vectors-mutation",
-    "failures-all-mutants": "failures-mutation",
-    "tree-mutation": "protocol-mutation",
     "recorded-votes": "recorded-current",
     "recorded-syncs": "recorded-current",
     "recorded-calls": "recorded-original",
     "recorded-traces": "recorded-original",
 }
-
-
-def present_name(name: str) -> str:
-    """Translate the released name of a step."""
-    name = name.replace("teeth", "mutation")
-    return RELEASED.get(name, name)
+"""The standard step that each released name stands for."""
+RELEASED_DEEP: Final = {
+    "contracts": ("contracts-deep", "contracts-mutation"),
+    "collect-interleavings": ("collect-deep",),
+    "sync-advice": ("sync-derivation",),
+    "every-small-configuration": ("every-configuration-deep",),
+    "operations": ("operations-deep",),
+    "original-advice": ("original-advice-deep",),
+    "schedules": ("schedules-complete", "schedules-deep", "schedules-mutation"),
+    "findings": ("protocol-findings",),
+    "state-machine": ("state-machine-deep", "days", "stateful", "reach"),
+    "mutation": (
+        "mutation-deep",
+        "vote-mutation",
+        "protocol-mutation",
+        "tree-mutation",
+        "vectors-mutation",
+        "vectors-all-mutants",
+    ),
+    "protocol-deep": ("protocol-decisions",),
+    "tests": ("tested-claims", "store", "stress", "hostile-day"),
+    "wrong-ports": ("port-mutation",),
+    "operations-mutation": ("replay-mutation",),
+    "injected-bugs": ("claims-mutation",),
+    "failures-mutation": ("failures-all-mutants", "survivors"),
+}
+"""The released names that each deep step stands for."""
 
 
 def level(*, deep: bool = True, nightly: bool = True) -> tuple[Step, ...]:
     """Return the steps of a standard or deep run. ``nightly`` is the released name of ``deep``."""
-    return *STEPS, *DEEP_STEPS * (deep or nightly), LEDGER
+    by_name = {step.name: step for step in (*STEPS, *(DEEP_STEPS if deep or nightly else ()))}
+    return *by_name.values(), LEDGER
+
+
+def named(name: str, steps: Sequence[Step]) -> Step | None:
+    """Return the step of a present or released name: one of these steps, or else a deep one."""
+    name = name.replace("teeth", "mutation")
+    name = RELEASED.get(name, name)
+    present = (step for step in (*steps, *DEEP_STEPS) if step.name == name)
+    released = (step for step in DEEP_STEPS if name in RELEASED_DEEP.get(step.name, ()))
+    return next(chain(present, released), None)
 
 
 def selected(steps: Sequence[Step], names: Sequence[str]) -> list[Step]:
-    """Return the named steps. Raise click.UsageError for an unknown name."""
-    known = [step.name for step in steps]
+    """Return the named steps, each once. Raise click.UsageError for an unknown name."""
+    order = [*dict.fromkeys(step.name for step in (*steps, *DEEP_STEPS))]
+    found: dict[str, Step] = {}
     for name in names:
-        if present_name(name) not in known:
-            raise click.UsageError(f"no step is called {name!r}; there are: {', '.join(known)}")
-    return [step for step in steps if step.name in map(present_name, names)]
+        if (step := named(name, steps)) is None:
+            raise click.UsageError(f"no step is called {name!r}; there are: {', '.join(order)}")
+        if step.name not in found or step in DEEP_STEPS:
+            found[step.name] = step
+    return [found[name] for name in order if name in found]

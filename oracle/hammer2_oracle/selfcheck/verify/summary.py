@@ -65,7 +65,7 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
             "dim",
         )
     yield conclusion(run), "bold red" if run.status else "bold green"
-    yield from ((f"Reproduce with: {it.step.shown}", "") for it in failed)
+    yield from ((f"Reproduce with: {it.reproduction}", "") for it in failed)
 
 
 def _step(result: Result, *, verbose: bool) -> Iterator[tuple[str, str]]:
