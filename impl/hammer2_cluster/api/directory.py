@@ -241,6 +241,8 @@ class Directory(Media):
             if isinstance(error, BusyError | ShortageError):
                 raise
             opened.trouble[n] = str(error)
+            if isinstance(error, WriteError) and not isinstance(error, DisconnectedError):
+                self.note(notes.UNWRITABLE, {n: str(error)})  # status does not sync, and would call the image sound
 
     def _layers(self, path: Path, use: _Use, *, is_alone: bool) -> Iterator[Device]:
         """Open a node step by step. Each device takes over the one before it."""

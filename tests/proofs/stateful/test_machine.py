@@ -260,6 +260,17 @@ REGRESSIONS = {
     "a probe fails just before a deleted image is replaced": Program(
         Setup(3, 1, 1023, "network"), (("read", (1,)), ("burst", (0, 700, 0.002)), ("delete_image", (3, 1, False)))
     ),
+    "an image fails its first sync when it is opened": Program(
+        Setup(3, 1, 62909, "mixed"),
+        (
+            ("change", ("snapshot", "aa", 8, 1, "bytes")),
+            ("fail", (0, "write", 0)),
+            ("change", ("snapshot", "aa", 200000, 1, "file")),
+            ("command", (1, "get", "bb", 0)),
+            ("fail", (1, "write", 0)),
+            ("status_between_puts", (1,)),
+        ),
+    ),
 }
 
 
