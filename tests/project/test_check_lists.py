@@ -61,17 +61,47 @@ COMMANDS = {
     "proofs": "hammer2-cluster prove equivalence induction counting sizes completeness master-count",
     "properties": "python -m hammer2_proofs.decision.matrix",
     "mutation": "hammer2-cluster prove --mutation --sample 100",
-    "mutation-deep": "hammer2-cluster prove --mutation",
     "operations": "python -m hammer2_proofs.operations 1 8 --quick",
-    "operations-deep": "python -m hammer2_proofs.operations",
     "contracts": "python -m hammer2_proofs.contracts.check --confirmed",
-    "contracts-deep": "python -m hammer2_proofs.contracts.check",
     "calibration": "python -m hammer2_proofs.protocol.verification calibration",
     "protocol": "python -m hammer2_proofs.protocol.verification protocol tree",
     "schedules": "python -m hammer2_proofs.schedules",
     "findings": "python -m hammer2_oracle.selfcheck.verify.defects",
-    "tested-claims": "python -m pytest -q -m claims and not hypothesis --ignore tests/cluster/test_service.py",
 }
+DEEP_CHECKS = [
+    "survival --deep",
+    "contracts.check$",
+    "contracts.mutation",
+    "vote explore --more-faults",
+    "vote mutate",
+    "sync explore --deep",
+    "sync advice --derive",
+    "enumeration --deep",
+    "operations$",
+    "operations.advice --slots 6",
+    "schedules --complete",
+    "schedules --deep",
+    "schedules.ablation",
+    "stateful --runs",
+    "stateful.reach",
+    "prove --mutation$",
+    "prove protocol",
+    "protocol.ablations --again",
+    "protocol.decisions",
+    "protocol.mutation",
+    "protocol.verification --deep",
+    "vectors .* --mutation",
+    "fuzz.ports",
+    "pytest .* claims or hypothesis",
+    "pytest .*test_service",
+    "needs.py --check",
+    "find_injected_bugs.py",
+    "mutate_claims.py",
+    "mutate_operations.py properties",
+    "mutate_operations.py replay",
+    "mutate_port.py",
+    "mutate_store.py",
+]
 PROPERTY_NAMES = [
     "no_configuration_ends_in_an_assertion",
     "a_cluster_without_a_pfs_is_readable_and_writable",
@@ -127,29 +157,9 @@ FAMILY_NAMES = {"equivalence", "induction", "counting", "sizes", "completeness",
 
 
 def test_every_verify_step_is_listed_and_documented() -> None:
-    assert {step.name: " ".join(step.command) for step in (*STEPS, *DEEP_STEPS)}.items() >= COMMANDS.items()
-    assert {step.name for step in STEPS} >= {it for it in COMMANDS if not it.endswith("-deep")} - {"tested-claims"}
-    assert {step.name for step in DEEP_STEPS} >= {
-        "claims-mutation",
-        "every-configuration-deep",
-        "needs",
-        "operations-deep",
-        "protocol-decisions",
-        "protocol-deep",
-        "protocol-findings",
-        "protocol-proofs",
-        "protocol-mutation",
-        "injected-bugs",
-        "store",
-        "failures-mutation",
-        "state-machine-deep",
-        "stress",
-        "operations-mutation",
-        "schedules-complete",
-        "schedules-deep",
-        "schedules-mutation",
-    }
-    assert "--complete" in {step.name: step.command for step in DEEP_STEPS}["schedules-complete"]
+    assert {step.name: " ".join(step.command) for step in STEPS}.items() >= COMMANDS.items()
+    deep_parts = [" ".join(part.command) for step in DEEP_STEPS for part in step.parts]
+    assert [check for check in DEEP_CHECKS if not any(re.search(check, part) for part in deep_parts)] == []
     assert [it.name for it in COMPLETE] == [
         "one-write",
         "two-clients-on-two-nodes",
@@ -169,7 +179,7 @@ def test_every_verify_step_is_listed_and_documented() -> None:
         "two-clients-lose-two-nodes",
     ]
     page = (ROOT / "docs" / "explanation" / "trusted-base.md").read_text()
-    assert {*re.findall(r"`([a-z-]+)`", page)} >= {step.name for step in STEPS}
+    assert {*re.findall(r"`([a-z-]+)`", page)} >= {step.name for step in (*STEPS, *DEEP_STEPS)}
 
 
 def test_no_protocol_invariant_or_mutation_exploration_is_dropped() -> None:

@@ -77,11 +77,12 @@ def listed() -> dict[str, dict[str, list[str]]]:
 
 
 def test_every_listed_checker_of_a_contract_exists() -> None:
-    steps = {step.name for step in verify.STEPS}
     checkers = {checker for entry in listed().values() for checker in entry.get("checked_by", [])}
     assert checkers
     assert {
-        checker for checker in checkers if verify.present_name(checker) not in steps and not (ROOT / checker).exists()
+        checker
+        for checker in checkers
+        if verify.named(checker, verify.STEPS) not in verify.STEPS and not (ROOT / checker).exists()
     } == set()
 
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
-from hammer2_oracle.selfcheck.verify.steps import STEPS, present_name
+from hammer2_oracle.selfcheck.verify.steps import STEPS, named
 from tests.support.paths import ROOT
 
 
@@ -184,7 +184,7 @@ BUGS = {
         ),
         "still fails with the repair",
     ),
-    "tested-claims": Bug(
+    "tests": Bug(
         "impl/hammer2_cluster/replication/tree_diff.py",
         "self.check == entry.check != NO_CHECK",
         "True",
@@ -212,7 +212,7 @@ SLOW_STEPS = (
 
 
 def test_every_step_has_an_injected_bug() -> None:
-    assert {*map(present_name, BUGS)} == {*(step.name for step in STEPS), "tested-claims"}
+    assert {named(name, STEPS).name for name in BUGS} == {*(step.name for step in STEPS), "tests"}
 
 
 @pytest.fixture(scope="module")

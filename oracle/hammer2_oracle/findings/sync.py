@@ -19,6 +19,13 @@ from hammer2_spec.sync.runs import Case
 from hammer2_spec.vote import findings as of_vote
 
 NOT_RECOMMENDED: Final = "It is **not recommended yet**: it lets the thread run into other defects."
+RECOMMENDED_HEADING: Final = "Repair these, in this order:"
+OTHER_HEADING: Final = "Do not repair these yet; the switch in brackets only names the repair in our model:"
+LEGEND: Final = (
+    '"explored" means that the property holds in every case within the bounds, and "refuted" that it does not.',
+    '"vote repaired" has only the repairs of cluster_check and xop_collect.',
+    '"repaired" has all switches, including an idealized change of design. Neither column is advice.',
+)
 VOTE_TABLE: Final = "current-findings.md#the-decision-table"
 
 
@@ -56,7 +63,7 @@ class _InTheThread(Entry):
     def __init__(self, number: str, finding: Finding) -> None:
         self.number, self.title, self.finding = number, finding.title, finding
         self.repair, self.description = finding.repair, finding.cause
-        self.heading = "With a recommended repair:" if step_of(finding) else "Without a recommended repair:"
+        self.heading = RECOMMENDED_HEADING if step_of(finding) else OTHER_HEADING
         self.shown = applying(finding.shown_with)
 
     def examples(self) -> dict[str, Case]:
@@ -113,7 +120,8 @@ def _entries() -> list[Entry]:
 
 def _matrix(_decision: str) -> Iterator[str]:
     table = [(SYNC.function, "upstream", "vote repaired", "repaired", "findings"), *property_table()]
-    return ("{:35}{:10}{:15}{:10}{}".format(*row).rstrip() for row in table)
+    yield from ("{:35}{:10}{:15}{:10}{}".format(*row).rstrip() for row in table)
+    yield from ("", *LEGEND)
 
 
 def _everything(decision: str) -> dict[str, Any]:

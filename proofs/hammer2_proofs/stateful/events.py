@@ -24,7 +24,7 @@ _REPLIES: Final = msgspec.msgpack.Decoder(messages.Reply)
 
 
 class Rare(Enum):
-    """Situations in which bugs hide. ``reach`` fails if random programs never meet one of them."""
+    """Situations in which bugs hide. reach.py fails if random programs never meet one of them."""
 
     SEVERAL_RUNS = "a file of more than one run of blocks"
     SECOND_ZONE = "data in a second zone of the freemap"

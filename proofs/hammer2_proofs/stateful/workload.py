@@ -1,4 +1,4 @@
-"""What the store's commands do, on real files, threads and sockets. ``reach`` compares the simulation with it."""
+"""What the store's commands do, on real files, threads and sockets. reach.py compares the simulation with it."""
 
 import io
 import threading

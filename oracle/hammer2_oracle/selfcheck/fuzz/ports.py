@@ -38,6 +38,7 @@ HARNESSES: Final = Path(__file__).parents[2] / "harnesses"
 RANDOM_CALLS: Final = 400
 QUERY_SECONDS: Final = 10
 TOO_SLOW: Final = "ordinary and undecided in time"
+WORKS_BY_LUCK: Final = "refuted for undefined behaviour that the compiled port did not show"
 MOST_TOO_SLOW_SHARE: Final = 0.05
 """Arithmetic on flags can be hard for the solver. Beyond this share of the ports, the run is undecided."""
 PREPROCESSORS: Final = {"cc": "cc", "built-in": "no-such-compiler"}
@@ -124,7 +125,10 @@ class Workshop:
                 return Trial("ordinary but not proved", f"an ordinary port is {verdict.word}: {verdict.detail}")
             if verdict.counterexample and not self._differs([verdict.counterexample]):
                 return Trial("false counterexamples", f"with {name}, {verdict.counterexample} does not fail")
-        return Trial("wrong and not proved" if differs else f"right and {verdicts[names[0]].word}")
+        if differs:
+            return Trial("wrong and not proved")
+        word = verdicts[names[0]].word
+        return Trial(WORKS_BY_LUCK if word == "refuted" else f"right and {word}")
 
 
 def _seeds(first: int, ports: int | None, seconds: float) -> Iterator[int]:

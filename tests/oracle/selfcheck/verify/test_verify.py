@@ -335,10 +335,11 @@ def test_an_unknown_step_is_named_together_with_the_known_ones() -> None:
 
 def test_every_step_has_a_unique_name_and_a_budget() -> None:
     steps = (*known.STEPS, *known.DEEP_STEPS, known.LEDGER)
-    assert len({step.name for step in steps}) == len(steps)
+    for tier in (*known.STEPS, known.LEDGER), (*known.DEEP_STEPS, known.LEDGER):
+        assert len({step.name for step in tier}) == len(tier)
     assert all(step.cpu_budget > 0 for step in steps)
     assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 14 * 60
-    assert sum(step.cpu_budget for step in known.DEEP_STEPS) <= 100 * 60
+    assert sum(step.cpu_budget for step in known.level()) <= 110 * 60
     assert max(step.cpu_budget for step in steps) <= 20 * 60
 
 
@@ -349,9 +350,10 @@ def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
 
 
 def test_a_step_that_samples_mutants_has_a_floor_a_fixed_size_and_the_seed_of_the_day() -> None:
-    for name in ("vote", "operations", "replay", "protocol", "failures"):
-        [step] = known.selected(known.DEEP_STEPS, [f"{name}-mutation"])
-        options = dict(pairwise(step.command))
+    sampling = [part for step in known.DEEP_STEPS for part in step.parts if "--sample" in part.command]
+    assert len(sampling) == 5
+    for part in sampling:
+        options = dict(pairwise(part.command))
         assert int(options["--sample"]) >= 40
         assert int(options["--least"]) >= 65
         assert options["--seed"] == known.DAILY_SEED
@@ -390,15 +392,61 @@ def test_a_claim_without_checks_fails_verify(tmp_path: Path) -> None:
     assert "failed" in row(screen, "claims")
 
 
+RELEASED_NAMES = """
+advice c-example calibration callers check-proofs claims claims-mutation claims-teeth collect-deep collect-interleavings
+collect-random contracts contracts-deep contracts-mutation contracts-teeth days every-configuration-deep
+every-small-configuration failures-all-mutants failures-mutation failures-teeth findings hostile-day locking mutation
+mutation-deep needs operations operations-deep operations-mutation operations-teeth original-advice original-advice-deep
+port-mutation proofs properties protocol protocol-decisions protocol-deep protocol-findings protocol-mutation
+protocol-proofs protocol-teeth reach recorded-calls recorded-syncs recorded-traces recorded-votes replay-mutation
+replay-teeth schedules schedules-complete schedules-deep schedules-mutation schedules-teeth state-machine
+state-machine-deep stateful store stress survival survivors sync-advice sync-derivation sync-orders sync-random teeth
+tested-claims tree-mutation tree-teeth vectors-all-mutants vectors-mutation vectors-teeth vote-mutation
+""".split()  # noqa: SIM905 - shorter than a list
+
+
+@pytest.mark.parametrize(
+    ("arguments", "name", "is_deep"),
+    [
+        (["teeth"], "mutation", False),
+        (["tree-teeth"], "mutation", True),
+        (["operations"], "operations", False),
+        (["operations", "--deep"], "operations", True),
+        (["operations-deep"], "operations", True),
+        (["operations-deep", "operations"], "operations", True),
+        (["operations", "operations-deep"], "operations", True),
+        (["hostile-day"], "tests", True),
+    ],
+)
+def test_a_name_selects_the_standard_or_the_deep_form_of_a_step(arguments, name, is_deep):
+    [step] = (step for step in (known.DEEP_STEPS if is_deep else known.STEPS) if step.name == name)
+    [line] = command("--list", *arguments).stdout.splitlines()
+    assert line.startswith(f"{name} ")
+    assert line.endswith(step.shown)
+
+
+def test_the_parts_of_a_step_run_in_turn_until_one_fails():
+    def in_turn(*parts):
+        step = HOLDS._replace(command=evidence.joined(*(part.command for part in parts)))
+        return process.run(step, process.Stopper(), lambda _: None)
+
+    first, second = in_turn(HOLDS), in_turn(REFUTED)
+    both = in_turn(HOLDS, HOLDS)
+    assert (both.status, both.summary) == (PASSED, f"{first.summary}; {first.summary}")
+    failed = in_turn(HOLDS, REFUTED, HOLDS)
+    assert (failed.status, failed.summary, failed.output) == (FAILED, second.summary, first.output + second.output)
+    assert failed.reproduction == REFUTED.shown
+
+
+def test_a_step_depends_on_the_inputs_of_all_its_parts():
+    step = known.named("protocol-deep", ())
+    inputs = [{*evidence.files_of(part.command)} for part in step.parts]
+    assert inputs[0] != inputs[1]
+    assert {*evidence.files_of(step.command)} == inputs[0] | inputs[1]
+
+
 def test_released_step_names_still_select_their_steps():
-    listed = command("--list", "teeth", "days", "hostile-day", "tree-teeth").stdout
-    assert [line.split()[0] for line in listed.splitlines()] == [
-        "mutation",
-        "state-machine-deep",
-        "stress",
-        "protocol-mutation",
-    ]
-    assert len(known.selected(known.level(), ["stateful", "vectors-all-mutants", "failures-all-mutants"])) == 3
+    assert [name for name in RELEASED_NAMES if not known.named(name, known.level(deep=False, nightly=False))] == []
     assert command("--list", "--nightly").stdout == command("--list", "--deep").stdout
 
 
