@@ -5,6 +5,7 @@ from concurrent.futures import Future
 from enum import Enum, auto
 from functools import partial
 from itertools import count
+from operator import contains
 from typing import Final, NamedTuple
 
 import icontract
@@ -99,7 +100,8 @@ class NodeLocks:
         self._oldest: Final[dict[int, tuple[Future[None], float]]] = {}
         """The oldest unanswered lock request of each node, and when it was sent."""
         self._ticket = LAST_TICKET
-        for node in self.remote.values():
+        for n, node in self.remote.items():
+            node.is_lock_wanted = partial(contains, self._asked, n)
             node.is_client_active = self._is_active
 
     def _is_active(self) -> bool:
@@ -191,11 +193,16 @@ class NodeLocks:
                 raise TimedOutError(f"timed out after {timing.BUSY_SECONDS:g} s while another client used the nodes")
             to_ask = busy
             if step is Step.BACK_OFF:
-                for n in granted:
-                    self._queues[n].call(partial(self.remote[n].unlock, waits=True))
+                self._back_off(granted)
                 to_ask = busy + granted
             if step is not Step.WAIT:
                 pause(lock_pause(now - began))
+
+    def _back_off(self, granted: list[int]) -> None:
+        """Hold no lock while waiting for another client. A node that has failed may still be locked from before."""
+        for n in granted:
+            self._queues[n].call(partial(self.remote[n].unlock, waits=True))
+        self._release(self._asked.keys() - self._usable())
 
     def _ask(self, nodes: list[int], requests: dict[int, Future[None]]) -> _Requests:
         """Add requests for these nodes' locks, and wait briefly for all answers."""
@@ -210,8 +217,11 @@ class NodeLocks:
     def release(self) -> None:
         """Unlock each node after its queued writes."""
         self._ticket = LAST_TICKET
-        for n, number in [*self._asked.items()]:
-            self._queues[n].call(partial(self._unlock, n, number))
+        self._release([*self._asked])
+
+    def _release(self, nodes: Collection[int]) -> None:
+        for n in nodes:
+            self._queues[n].call(partial(self._unlock, n, self._asked[n]))
             del self._asked[n]
 
     def _unlock(self, n: int, number: int) -> None:

@@ -98,6 +98,8 @@ class RemoteNode:
         self._is_in_line = False
         self.used_at = 0.0
         """The time at which the last request ended, or infinity during one. Renewals and views do not count."""
+        self.is_lock_wanted: Callable[[], bool] = lambda: True
+        """Whether an operation is under way that has asked for the lock."""
         self.is_client_active: Callable[[], bool] = lambda: True
         """Whether to renew the lease."""
         self.size = 0
@@ -254,7 +256,9 @@ class RemoteNode:
 
     def idle(self) -> None:
         """Renew the lease during a long operation. Raises DeviceError."""
-        if self._token and self.is_client_active():
+        if not self.is_lock_wanted():  # a failed write has dropped the release that was queued behind it
+            self.unlock()
+        elif self._token and self.is_client_active():
             self._renew()
 
     def replace(self, size: int) -> None:

@@ -146,6 +146,14 @@ class Version:
             inodes = root.inodes() if root else {}
             yield from ((label, inode) for key, inode in inodes.items() if key & DIRHASH_VISIBLE)
 
+    def first_table_of(self, name: str) -> Block | None:
+        """Return the intact indirect block or inode that refers to the first data block of a live file, if any."""
+        live_files = (inode for label, inode in self.files() if not label)
+        table = next((inode for inode in live_files if InodeData.read(inode.data).name == name.encode()), None)
+        while table and table.below and table.below[0].entry.type == BrefType.INDIRECT:
+            table = table.below[0]
+        return table if table and table.below else None
+
     @cached_property
     def seen(self) -> Seen:
         """Its files and snapshots."""

@@ -40,6 +40,9 @@ _NAMES: Final = ("aa", "aa", "bb", "bb", TWIN_OF_AA)
 _KINDS: Final = ("put", "put", "put", "snapshot", "remove", "delete_snapshot")
 _SIZES: Final = (700, 8, 0, 512, 513, 3000, _BLOCK, _BLOCK + 1, 70_000, 2 * _BLOCK, 140_000)
 _LARGE_SIZES: Final = (70_000, 140_000, 140_000, 200_000)
+_INDIRECT_SIZE: Final = 8 * _BLOCK + 8
+"""The inode of a file of this size has no room for all its blocks."""
+_ROTTING_NODES: Final = (1, 2, 4, 0b11110, 0b11101, 0b11011, 0b11111)
 _WAITS: Final = (0, 0.0005, 0.002, 0.01, 0.05, 0.3, 30)
 _TIMEOUTS: Final = (None, None, 0.003, 0.02, 0.1, 1)
 
@@ -105,7 +108,8 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
     "echo": {"client": _CLIENTS},
     "swap": {"node": _NODES, "other": _NODES},
     "attach": {},
-    "rot": {"name": _NAMES, "nodes": (1, 2, 4, 0b11110, 0b11101, 0b11011, 0b11111), "block": range(3)},
+    "rot": {"name": _NAMES, "nodes": _ROTTING_NODES, "block": range(3)},
+    "rot_table": {"name": _NAMES, "nodes": (*_ROTTING_NODES, 0b11111)},
     "rot_block": {"node": _NODES, "zone": (*ZONES, "tree"), "which": range(64)},
     "back_up": {"node": _NODES},
     "restore": {"node": _NODES},
@@ -298,11 +302,12 @@ def outage(scene: Scene) -> None:
 
 def damage(scene: Scene) -> None:
     """Blocks rot, and are read, copied or repaired."""
-    scene.put((8, 700, *_LARGE_SIZES))
+    rules = scene.pick((("rot", "rot", "rot_block"),) * 3 + (("rot_table", "rot_table", "rot"),))
+    scene.put((700, _INDIRECT_SIZE, _INDIRECT_SIZE) if "rot_table" in rules else (8, 700, *_LARGE_SIZES))
     scene.add("change", "idle", kind="snapshot", name="aa")
     scene.add("idle", seconds=0.1)
     for _ in range(scene.pick((1, 2))):
-        scene.add("rot", "rot", "rot_block")
+        scene.add(*rules)
     scene.add("command", "read", "download", "fail")
     scene.add("resync", "replace", "change", "status", "idle", node=scene.other_node)
     scene.end_faults()

@@ -38,12 +38,14 @@ class System(Inspection, Traffic):
                 require(size in (None, world.disk(n).image.size), f"the new image of node {n} has not {size} bytes")
                 require(not self.site.has_old_image(n), f"replace has kept the old image of node {n}")
             for marker in sorted(history.lost - lost):
-                is_needed = all(marker in self._markers_in(contents) for contents in world.model.possible())
+                is_needed = all(marker in self._markers_of_whole_files(files, lost) for files in world.model.possible())
                 require(not is_needed, f"replace has destroyed the last good copy of {marker!r}")
 
     @staticmethod
-    def _markers_in(contents: dict[tuple[str, str], bytes]) -> set[bytes]:
-        return {marker for data in contents.values() for marker in markers_of(data)}
+    def _markers_of_whole_files(contents: dict[tuple[str, str], bytes], lost: set[bytes]) -> set[bytes]:
+        return {
+            marker for markers in map(markers_of, contents.values()) if lost.isdisjoint(markers) for marker in markers
+        }
 
     @fault
     def delete_image(self, node: int, client: int, writes: bool) -> None:

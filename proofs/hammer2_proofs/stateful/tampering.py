@@ -15,7 +15,7 @@ from hammer2_cluster.store.lineage import read_receipt
 from hammer2_cluster.store.volume_header import NOTHING_CONFIRMED
 from hammer2_proofs.stateful.audit import Disk
 from hammer2_proofs.stateful.checks.majorities import mount_cold
-from hammer2_proofs.stateful.contents import markers_of
+from hammer2_proofs.stateful.contents import MARKER_BYTES, markers_of
 from hammer2_proofs.stateful.faults import Faults
 from hammer2_proofs.stateful.model import require
 
@@ -56,6 +56,23 @@ class Tampering(Faults):
         self.history.note_rot(markers, chosen)
         self.restart()
 
+    def rot_table(self, name: str, nodes: int) -> None:
+        """Damage the table with the first block of a live file, on the disks whose bits are set in ``nodes``."""
+        self.site.cut_power()
+        chosen = [n for n in self.world.nodes if nodes >> n & 1]
+        markers: set[bytes] = set()
+        for n in chosen:
+            if table := self.world.current_version(n).first_table_of(name):
+                markers.update(block.data[:MARKER_BYTES] for block in table.elements() if block.is_good)
+                self._flip(n, table.entry.offset + len(table.data) - 1)
+        self.history.note_rot(markers, chosen)
+        self.restart()
+
+    def _flip(self, n: int, offset: int) -> None:
+        image = self.world.disk(n).image.copy()
+        image.put(offset, bytes([image.get(offset, 1)[0] ^ 1]))
+        self.site.drive(n).load(image)
+
     def rot_block(self, node: int, zone: str, which: int) -> None:
         """Flip a bit in any block of one of the ZONES, on one of three or more masters whose disks are all sound."""
         self.site.cut_power()
@@ -65,10 +82,8 @@ class Tampering(Faults):
             disk.prepared or disk.version.missing_snapshots for disk in disks
         )
         if len(self.world.masters) >= 3 and are_equal and not (history.restored or history.rotted):
-            image, blocks = disks[n].image.copy(), _blocks_in(disks[n], zone)
-            at = blocks[which % len(blocks)] + which % 16
-            image.put(at, bytes([image.get(at, 1)[0] ^ 1]))
-            self.site.drive(n).load(image)
+            blocks = _blocks_in(disks[n], zone)
+            self._flip(n, blocks[which % len(blocks)] + which % 16)
             self._backups.clear()
             history.worn.add(n)
             history.note_rot((), [n])

@@ -271,6 +271,14 @@ REGRESSIONS = {
             ("status_between_puts", (1,)),
         ),
     ),
+    "a failed write drops the release of a lock that another client needs": Program(
+        Setup(1, 1, 39281, "network", "equal"),
+        (
+            ("fail", (1, "full", 8)),
+            ("burst", (0, 700, 0.0005, 0.02, "aa")),
+            ("change", ("put", "bb", 65537, 1, "pieces")),
+        ),
+    ),
 }
 
 

@@ -57,23 +57,29 @@ class Answers:
         for kind, situation in _SITUATIONS.items():
             if isinstance(error, kind):
                 world.events.met(situation)
-        if error is not None and is_strict:
+        if error is not None and self._has_usable_majority(call, new_bytes=None):
             is_timeout = has_timed_out and isinstance(error, TimedOutError | UnknownOutcomeError)
-            require(is_timeout or self._explains(call, error), f"a {name} failed beside a sound majority: {error!r}")
+            lacks_room = not is_strict and isinstance(error, NoSpaceError | UnknownOutcomeError)
+            is_excused = is_timeout or lacks_room or self._explains(call, error)
+            require(is_excused, f"a {name} failed beside a sound majority: {error!r}")
 
     def _can_keep_time(self, call: Call) -> bool:
         """A single image has no thread that could wait for it."""
         return len(self._world.nodes) > 1 and not self._history.is_client_impaired(call.client, call.began)
 
     def must_succeed(self, call: Call) -> bool:
-        """Return whether a majority of the masters was usable for the whole of a call."""
+        """Return whether a majority of the masters was usable for the whole of a call, and had room for it."""
+        return self._has_usable_majority(call, self._new_bytes(call))
+
+    def _has_usable_majority(self, call: Call, new_bytes: int | None) -> bool:
         world, history = self._world, self._history
         if history.is_client_impaired(call.client, call.began):
             return False
         impaired = history.impaired_nodes(call.client, call.began)
         if call.replaces in world.site.served and call.replaces in history.nodes_that_may_fail_a_repair(call):
             return False
-        usable = {n for n in world.masters if call.disks[n].tid and world.disk(n).tid and self._has_room(call, n)}
+        filled = (n for n in world.masters if call.disks[n].tid and world.disk(n).tid)
+        usable = {n for n in filled if self._has_room(call, n, new_bytes)}
         usable -= impaired | {call.replaces}
         if self._has_failed_midway(call):
             # The call may have relied on that node, and so need not have brought another one up to date.
@@ -90,10 +96,14 @@ class Answers:
         newest = max((disk.prepared or disk.version).tid for disk in call.disks)
         return {n for n in self._world.masters if call.disks[n].tid < newest}
 
-    def _has_room(self, call: Call, n: int) -> bool:
+    def _new_bytes(self, call: Call) -> int | None:
+        """Return the space that a call and those beside it need for new content, or None if it adds none."""
+        if call.request is None or call.request.kind not in ("put", "put_many", "snapshot"):
+            return None
         size = sum(other.request.size for other in {call, *self._world.calls} if other.request)
-        needs_space = call.request is not None and call.request.kind in ("put", "put_many", "snapshot")
-        new_bytes = size + CHUNK_BYTES * (call.request.kind == "snapshot") if call.request and needs_space else None
+        return size + CHUNK_BYTES if call.request.kind == "snapshot" else size
+
+    def _has_room(self, call: Call, n: int, new_bytes: int | None) -> bool:
         for disks in (call.disks, self._world.disks()):
             newest = max((disk.version for disk in disks), key=lambda version: version.tid)
             if not disks[n].version.has_room_for(newest, new_bytes):
@@ -112,7 +122,7 @@ class Answers:
             case NoSpaceError() if self._may_pin_space(call):
                 return True
             case UnknownOutcomeError() | NoSpaceError() if not all(
-                self._has_room(call, n) for n in self._world.masters
+                self._has_room(call, n, self._new_bytes(call)) for n in self._world.masters
             ):
                 return self._may_lack_a_sound_node(call) or history.has_had_faults or bool(self._behind(call))
             case UnknownOutcomeError() | NoSpaceError():  # the client may learn of an earlier fault only now
