@@ -82,6 +82,7 @@ class AutoResync:
             if self._pacer.has_deferred_work and is_remote:
                 save_progress(engine, timing.COPY_SLICE_SECONDS)
         except TimedOutError:  # the write is acknowledged; the next one resumes the copy from its checkpoint
+            self._connection.diagnosis.take_notes()
             self._connection.nodes.unmount()
 
     def finish(self) -> None:

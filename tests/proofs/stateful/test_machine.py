@@ -279,6 +279,10 @@ REGRESSIONS = {
             ("change", ("put", "bb", 65537, 1, "pieces")),
         ),
     ),
+    "the time runs out after a write, which must still warn of an absent node": Program(
+        Setup(1, 1, 6175, "local", "equal"),
+        (("fail", (1, "gone", 22)), ("start", (1, "put", "bgdollijchebbgen", 0, 30, 0.002))),
+    ),
 }
 
 
