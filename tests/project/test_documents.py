@@ -137,7 +137,7 @@ def test_every_state_count_of_the_protocol_is_a_stored_one():
     assert [it for it in quoted if int(it.replace(",", "")) not in stored] == []
 
 
-@pytest.mark.parametrize(("page", "limit"), [("README.md", 7000), ("CHANGELOG.md", 12000)])
+@pytest.mark.parametrize(("page", "limit"), [("README.md", 6500), ("CHANGELOG.md", 12000)])
 def test_the_front_pages_stay_short(page, limit):
     assert (ROOT / page).stat().st_size < limit
 
