@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
@@ -258,6 +258,11 @@ class Version:
         free = self.free_bytes - _BYTES_FOR_TABLES
         usable = free if new_bytes is None else free - free // 16 - max(self.image.size // 32, 2 * CHUNK_BYTES)
         return needed <= usable and math.ceil(needed / CHUNK_BYTES) + bool(needed) <= self._free_chunks
+
+
+def newest_on(disks: Iterable["Disk"]) -> Version:
+    """Return the last confirmed version, from the disk that can read most of it."""
+    return max((disk.version for disk in disks), key=lambda version: (version.tid, len(version.data_blocks)))
 
 
 class Disk:

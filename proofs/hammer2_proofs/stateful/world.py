@@ -11,7 +11,7 @@ from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.errors import ClusterError
 from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import never
-from hammer2_proofs.stateful.audit import Disk, Version
+from hammer2_proofs.stateful.audit import Disk, Version, newest_on
 from hammer2_proofs.stateful.contents import SIZE, first_contents, first_images
 from hammer2_proofs.stateful.deployment import LONGEST_SECONDS, Deployment
 from hammer2_proofs.stateful.drives import Fuse
@@ -116,7 +116,7 @@ class World:
 
     def newest_version(self) -> Version:
         """Return the last version that any disk has confirmed."""
-        return max((disk.version for disk in self.disks()), key=lambda version: version.tid)
+        return newest_on(self.disks())
 
     def current_version(self, n: int) -> Version:
         """Return the version of a node as a mount of all disks sees it: another node may have confirmed it."""

@@ -12,6 +12,7 @@ from hammer2_cluster.api.errors import (
     TimedOutError,
     UnknownOutcomeError,
 )
+from hammer2_proofs.stateful.audit import newest_on
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.images import CHUNK_BYTES
@@ -104,11 +105,8 @@ class Answers:
         return size + CHUNK_BYTES if call.request.kind == "snapshot" else size
 
     def _has_room(self, call: Call, n: int, new_bytes: int | None) -> bool:
-        for disks in (call.disks, self._world.disks()):
-            newest = max((disk.version for disk in disks), key=lambda version: version.tid)
-            if not disks[n].version.has_room_for(newest, new_bytes):
-                return False
-        return True
+        before_and_after = call.disks, self._world.disks()
+        return all(disks[n].version.has_room_for(newest_on(disks), new_bytes) for disks in before_and_after)
 
     def _explains(self, call: Call, error: ClusterError) -> bool:
         """Return whether a fault can cause this error even beside a usable majority."""
@@ -143,7 +141,7 @@ class Answers:
 
     def _may_pin_space(self, call: Call) -> bool:
         """Return whether a resync may be under way. The version that it copies keeps its blocks on all nodes."""
-        newest = max(call.disks, key=lambda disk: disk.tid).version
+        newest = newest_on(call.disks)
         present = [call.disks[n] for n in {*self._world.nodes} - self._history.absent_nodes(call.began)]
         lagging = [disk for disk in present if (disk.prepared or disk.version).tid < newest.tid]
         return any(disk.version.has_room_for(newest) for disk in lagging)

@@ -5,7 +5,7 @@ from typing import Final
 
 from hammer2_cluster.api.health import Status
 from hammer2_cluster.api.repair import NodeReport
-from hammer2_proofs.stateful.audit import Disk
+from hammer2_proofs.stateful.audit import Disk, newest_on
 from hammer2_proofs.stateful.history import FaultHistory
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.thresholds import QUEUE_BYTES
@@ -45,7 +45,7 @@ class Reports:
             require(row.problem or row.node not in absent, f"status misses that node {row.node} is absent: {status}")
         if len({*world.masters} - absent) < world.majority:
             require(not (status.writable or status.readable), f"status finds a quorum without a majority: {status}")
-        newest = max(call.disks[: len(world.masters)], key=lambda disk: disk.tid).version
+        newest = newest_on(call.disks[: len(world.masters)])
         reached = max((disk.tid for n, disk in disks.items() if n in world.masters), default=0)
         for n, disk in disks.items():
             row, version = status.nodes[n], disk.version
