@@ -19,14 +19,16 @@ from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.device.device import MAX_BLOCK_BYTES, Device, DeviceError
 from hammer2_cluster.filesystem.directory import about, printable, shown
 from hammer2_cluster.filesystem.fsck import fsck
+from hammer2_cluster.filesystem.pfs import LABEL
 from hammer2_cluster.filesystem.view import View
+from hammer2_cluster.replication import checkpoint
 from hammer2_cluster.replication.comparison import differences, files_on
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failures import ROOT, Cause
 from hammer2_cluster.replication.resync import is_out_of_sync
 from hammer2_cluster.replication.scrub import Verified, is_damaged, recount
 from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.store.chains import at_once
+from hammer2_cluster.store.chains import at_once, dirhash
 from hammer2_cluster.store.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
@@ -184,7 +186,10 @@ class Repair:
         """Read every block of the nodes present, and return a problem for each faulty one."""
         connection = self._connection
         confirmed, files = connection.confirmed_tid(), {}
-        problems = missing_snapshots(View(connection.volumes(confirmed)))
+        volumes = connection.volumes(confirmed)
+        wasteful = [n for n, volume in volumes.items() if at_once(checkpoint.is_outdated(volume, dirhash(LABEL)))]
+        problems = dict.fromkeys(wasteful, "it keeps the checkpoint of an earlier resync")
+        problems |= missing_snapshots(View(volumes))
         ids = self._volume_ids()
         with frozen(self._turn) as devices:
             for n, device in enumerate(devices):

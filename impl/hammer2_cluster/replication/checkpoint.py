@@ -9,6 +9,7 @@ from typing import Final
 
 from hammer2_cluster.core.objects import Blockref
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.filesystem.replicas import Replicas, super_root_entry
 from hammer2_cluster.replication import tree_diff
 from hammer2_cluster.replication.tree_diff import Path
 from hammer2_cluster.store import flush
@@ -16,6 +17,7 @@ from hammer2_cluster.store.chain import StoredChain
 from hammer2_cluster.store.inode_data import DIRECTORY, TABLE_AT, InodeData
 from hammer2_cluster.store.lock_order import to_be_flushed
 from hammer2_cluster.store.modification import modify
+from hammer2_cluster.store.volume import Volume
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefType, ChainFlag, Lookup, Resolve
 
 _TABLE: Final = slice(TABLE_AT, INODE_BYTES)
@@ -70,6 +72,17 @@ async def take_up(root: StoredChain) -> None:
         finally:
             volume.unlock(root)
             volume.unlock(saved)
+
+
+async def is_outdated(volume: Volume, root_key: int) -> bool:
+    """Return whether a flushed volume has a checkpoint that no pass can use, and that only takes up space.
+
+    A repair leaves one if it is cut short, and the damage is then rewritten in place.
+    """
+    n = volume.hmp
+    roots, _ = await Replicas.of({n: volume}).children({n: super_root_entry(volume)})
+    root, saved = roots.get(root_key), roots.get(root_key & ~DIRHASH_VISIBLE)
+    return root is not None and saved is not None and saved[n].mirror_tid != root[n].mirror_tid
 
 
 def is_as_mounted(root: StoredChain) -> bool:

@@ -283,6 +283,15 @@ REGRESSIONS = {
         Setup(1, 1, 6175, "local", "equal"),
         (("fail", (1, "gone", 22)), ("start", (1, "put", "bgdollijchebbgen", 0, 30, 0.002))),
     ),
+    "a repair is cut short after a checkpoint, and the damage is then rewritten in place": Program(
+        Setup(3, 1, 11557, "mixed", "equal"),
+        (
+            ("change", ("put", "aa", 524296, 1, "file")),
+            ("idle", (0.1,)),
+            ("rot_table", ("aa", 27)),
+            ("change", ("snapshot", "aa", 700, 1, "bytes")),
+        ),
+    ),
 }
 
 

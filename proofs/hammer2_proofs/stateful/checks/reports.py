@@ -105,6 +105,7 @@ class Reports:
                 version = disk.version
                 require(not disk.problem, f"node {n} is called in sync, and {disk.problem}")
                 require(not version.missing_snapshots, f"node {n} is called in sync, and lacks a snapshot")
+                require(not version.checkpoint, f"node {n} is called in sync, and keeps a checkpoint")
                 require(not version.stray_roots, f"node {n} is called in sync, and keeps a deleted snapshot")
                 world.model.observed(version.seen.files.__eq__, f"{version.seen} on node {n}, which is called in sync")
                 require(history.has_copied_files or version.shares_files, f"node {n} holds a file twice")
