@@ -191,7 +191,7 @@ class FaultHistory:
         episodes = (episode for episode in self.since(began) if episode.client in (None, client))
         return {episode.node for episode in episodes if episode.node is not None} | self.worn
 
-    def nodes_that_may_fail_a_repair(self, call: Call) -> set[int]:
+    def nodes_in_doubt(self, call: Call) -> set[int]:
         """Return the impaired nodes, and those served ones at which a request from before the call may yet fail."""
         impaired = self.impaired_nodes(call.client, call.began)
         began = call.began - timing.ANSWER_SECONDS if self.has_had_faults else call.began

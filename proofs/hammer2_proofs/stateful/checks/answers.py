@@ -77,14 +77,14 @@ class Answers:
         if history.is_client_impaired(call.client, call.began):
             return False
         impaired = history.impaired_nodes(call.client, call.began)
-        if call.replaces in world.site.served and call.replaces in history.nodes_that_may_fail_a_repair(call):
+        if call.replaces in world.site.served and call.replaces in history.nodes_in_doubt(call):
             return False
         filled = (n for n in world.masters if call.disks[n].tid and world.disk(n).tid)
         usable = {n for n in filled if self._has_room(call, n, new_bytes)}
         usable -= impaired | {call.replaces}
         if self._has_failed_midway(call):
             # The call may have relied on that node, and so need not have brought another one up to date.
-            usable -= self._behind(call) | call.left_out
+            usable -= self._behind(call) | call.left_out | history.nodes_in_doubt(call)
         return len(usable) >= world.majority
 
     def _has_failed_midway(self, call: Call) -> bool:

@@ -97,7 +97,7 @@ class Reports:
         world, history = self._world, self._history
         if not call.is_alone or history.is_client_impaired(call.client, call.began):
             return
-        impaired = history.nodes_that_may_fail_a_repair(call)
+        impaired = history.nodes_in_doubt(call)
         newest = world.newest_version()
         for report in reports:
             n, disk = report.node, world.disk(report.node)
