@@ -146,6 +146,16 @@ class Version:
             inodes = root.inodes() if root else {}
             yield from ((label, inode) for key, inode in inodes.items() if key & DIRHASH_VISIBLE)
 
+    @property
+    def live_files(self) -> set[tuple[int, int]]:
+        """The key and tid of each live file."""
+        return {(inode.entry.key, inode.entry.mirror_tid) for label, inode in self.files() if not label}
+
+    @property
+    def files_only_in_snapshots(self) -> set[tuple[int, int]]:
+        """The same for the versions of files that are no longer live."""
+        return {(inode.entry.key, inode.entry.mirror_tid) for _, inode in self.files()} - self.live_files
+
     def first_table_of(self, name: str) -> Block | None:
         """Return the intact indirect block or inode that refers to the first data block of a live file, if any."""
         live_files = (inode for label, inode in self.files() if not label)

@@ -88,7 +88,7 @@ class FaultHistory:
         self.to_replace: Final[set[int]] = set()
         """The nodes whose replacement was asked for."""
         self.has_copied_files = False
-        """Whether damage or a rename may have made a node store a file twice."""
+        """Whether damage, a rename or a rollback may have made a node store a file twice."""
         world.events.struck.listeners.append(self._struck)
         world.events.node_stopped.listeners.append(lambda n: self.begin(Trouble.ABSENCE, node=n))
         world.events.node_started.listeners.append(lambda n: self.end(Trouble.ABSENCE, node=n))
@@ -132,6 +132,9 @@ class FaultHistory:
     def _prepared(self, n: int, version: Version) -> None:
         if version.missing_snapshots:
             self.suspects.add(n)
+        before = self._world.disk(n).version
+        if before.snapshots and not before.files_only_in_snapshots.isdisjoint(version.live_files):
+            self.has_copied_files = True  # the node takes back a change that no majority has accepted
 
     def _replaced(self, n: int) -> None:
         for trouble in (Trouble.WRITES, Trouble.READS, Trouble.DELETION, Trouble.DISK_DELAY):

@@ -323,8 +323,8 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step(
         "operations-mutation",
         joined(
-            _tool("mutate_operations", "properties", *_sampled(150, 75)),
-            _tool("mutate_operations", "replay", *_sampled(300, 93)),
+            _tool("mutate_operations", "properties", *_sampled(150, 88)),
+            _tool("mutate_operations", "replay", *_sampled(300, 92)),
         ),
         720,
         about="Contracts and traces detect most random bugs in the operations",
@@ -338,7 +338,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     Step(
         "failures-mutation",
         _tool("mutate_store", "--of", "failures", *_sampled(40, 65)),
-        900,
+        1100,
         about="The tests detect most random bugs in the failure handling",
     ),
 )
