@@ -132,7 +132,10 @@ def read_mbr(device: Device, entries: list[MbrEntry], sector: int) -> Table:
     logical_number = 5
     for entry in entries:
         primaries.append(partition := _mbr_partition(table, entry, entry.number, 0, sector))
-        if entry.kind in EXTENDED:
+        is_mistyped = entry.kind not in EXTENDED and _is_extended_boot_record(device, partition.start)
+        if is_mistyped:
+            table.report(f"holds logical partitions, but has the type {entry.kind:#04x}", partition)
+        if entry.kind in EXTENDED or is_mistyped:
             logical = _logical_partitions(table, entry.first_sector, logical_number, sector)
             table.add_slices(logical, partition)
             logical_number += len(logical)
@@ -140,6 +143,12 @@ def read_mbr(device: Device, entries: list[MbrEntry], sector: int) -> Table:
             table.add_slice(partition)
     table.check_extents(primaries)
     return table
+
+
+def _is_extended_boot_record(device: Device, offset: int) -> bool:
+    """Tell one from a boot sector or the MBR of a nested disk, which have code or an id before their entries."""
+    entries = mbr_entries(device, offset) or []
+    return bool(entries) and entries[-1].number <= LINK_ENTRY and not any(device.peek(offset, 446))
 
 
 def _mbr_partition(table: Table, entry: MbrEntry, number: int, base: int, sector: int) -> Partition:

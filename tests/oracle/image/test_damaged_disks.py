@@ -175,6 +175,15 @@ def test_an_unreadable_sector_is_reported(bad_sector, cause, tmp_path, monkeypat
     assert_reported(path, cause)
 
 
+@pytest.mark.parametrize("kind", [0x04, 0x07, 0x83, 0x00])
+def test_an_extended_partition_with_a_damaged_type_is_reported_and_read(kind, tmp_path):
+    tables = {0: mbr((kind, S - 1, 5 * S)), GIB - 512: mbr((0x6C, 1, 2 * S))}
+    result = run("fsck", whole_disk(tmp_path, tables, {GIB: "sha-all"}).path)
+    assert result.exit_code == 1
+    assert f"holds logical partitions, but has the type {kind:#04x}" in result.stdout
+    assert "partition 5" in result.stdout
+
+
 def test_a_logical_partition_before_a_broken_link_is_read(tmp_path):
     tables = {0: mbr((5, S - 1, 5 * S)), GIB - 512: mbr((0x6C, 1, 2 * S), (5, 3 * S, 9))}
     path = whole_disk(tmp_path, tables, {GIB: "sha-all"}).path
