@@ -119,9 +119,7 @@ class Answers:
                 return True  # it has shared the commit of the interrupted call
             case NoSpaceError() if self._may_pin_space(call):
                 return True
-            case UnknownOutcomeError() | NoSpaceError() if not all(
-                self._has_room(call, n, self._new_bytes(call)) for n in self._world.masters
-            ):
+            case UnknownOutcomeError() | NoSpaceError() if self._may_fill_a_master(call):
                 return self._may_lack_a_sound_node(call) or history.has_had_faults or bool(self._behind(call))
             case UnknownOutcomeError() | NoSpaceError():  # the client may learn of an earlier fault only now
                 return history.has_had_faults and self._may_lack_a_sound_node(call)
@@ -138,6 +136,9 @@ class Answers:
                     or any(disk.version.missing_snapshots for disk in call.disks)
                 )
         return False
+
+    def _may_fill_a_master(self, call: Call) -> bool:
+        return not all(self._has_room(call, n, self._new_bytes(call)) for n in self._world.masters)
 
     def _may_pin_space(self, call: Call) -> bool:
         """Return whether a resync may be under way. The version that it copies keeps its blocks on all nodes."""
