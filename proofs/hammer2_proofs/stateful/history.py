@@ -130,7 +130,7 @@ class FaultHistory:
                 self.leaky.add(n)
 
     def _prepared(self, n: int, version: Version) -> None:
-        if version.missing_snapshots:
+        if version.missing_snapshots or version.damaged:  # a placeholder is damage too
             self.suspects.add(n)
         before = self._world.disk(n).version
         if before.snapshots and not before.files_only_in_snapshots.isdisjoint(version.live_files):
