@@ -8,7 +8,7 @@ import json
 import sys
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final, NotRequired, TypedDict
+from typing import Any, Final, TypedDict
 
 import click
 
@@ -39,8 +39,6 @@ class Needs(TypedDict):
     """The violated properties."""
     seen: str
     """The extent of the search."""
-    sources: NotRequired[str]
-    """A hash of the protocol that was explored."""
 
 
 def numbers() -> list[str]:
@@ -71,14 +69,13 @@ def _of_the_operations(repair: str) -> Needs:
 
 def _of_the_protocol(row: Mapping[str, Any]) -> Needs:
     """Find all invariants that fail within the bounds of the shortest counterexample."""
-    sources = protocol_findings.digest()
     if row["standing"] == protocol_findings.STUCK:
         goal = row["sentence"].rpartition(": ")[2]
-        return {"fail": [goal], "seen": f"all {row['states']:,} states", "sources": sources}
+        return {"fail": [goal], "seen": f"all {row['states']:,} states"}
     model = protocol_findings.model_of(row)
     found = explore(model, symmetry=row["model"] == "protocol", keep_going=True, memory=MEMORY)
     seen = f"{'all' if found.complete else 'the first'} {found.states:,} states"
-    return {"fail": sorted(traces(found)), "seen": seen, "sources": sources}
+    return {"fail": sorted(traces(found)), "seen": seen}
 
 
 @click.command(help=__doc__)

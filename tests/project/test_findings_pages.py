@@ -67,7 +67,7 @@ def test_every_repair_has_a_stored_list_of_affected_properties() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("number", ["F31", "P22", "P26"])
 def test_the_stored_affected_properties_are_reproduced(number: str) -> None:
-    assert needs.search_needs(number) | {"sources": ""} == stored_needs()[number] | {"sources": ""}
+    assert needs.search_needs(number) == stored_needs()[number]
 
 
 @pytest.mark.parametrize(("changes", "status"), [({}, 0), ({"fail": ["something else"]}, 1)])
