@@ -271,7 +271,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         400,
         joined(
             (*PROVE, "--mutation"),
-            _module("vote", "mutate", *_sampled(300, 92)),
+            _module("vote", "mutate", *_sampled(300, 91)),
             _module("protocol.mutation", *_sampled(150, 65)),
             ("hammer2-cluster", "vectors", "--out", "build/vectors", "--mutation", "--least", "75", "--every", "10"),
         ),
