@@ -64,6 +64,10 @@ class Condition(NamedTuple):
         """Whether the node may lack writes that its queue has accepted."""
         return self.state not in (NodeState.UP, NodeState.EVICTED)
 
+    @icontract.require(lambda self: (self.state is NodeState.UP) == (self.problem is None), "it is out for a reason")
+    @icontract.require(
+        lambda event, cause: cause is not None or event in (Event.RETURN, Event.RESUME), "bad news has a cause"
+    )
     @icontract.ensure(
         lambda result: (result.state is NodeState.UP) == (result.problem is None), "a node is out for a reason"
     )

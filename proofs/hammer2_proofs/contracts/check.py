@@ -7,6 +7,7 @@ run fails if any contract is refuted, if a confirmed one is no longer confirmed,
 symbolic_clusters. An exception that the function's docstring names is not a failure.
 """
 
+import ctypes
 import importlib
 import inspect
 import os
@@ -188,7 +189,10 @@ def examine(one: Target, seconds: float) -> Finding:
     worst = Verdict.CONFIRMED
     for checkable in checkables(one, seconds):
         began = time.process_time()
-        messages = list(checkable.analyze())
+        try:
+            messages = list(checkable.analyze())
+        except (RecursionError, ctypes.ArgumentError):  # z3's bindings wrap the first in the second
+            return Finding(Verdict.NOT_CONFIRMED, "CrossHair has run out of stack", longest)
         took = time.process_time() - began
         longest = max(longest, took)
         for message in messages:

@@ -333,10 +333,13 @@ def lost_image(scene: Scene) -> None:
 
 
 def long_read(scene: Scene) -> None:
-    """Slow downloads last while their file is changed many times, or a node is repaired."""
+    """Slow downloads last while their file is changed many times, or the nodes restart or are repaired."""
     scene.put(_LARGE_SIZES)
     for _ in range(scene.pick((1, 1, 3))):
         scene.add("download", pause=3, wait=0.3)
+    if scene.setup.layout != "local" and scene.pick(_EITHER):
+        scene.add("restart_nodes")  # the downloads lose their views, and must resume
+        scene.add("idle", seconds=scene.pick((4, 13)))
     for _ in range(scene.pick((1, 3, 4))):
         scene.put((140_000,), client=scene.other_client, source="bytes")
     scene.add("idle", "resync", "replace", "change")
