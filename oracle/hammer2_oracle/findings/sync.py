@@ -24,7 +24,7 @@ OTHER_HEADING: Final = "Do not repair these yet; the switch in brackets only nam
 LEGEND: Final = (
     '"explored" means that the property holds in every case within the bounds, and "refuted" that it does not.',
     '"vote repaired" has only the repairs of cluster_check and xop_collect.',
-    '"repaired" has all switches, including an idealized change of design. Neither column is advice.',
+    '"repaired" has all switches, including an idealized change of design. Neither set is advice.',
 )
 VOTE_TABLE: Final = "current-findings.md#the-decision-table"
 

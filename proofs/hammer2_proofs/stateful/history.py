@@ -40,7 +40,7 @@ class Trouble(Enum):
     INTERFERENCE = auto()
     """Other users of a client's engine hold its locks or stall its nodes."""
     DEATH = auto()
-    """A client was killed, and the nodes keep its locks until their leases end."""
+    """A client was killed. The nodes keep its locks until their leases end, and images the half of its commit."""
 
 
 AFTERMATH_SECONDS: Final = dict.fromkeys(Trouble, 0.2) | {
@@ -148,7 +148,7 @@ class FaultHistory:
         self._episodes = [
             episode for episode in self._episodes if episode not in own or episode.trouble is Trouble.DEATH
         ]
-        if had_links:
+        if had_links or any(drive.has_unsynced_header for drive in self._world.site.drives.all()):
             self.begin(Trouble.DEATH, client=client, seconds=0)
 
     def _restarted(self) -> None:

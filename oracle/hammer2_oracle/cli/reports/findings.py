@@ -49,9 +49,8 @@ def overview(decision: Decision | Vote, as_json: bool) -> ExitStatus:
             for entry in listed:
                 screen.line(f"{entry.number}  {entry.title}{entry.repair and f' (+{entry.repair})'}")
     screen.line()
-    screen.line(
-        "Most repairs are unsafe alone. Each finding names the repairs that must precede and accompany its own."
-    )
+    screen.line("Most repairs are unsafe alone, so do not apply them in the order of seriousness.")
+    screen.line("`hammer2-cluster findings ID` shows a defect, its patch, and whether and when that is safe to apply.")
     return ExitStatus.AGREE
 
 

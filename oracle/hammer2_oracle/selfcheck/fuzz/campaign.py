@@ -130,7 +130,7 @@ def _conclusion(campaign: Campaign) -> Iterator[str]:
     totals = {calls: campaign.counts[calls] for calls in ("changes", "reads", "repairs") if calls in campaign.counts}
     shares = [f"{campaign.counts.get(f'strict {calls}', 0) / n:.0%} of {n:,} {calls}" for calls, n in totals.items()]
     if shares:
-        yield f"fuzz: calls that were required to succeed (the others met injected faults): {', '.join(shares)}"
+        yield f"fuzz: no injected fault could have excused a failure of {', '.join(shares)}"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
     if steps := sum(campaign.steps.values()):
         counts += f", steps per second: {steps / max(campaign.seconds, 0.1):,.0f}"

@@ -1,6 +1,7 @@
 """Make sure that a signal ends a campaign, although the code under test may swallow a KeyboardInterrupt."""
 
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -29,8 +30,15 @@ def insistent_interrupts() -> Iterator[Callable[[], None]]:
         arrived.append(number)
         check()
 
+    def report_unless_interrupt(unraisable: "sys.UnraisableHookArgs") -> None:
+        if unraisable.exc_type is not KeyboardInterrupt:  # one that lands in a finalizer is raised again later
+            report(unraisable)
+
+    report = sys.unraisablehook
     try:
         with ExitStack() as stack:
+            stack.callback(setattr, sys, "unraisablehook", report)
+            sys.unraisablehook = report_unless_interrupt
             if threading.current_thread() is threading.main_thread():
                 for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
                     if callable(signal.getsignal(number)):  # nohup ignores SIGHUP
