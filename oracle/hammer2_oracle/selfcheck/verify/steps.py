@@ -263,7 +263,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     _extended("findings", 170, _module("protocol.ablations", "--again")),
     _larger(
         "state-machine",
-        400,
+        550,
         joined(_module("stateful", "--runs", "50", "--bugs", "--seed", DAILY_SEED), _module("stateful.reach")),
     ),
     _larger(

@@ -88,9 +88,12 @@ class Answers:
         return len(usable) >= world.majority
 
     def _has_failed_midway(self, call: Call) -> bool:
-        """Return whether a master may have failed during a call, rather than before it."""
-        present = {*self._world.masters} - self._history.absent_nodes(call.began) - {call.replaces}
-        return not present.isdisjoint(self._history.impaired_nodes(call.client, call.began))
+        """Return whether the client may have learned of a master's failure during a call, rather than before it."""
+        history = self._history
+        may_be_trusted = {*self._world.site.served} - call.left_out - history.nodes_absent_since_restart()
+        known_absent = history.absent_nodes(call.began) - may_be_trusted  # a machine can lose power without a word
+        present = {*self._world.masters} - known_absent - {call.replaces}
+        return not present.isdisjoint(history.impaired_nodes(call.client, call.began))
 
     def _behind(self, call: Call) -> set[int]:
         """Return the masters whose disks lacked the last version when a call began."""
