@@ -402,13 +402,14 @@ def traffic(scene: Scene) -> None:
 
 def race(scene: Scene) -> None:
     """One client stalls in the middle of a change, while another changes the same file."""
-    kind = scene.pick(("put", "remove", *_KINDS))
-    scene.put((700,))
-    scene.add("read")
-    scene.add("stall", after=scene.pick(range(scene.pick((2, 3, 8)) * len(scene.nodes))), seconds=4)
-    scene.add("start", kind=kind, wait=0.3, timeout=None)
-    scene.add("change", kind=scene.pick((kind, kind, *_KINDS)), client=scene.other_client)
-    scene.add("idle", seconds=4)
+    for _ in range(3):
+        kind = scene.pick(("remove", "remove", "remove", *_KINDS))  # its answer shows which client came first
+        scene.put((700,), source="bytes")
+        scene.add("look", method="get", label="")
+        scene.add("stall", after=scene.pick(range(scene.pick((2, 5, 8)) * len(scene.nodes))), seconds=4)
+        scene.add("start", kind=kind, wait=0.3, timeout=None)
+        scene.add("change", kind=scene.pick((kind, kind, kind, scene.pick(_KINDS))), client=scene.other_client)
+        scene.add("idle", seconds=4)
     scene.add("read", client=scene.other_client)
 
 
@@ -439,6 +440,13 @@ def filling(scene: Scene) -> None:
     scene.end_faults()
 
 
+def backlog(scene: Scene) -> None:
+    """A large commit times out while it fills the queues of slow disks, and is read before they have taken it."""
+    scene.put((700,), source="bytes")
+    scene.add("put_many", files=70, size=700, wait=30, timeout=scene.pick((0.3, 0.3, 0.2, 0.5)))
+    scene.add("look", method="get", label="", name="aa")
+
+
 Situation = Callable[[Scene], None]
 ANYWHERE: Final = (
     everyday,
@@ -459,6 +467,8 @@ ANYWHERE: Final = (
 )
 ON_A_NETWORK: Final = (race, partitions)
 """These need several clients."""
+_OPENINGS: Final = {"unequal": filling, "slow": backlog}
+"""The situations that need such disks."""
 
 
 def steps_of(situation: Situation, setup: Setup, choose: Choose) -> tuple[Step, ...]:
@@ -468,5 +478,5 @@ def steps_of(situation: Situation, setup: Setup, choose: Choose) -> tuple[Step, 
 
 
 def opening_steps(setup: Setup, choose: Choose) -> tuple[Step, ...]:
-    """Return the steps with which a program begins. Unequal disks are there to be filled."""
-    return steps_of(filling, setup, choose) if setup.disks == "unequal" else ()
+    """Return the steps with which a program begins."""
+    return steps_of(_OPENINGS[setup.disks], setup, choose) if setup.disks in _OPENINGS else ()
