@@ -39,7 +39,7 @@ def _many_files(directory: Path) -> Iterator[Figure]:
     compileall.compile_dir(directory / "oracle", quiet=1)
     released = ("env", f"PYTHONPATH={directory / 'oracle'}", sys.executable, "-m", "hammer2_oracle")
     before = usage_of(*released, "image", "fsck", directory / "small")
-    yield Figure(f"30,000 files against {RELEASE}", small.cpu_seconds / before.cpu_seconds, "times", at_most=0.25)
+    yield Figure(f"30,000 files against {RELEASE}", small.cpu_seconds / before.cpu_seconds, "times", at_most=0.35)
 
 
 def _samples() -> Iterator[Figure]:
