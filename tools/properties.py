@@ -59,7 +59,6 @@ def pages() -> dict[Path, str]:
     counts: dict[str, object] = {
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
         r"\d+(?=\sproperties\sof\s`cluster_check`)": sum(row.repaired == "proved" for row in votes),
-        r"\d+(?=\sof\s`xop_collect`)": sum(row.repaired == "explored" for row in votes),
     }
     readme, current = ROOT / "README.md", PAGE.with_name("current-findings.md")
     table = r"(?<=\| repaired \| findings \|\n\|---\|---\|---\|---\|\n)(\|.*\n)+"
