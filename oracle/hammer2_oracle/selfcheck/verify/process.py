@@ -109,9 +109,10 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object]) -> Result:
     results: list[Result] = []
     killed: dict[str, list[str]] = {}
     for part in step.parts:
-        results.append(last := _run_part(part, stopper, say, killed))
-        if last.status:
+        results.append(_run_part(part, stopper, say, killed))
+        if results[-1].status:
             break
+    last = results[-1]
     return Result(
         step,
         last.status,
