@@ -52,8 +52,8 @@ class Inspection(Tampering):
         world.end_calls()
         began = world.now
         first = self._request(client, self._new_change("put", "cc", 8))
+        has_met_all_faults = self._have_all_faults_struck(client)  # a client notes a later failure in its next call
         world.wait(0.1)
-        has_met_all_faults = self._have_all_faults_struck(client)
         status = self._status(client + 1)
         second = self._request(client, self._new_change("put", "cc", 8))
         is_plain = all(episode.trouble in (Trouble.WRITES, Trouble.ABSENCE) for episode in history.since(began))
