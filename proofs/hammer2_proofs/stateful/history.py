@@ -40,7 +40,7 @@ class Trouble(Enum):
     INTERFERENCE = auto()
     """Other users of a client's engine hold its locks or stall its nodes."""
     DEATH = auto()
-    """A client was killed. The nodes keep its locks until their leases end, and images the half of its commit."""
+    """A client was killed. Nodes keep its locks until their leases end, and its last commit may be half done."""
 
 
 AFTERMATH_SECONDS: Final = dict.fromkeys(Trouble, 0.2) | {

@@ -45,7 +45,10 @@ def in_subprocess(work: Callable[[], Result], cpu_seconds: int | None = None) ->
         answer = pipe.read()
     _, status, usage = os.wait4(child, 0)
     if not answer:
-        raise Died("stopped" if os.WIFSIGNALED(status) else "died", usage.ru_utime + usage.ru_stime)
+        used = usage.ru_utime + usage.ru_stime
+        if cpu_seconds is not None and os.waitstatus_to_exitcode(status) == -signal.SIGPROF:
+            used = max(used, cpu_seconds)  # the timer counts whole ticks, so on a busy machine it can expire early
+        raise Died("stopped" if os.WIFSIGNALED(status) else "died", used)
     result: Result = pickle.loads(answer)  # noqa: S301 - from our own child
     return result
 
