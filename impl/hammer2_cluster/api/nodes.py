@@ -14,7 +14,7 @@ from hammer2_cluster.core.deadline import always
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device import queued
-from hammer2_cluster.device.device import Device
+from hammer2_cluster.device.device import BusyError, Device
 from hammer2_cluster.device.node_state import NodeState
 from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.network.locks import NodeLocks
@@ -260,9 +260,11 @@ class NodeSet:
         self.readmit(n for n in self.failed() if nodes is None or n in nodes)
 
     def readmit_evicted(self) -> None:
-        """For a repair: mount anew if an operation in between has evicted a node only for being slow."""
-        if evicted := [n for n, queue in self.queues.items() if queue.state is NodeState.EVICTED]:
-            self.readmit(evicted)
+        """For a repair: mount anew if a node is out only for being slow, or because another client had its lock."""
+        evicted = [n for n, queue in self.queues.items() if queue.state is NodeState.EVICTED]
+        locked_out = [n for n, queue in self.queues.items() if isinstance(queue.problem, BusyError)]
+        if evicted or locked_out:
+            self.readmit(evicted + locked_out)
 
     # ---- eviction
 

@@ -292,6 +292,14 @@ REGRESSIONS = {
             ("change", ("snapshot", "aa", 700, 1, "bytes")),
         ),
     ),
+    "another client's healer has the lock of a node that is being replaced": Program(
+        Setup(3, 0, 20466, "network", "slow"),
+        (
+            ("change", ("put", "aa", 700, 1, "bytes")),
+            ("put_many", (1, 70, 700, 30, 0.3)),
+            ("delete_image", (0, 0, True)),
+        ),
+    ),
 }
 
 
