@@ -405,6 +405,12 @@ def named(name: str, steps: Sequence[Step]) -> Step | None:
     return next(chain(present, released), None)
 
 
+def present_name(name: str) -> str:
+    """Translate the released name of a step."""
+    step = named(name, level())
+    return step.name if step else name
+
+
 def selected(steps: Sequence[Step], names: Sequence[str]) -> list[Step]:
     """Return the named steps, each once. Raise click.UsageError for an unknown name."""
     order = [*dict.fromkeys(step.name for step in (*steps, *DEEP_STEPS))]
