@@ -13,6 +13,7 @@ from hammer2_cluster.device.device import (
     ReadError,
     ReadOnlyError,
     WriteError,
+    is_write_fault,
 )
 from hammer2_cluster.device.queued import queue_of
 from hammer2_cluster.filesystem.directory import about, with_name
@@ -107,11 +108,7 @@ class Diagnosis:
     def _failed_mounts(self, engine: Engine[Inline]) -> dict[int, str]:
         """Return the errors of the devices that have refused a write or sync before they were mounted."""
         problems = {n: queue.problem for n, queue in self._nodes.queues.items() if engine.chains.volumes[n] is None}
-        return {
-            n: str(problem)
-            for n, problem in problems.items()
-            if isinstance(problem, WriteError) and not isinstance(problem, DisconnectedError | ReadOnlyError)
-        }
+        return {n: str(problem) for n, problem in problems.items() if is_write_fault(problem)}
 
     def keep_write_errors(self, engine: Engine[Inline]) -> None:
         """Remember the write errors of an engine that is about to be dropped."""

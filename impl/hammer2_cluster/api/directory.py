@@ -17,7 +17,15 @@ from hammer2_cluster.api.store_files import IMAGE, images
 from hammer2_cluster.api.timed_device import TimedDevice, Timeouts, is_seconds
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.device.device import BusyError, Device, DeviceError, DisconnectedError, ShortageError, WriteError
+from hammer2_cluster.device.device import (
+    BusyError,
+    Device,
+    DeviceError,
+    DisconnectedError,
+    ShortageError,
+    WriteError,
+    is_write_fault,
+)
 from hammer2_cluster.device.file import FileDevice
 from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
 from hammer2_cluster.network.remote import Faults, RemoteNode
@@ -241,7 +249,7 @@ class Directory(Media):
             if isinstance(error, BusyError | ShortageError):
                 raise
             opened.trouble[n] = str(error)
-            if isinstance(error, WriteError) and not isinstance(error, DisconnectedError):
+            if is_write_fault(error):
                 self.note(notes.UNWRITABLE, {n: str(error)})  # status does not sync, and would call the image sound
 
     def _layers(self, path: Path, use: _Use, *, is_alone: bool) -> Iterator[Device]:

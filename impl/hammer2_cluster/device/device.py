@@ -65,6 +65,11 @@ class Device(Protocol):
         """Release the device. Only ``close`` may be called afterwards."""
 
 
+def is_write_fault(error: DeviceError | None) -> bool:
+    """Return whether the medium itself has refused a write or sync, rather than its link or this process's access."""
+    return isinstance(error, WriteError) and not isinstance(error, DisconnectedError | ReadOnlyError)
+
+
 def has_unsynced_writes(device: object, before: int) -> bool:
     """Return whether a device in a stack has taken a write below an offset that no sync has followed."""
     while device is not None:

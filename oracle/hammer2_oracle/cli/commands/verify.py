@@ -64,7 +64,8 @@ def verify(  # noqa: PLR0913 - one parameter per option
         raise click.UsageError("--quick selects its own steps: leave out STEP and --deep")
     if keep and paths.INSTALLED:
         raise click.UsageError("--keep needs a checkout of the project")
-    asked = selected(level(deep=deep, nightly=nightly), names) if names else level(deep=deep, nightly=nightly)
+    tier = level(deep=deep, nightly=nightly)
+    asked = selected(tier, names) if names else tier
     steps = [step for step in asked if step.quick or not quick]
     if listing:
         for step in steps:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from itertools import chain
-from typing import Any, Final
+from typing import Final
 
 import click
 
@@ -222,9 +222,9 @@ def _standard(name: str) -> Step:
     return next(step for step in STEPS if step.name == name)
 
 
-def _larger(name: str, cpu_budget: int, command: tuple[str, ...], **changes: Any) -> Step:  # noqa: ANN401 - fields
+def _larger(name: str, cpu_budget: int, command: tuple[str, ...]) -> Step:
     """Return the deep form of a standard step, whose command checks all that the standard one does."""
-    return _standard(name)._replace(command=command, cpu_budget=cpu_budget, quick=False, **changes)
+    return _standard(name)._replace(command=command, cpu_budget=cpu_budget, quick=False)
 
 
 def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:
@@ -245,11 +245,8 @@ DEEP_STEPS: tuple[Step, ...] = (
     _larger("collect-interleavings", 200, _module("vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 150, _module("sync", "explore", "--deep")),
     _larger("sync-advice", 70, _module("sync", "advice", "--derive")),
-    _larger(
-        "every-small-configuration",
-        180,
-        _module("decision.enumeration", "--deep"),
-        about="resolve agrees with a naive version, for up to 4 nodes",
+    _larger("every-small-configuration", 180, _module("decision.enumeration", "--deep"))._replace(
+        about="resolve agrees with a naive version, for up to 4 nodes"
     ),
     _larger("operations", 140, _module("operations")),
     _larger("original-advice", 60, _module("operations.advice", "--slots", "6")),
@@ -275,9 +272,7 @@ DEEP_STEPS: tuple[Step, ...] = (
             _module("protocol.mutation", *_sampled(150, 65)),
             ("hammer2-cluster", "vectors", "--out", "build/vectors", "--mutation", "--least", "75", "--every", "10"),
         ),
-        about="The proofs, explorers and vectors detect most random bugs",
-        needs=LLVM,
-    ),
+    )._replace(about="The proofs, explorers and vectors detect most random bugs", needs=LLVM),
     Step(
         "protocol-proofs",
         (*PROVE, "protocol"),

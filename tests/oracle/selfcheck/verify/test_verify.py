@@ -392,6 +392,7 @@ def test_a_claim_without_checks_fails_verify(tmp_path: Path) -> None:
     assert "failed" in row(screen, "claims")
 
 
+# Every step name of a released version, as users type it. Some use words that the project has since replaced.
 RELEASED_NAMES = """
 advice c-example calibration callers check-proofs claims claims-mutation claims-teeth collect-deep collect-interleavings
 collect-random contracts contracts-deep contracts-mutation contracts-teeth days every-configuration-deep
@@ -402,7 +403,7 @@ protocol-proofs protocol-teeth reach recorded-calls recorded-syncs recorded-trac
 replay-teeth schedules schedules-complete schedules-deep schedules-mutation schedules-teeth state-machine
 state-machine-deep stateful store stress survival survivors sync-advice sync-derivation sync-orders sync-random teeth
 tested-claims tree-mutation tree-teeth vectors-all-mutants vectors-mutation vectors-teeth vote-mutation
-""".split()  # noqa: SIM905 - shorter than a list
+"""
 
 
 @pytest.mark.parametrize(
@@ -446,7 +447,8 @@ def test_a_step_depends_on_the_inputs_of_all_its_parts():
 
 
 def test_released_step_names_still_select_their_steps():
-    assert [name for name in RELEASED_NAMES if not known.named(name, known.level(deep=False, nightly=False))] == []
+    standard = known.level(deep=False, nightly=False)
+    assert [name for name in RELEASED_NAMES.split() if not known.named(name, standard)] == []
     assert command("--list", "--nightly").stdout == command("--list", "--deep").stdout
 
 
