@@ -22,6 +22,7 @@ SIZE: Final = 1 << 20
 """Of an ordinary disk."""
 TWIN_OF_AA: Final = "bgdollijchebbgen"
 """This name has the same hash as "aa"."""
+TWINS: Final = {"aa": TWIN_OF_AA, TWIN_OF_AA: "aa"}
 ANY_LABEL: Final = "*"
 MARKER_BYTES: Final = 8
 """Each block of a file starts with a marker, which tells the change that wrote it and its place in the file."""

@@ -300,6 +300,10 @@ REGRESSIONS = {
             ("delete_image", (0, 0, True)),
         ),
     ),
+    "a put meets the lost inode of another name with the same hash": Program(
+        Setup(3, 0, 63, "local", "equal"),
+        (("rot_table", ("aa", 31)), ("change", ("put", "bgdollijchebbgen", 8, 0, "bytes"))),
+    ),
 }
 
 

@@ -13,10 +13,11 @@ from hammer2_cluster.api.errors import (
     UnknownOutcomeError,
 )
 from hammer2_proofs.stateful.audit import newest_on
+from hammer2_proofs.stateful.contents import TWINS
 from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.images import CHUNK_BYTES
-from hammer2_proofs.stateful.model import READ, require
+from hammer2_proofs.stateful.model import READ, Change, require
 from hammer2_proofs.stateful.thresholds import MOST_VIEWS, QUEUE_BYTES
 from hammer2_proofs.stateful.world import Call, Interrupted, World
 
@@ -138,7 +139,16 @@ class Answers:
                     or self._has_failed_midway(call)
                     or any(disk.version.missing_snapshots for disk in call.disks)
                 )
+            case DamagedError() if call.request is not None:
+                return self._may_meet_unreadable_twin(call, call.request)
         return False
+
+    def _may_meet_unreadable_twin(self, call: Call, put: Change) -> bool:
+        """A put must read the inode of each other file whose name has the same hash, to tell the two apart."""
+        names = {put.name, *dict(put.others)} if put.kind in ("put", "put_many") else set()
+        twins = {("", TWINS[name]) for name in names if name in TWINS}
+        files = (file for contents in self._world.model.possible() for file in contents.items())
+        return any(key in twins and self.may_be_unreadable(call, key, data) for key, data in files)
 
     def _may_fill_a_master(self, call: Call) -> bool:
         return not all(self._has_room(call, n, self._new_bytes(call)) for n in self._world.masters)
