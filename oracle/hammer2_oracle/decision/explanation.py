@@ -3,6 +3,7 @@
 Rules of the original are cited by line, and rules of a repair by its name.
 """
 
+import re
 from typing import Final, NamedTuple
 
 from hammer2_cluster.decision.resolve import pfs_type, quorum, resolve, votes_for
@@ -163,6 +164,11 @@ def _focus_why(configuration: Configuration, verdict: Verdict, semantics: Semant
                 if semantics.ranked_roots
                 else "the last of the super-roots (L447)"
             )
+
+
+def without_source(reason: str) -> str:
+    """Return a reason without the line numbers or the repair that it cites, for readers who only use the store."""
+    return re.sub(r" \([^()]*(L[0-9]{3}|repair )[^()]*\)", "", reason)
 
 
 def quorum_tid(agreed: Quorum, semantics: Semantics) -> int | None:

@@ -94,6 +94,17 @@ def decision_or_sync_option(function: F) -> F:
     return _decision_option({**KNOWN, SYNC.name: SYNC}, "check, collect or sync")(function)
 
 
+def decision_filter_option(function: F) -> F:
+    """Add ``--decision`` to a command that covers all functions by default."""
+    return click.option(
+        "--decision",
+        type=DecisionType({**KNOWN, SYNC.name: SYNC}),
+        metavar="check|collect|sync",
+        default=SEED_DECISION,
+        help="Show only the findings and properties of this function of current HAMMER2.",
+    )(function)
+
+
 def _decision_option(known: Mapping[str, Decision | Vote], current: str) -> Callable[[F], F]:
     return click.option(
         "--decision",

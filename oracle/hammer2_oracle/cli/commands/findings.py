@@ -5,7 +5,7 @@ import re
 import click
 
 from hammer2_cluster.decision.registry import Decision, Vote
-from hammer2_oracle.terminal.options import decision_or_sync_option, json_option
+from hammer2_oracle.terminal.options import decision_filter_option, json_option
 from hammer2_oracle.terminal.status import ExitStatus
 
 
@@ -19,15 +19,14 @@ from hammer2_oracle.terminal.status import ExitStatus
     is_flag=True,
     help="Also show which properties hold with and without the repairs. The list in JSON always has them.",
 )
-@decision_or_sync_option
+@decision_filter_option
 @json_option
 def findings(
     number: str | None, again: bool, decision: Decision | Vote, as_json: bool, matrices: bool = False
 ) -> ExitStatus:
     """List the defects that were found and their repairs, or show one in full.
 
-    S and Q findings concern the resynchronization and the vote of current HAMMER2; --decision sync, check or collect
-    lists only that function's findings and properties.
+    S and Q findings concern the resynchronization and the vote of current HAMMER2.
     The others concern the 2015 original: F its resolve and operations, P the failure and resynchronization protocol,
     and V a literal reading of its comments on that protocol. Stored results that are out of date get a warning.
     """

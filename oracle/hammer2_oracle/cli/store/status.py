@@ -14,7 +14,7 @@ from hammer2_cluster.filesystem.directory import printable
 from hammer2_cluster.local import NodeStatus, Store
 from hammer2_cluster.store.members import in_one_line
 from hammer2_oracle.cli.store.directory import media_in, name_in_json
-from hammer2_oracle.decision.explanation import access_in_words, explain, quorum_tid
+from hammer2_oracle.decision.explanation import access_in_words, explain, quorum_tid, without_source
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_spec.decision.configuration import ABSENT, Configuration, Slot
@@ -114,10 +114,11 @@ def report(
         kind, tid = (rows[n]["type"] or "-", "-" if node.root is None else str(node.root.mirror_tid))
         space = f"{node.free / 2**20:.1f} of {node.size / 2**20:.1f} MiB free" if node.size else ""
         told = f" (told to fail: {failing[n].value})" if n in failing else ""
-        line = f"node {n}  {kind:<8} tid {tid:<{width}} {space:<24} {rows[n]['state']}{told}"
+        state = node.trouble or without_source(parts[n].why)
+        line = f"node {n}  {kind:<8} tid {tid:<{width}} {space:<24} {state}{told}"
         screen.line(line, "" if parts[n].counted else "dim")
     screen.line(f"quorum    {explanation.quorum_why}")
-    screen.line(f"focus     {format_focus(verdict.focus)}: {focus_why}", "bold")
+    screen.line(f"focus     {format_focus(verdict.focus)}: {without_source(focus_why)}", "bold")
     access = access_in_words(explanation)
     if not health.readable:
         access = "none" if verdict.flags & CLUSTER_RDOK else access
