@@ -1,6 +1,7 @@
 """Disks with a volatile cache. An image file only lends its name, its size and its lock; the drive has the content."""
 
 import errno
+import math
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -34,7 +35,8 @@ class Drive:
         """Counts the writes, and the changes behind the store's back."""
         self.faults: Final[list[Fault]] = []
         self.sync_seconds = 0.0
-        """Added to each sync."""
+        """Added to each sync, until the time ``slow_until``."""
+        self.slow_until = math.inf
         self.hangs_until = 0.0
         self.has_durable_name = False
         """Whether its directory was synced after the file had become a node's image."""
@@ -47,6 +49,11 @@ class Drive:
     def has_unsynced_header(self) -> bool:
         """Whether a power loss could change a volume header."""
         return bool(self.unsynced) and self.cache.get(0, NODE_OFFSET) != self.disk.image.get(0, NODE_OFFSET)
+
+    def end_of_call(self, usual_end: float, *, syncs: bool) -> float:
+        """Return the time at which a call ends, given the time at which it would end without the drive's delays."""
+        slow_end = min(usual_end + self.sync_seconds, self.slow_until) if syncs else 0
+        return max(usual_end, slow_end, self.hangs_until)
 
     def _strike(self, operation: Operation, offset: int, length: int) -> bool:
         """Raise the OSError of a fault, or return whether the data is to be corrupted."""

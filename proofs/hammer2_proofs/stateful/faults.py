@@ -23,6 +23,8 @@ Rules = TypeVar("Rules", bound=Run)
 _FAULTS: Final = {"write": Kind.WRITE_ERROR, "full": Kind.FULL, "read": Kind.READ_ERROR, "flip": Kind.CORRUPTION}
 _HARMLESS_SECONDS: Final = 0.05
 """A disk that is so little slower, or hangs so shortly, has no fault."""
+_SLOW_SPELL_SECONDS: Final = 200
+"""A disk stays slow for this long. Clients that waited for it much longer would exceed the bounds on a step."""
 
 
 def fault(rule: Callable[Concatenate[Rules, Arguments], None]) -> Callable[Concatenate[Rules, Arguments], None]:
@@ -60,14 +62,15 @@ class Faults(Operations):
 
     @fault
     def slow_disk(self, node: int, seconds: float, hangs: bool = False) -> None:
-        """Make each sync of a disk take so long, or let all its calls hang for that long once."""
+        """Make each sync of a disk take so long for a while, or let all its calls hang for that long once."""
         drive = self.site.drive(n := self._node(node))
         if hangs:
             drive.hangs_until = self.world.now + seconds
         else:
             drive.sync_seconds = seconds
+            drive.slow_until = self.world.now + _SLOW_SPELL_SECONDS
         if seconds > _HARMLESS_SECONDS:
-            self.history.begin(Trouble.DISK_DELAY, node=n, seconds=seconds if hangs else math.inf)
+            self.history.begin(Trouble.DISK_DELAY, node=n, seconds=seconds if hangs else _SLOW_SPELL_SECONDS)
 
     @fault
     def cut_power(self, after: int, kills: bool = False, at_header: bool = False) -> None:

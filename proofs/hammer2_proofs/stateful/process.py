@@ -182,7 +182,7 @@ class Process(Host):
         longest = self._drives.access_seconds + (self._drives.sync_seconds if syncs else 0)
         end = scheduler.now + (longest * scheduler.rng.random() if longest else 0)
         scheduler.preempt()
-        while (left := max(end + (drive.sync_seconds if syncs else 0), drive.hangs_until) - scheduler.now) > 0:
+        while (left := drive.end_of_call(end, syncs=syncs) - scheduler.now) > 0:
             scheduler.block(min(left, 0.5))
         return drive
 

@@ -304,6 +304,16 @@ REGRESSIONS = {
         Setup(3, 0, 63, "local", "equal"),
         (("rot_table", ("aa", 31)), ("change", ("put", "bgdollijchebbgen", 8, 0, "bytes"))),
     ),
+    "two healers ask for the locks while a third client waits for very slow disks": Program(
+        Setup(3, 0, 28224, "network"),
+        (
+            ("put_many", (0, 0, 131072, 30)),
+            ("slow_disk", (0, 100)),
+            ("change", ("put", "aa", 8, 1)),
+            ("slow_disk", (1, 100)),
+            ("change", ("delete_snapshot", "aa")),
+        ),
+    ),
 }
 
 
