@@ -27,7 +27,6 @@ class Target(Protocol):
 
 def _await_file(file: object, event: int) -> None:
     """Wait briefly for a non-blocking file. Raises TimedOutError."""
-    check_deadline()
     poller = select.poll()
     try:
         poller.register(file, event)  # type: ignore[arg-type]  # it calls fileno, if there is one
@@ -40,6 +39,7 @@ def _await_file(file: object, event: int) -> None:
 def read_some(source: Source, size: int) -> bytes:
     """Return up to ``size`` bytes, and none only at the end. Raises OSError, TimedOutError."""
     while True:
+        check_deadline()
         try:
             piece = source.read(size)
         except BlockingIOError:
@@ -70,6 +70,7 @@ def write_all(target: Target, data: bytes) -> None:
     """Write every byte. Raises OSError, also if a blocking file keeps taking nothing, and TimedOutError."""
     progressed_at = host.now()
     while data:
+        check_deadline()
         count = _write_some(target, data)
         if count is None:
             _await_file(target, select.POLLOUT)

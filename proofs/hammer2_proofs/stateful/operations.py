@@ -45,12 +45,22 @@ class Operations(Run):
         """Call put, remove, snapshot or delete_snapshot, and wait for the answer. A put reads from ``source``."""
         self._request(client, self._new_change(kind, name, size), source=source)
 
-    def start(self, client: int, kind: str, name: str, size: int, wait: float, timeout: float | None = None) -> None:
+    def start(
+        self,
+        client: int,
+        kind: str,
+        name: str,
+        size: int,
+        wait: float,
+        timeout: float | None = None,
+        source: str = "bytes",
+    ) -> None:
         """Make such a call, or "get", with a timeout in a further thread, and go on after ``wait`` seconds."""
         if kind == "get":
-            self._look(client, Read("get", "", name), wait, timeout)
+            read = Read("download", "", name, has_slow_target=True) if source == "slow" else Read("get", "", name)
+            self._look(client, read, wait, timeout)
         else:
-            self._request(client, self._new_change(kind, name, size), wait=wait, timeout=timeout)
+            self._request(client, self._new_change(kind, name, size), wait=wait, timeout=timeout, source=source)
 
     def burst(self, client: int, size: int, wait: float, timeout: float | None = None, last: str = "dd") -> None:
         """Let four threads of one client put at once, the second with a timeout, so that they share commits."""
@@ -171,7 +181,7 @@ class Operations(Run):
     def _answer(self, read: Read, call: Call, cluster: Cluster, timeout: float | None = None) -> object:
         """In the thread of a call: read, and check the answer."""
         world, request = self.world, deref(call.request)
-        call.is_slow |= bool(read.pause)
+        call.is_slow |= bool(read.pause) or read.has_slow_target
         answer = self._attempt(call, cluster, partial(read.perform, cluster, timeout))
         if isinstance(answer, ClusterError) and not isinstance(answer, NotFoundError | DamagedError):
             world.model.unknown(request)

@@ -29,6 +29,8 @@ class Read(NamedTuple):
     name: str = ""
     pause: float = 0
     """The seconds that a download's consumer takes for each piece."""
+    has_slow_target: bool = False
+    """Whether each write of a download takes time."""
 
     def perform(self, reader: Reader, timeout: float | None = None) -> object:
         """Return the answer. Raises ClusterError."""
@@ -50,7 +52,7 @@ class Read(NamedTuple):
         raise ValueError(f"a read is one of {', '.join(METHODS)}, not {self.method!r}")
 
     def _download(self, reader: Reader, timeout: float | None) -> bytes:
-        consumer, lengths = Consumer(is_short=not self.pause), []
+        consumer, lengths = Consumer(is_short=not self.pause, is_slow=self.has_slow_target), []
 
         def progress(length: int) -> None:
             lengths.append(length)

@@ -55,6 +55,7 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
         "size": _SIZES,
         "wait": _WAITS,
         "timeout": _TIMEOUTS,
+        "source": ("bytes", "bytes", "slow", "slow", "short"),
     },
     "burst": {
         "client": _CLIENTS,

@@ -48,11 +48,12 @@ def source_of(data: bytes, form: str) -> Any:  # noqa: ANN401 - anything that pu
 
 
 class Consumer(io.RawIOBase):
-    """An unbuffered target that may take only a part of each write."""
+    """An unbuffered target that may take only a part of each write, and may take time for it."""
 
-    def __init__(self, *, is_short: bool) -> None:
+    def __init__(self, *, is_short: bool, is_slow: bool = False) -> None:
         """Start empty."""
         self._is_short: Final = is_short
+        self._is_slow: Final = is_slow
         self.content: Final = bytearray()
 
     def writable(self) -> bool:
@@ -61,6 +62,8 @@ class Consumer(io.RawIOBase):
 
     def write(self, data: Any, /) -> int:  # noqa: ANN401 - any buffer
         """Take the data, or its start, and return the number of bytes taken."""
+        if self._is_slow:
+            host.current().sleep(_SLOW_SECONDS)
         taken = bytes(data[:_SHORT_BYTES] if self._is_short else data)
         self.content.extend(taken)
         return len(taken)

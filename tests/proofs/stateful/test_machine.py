@@ -314,6 +314,16 @@ REGRESSIONS = {
             ("change", ("delete_snapshot", "aa")),
         ),
     ),
+    "the time runs out between short reads of a source": Program(
+        Setup(3, 0, 12), (("start", (0, "put", "aa", 140000, 30, 0.02, "slow")),)
+    ),
+    "the time runs out between short writes to a target": Program(
+        Setup(3, 0, 0),
+        (
+            ("change", ("put", "aa", 140000)),
+            ("start", (0, "get", "aa", 0, 30, 0.02, "slow")),
+        ),
+    ),
 }
 
 
