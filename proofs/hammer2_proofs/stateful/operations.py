@@ -113,6 +113,7 @@ class Operations(Run):
                 lengths: list[int] = []
                 progress = lengths.append if source == "file" else None
                 cluster.put(change.name, source_of(change.data, source), timeout=timeout, progress=progress)
+                require(source != "failing", "a put has swallowed the error of its source")
                 require(not progress or sum(lengths) >= change.size, f"a put of {change.size} bytes reports {lengths}")
             elif change.kind == "put_many":
                 cluster.put_many({change.name: change.data, **dict(change.others)}, timeout=timeout)

@@ -9,7 +9,8 @@ from hammer2_cluster.api.errors import ClusterError, DamagedError, ExistsError, 
 from hammer2_proofs.stateful.checks import Checks
 from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.model import READ
-from hammer2_proofs.stateful.world import Call, Interrupted, World
+from hammer2_proofs.stateful.streams import StreamError
+from hammer2_proofs.stateful.world import Call, Interrupted, SourceFailed, World
 
 Result = TypeVar("Result")
 
@@ -59,6 +60,8 @@ class Run:
             outcome = function()
         except ClusterError as error:
             outcome = error
+        except StreamError:
+            outcome = SourceFailed()
         except KeyboardInterrupt:
             if not will_be_interrupted or thread in interrupts:
                 raise

@@ -45,9 +45,17 @@ _INDIRECT_SIZE: Final = 8 * _BLOCK + 8
 _ROTTING_NODES: Final = (1, 2, 4, 0b11110, 0b11101, 0b11011, 0b11111)
 _WAITS: Final = (0, 0.0005, 0.002, 0.01, 0.05, 0.3, 30)
 _TIMEOUTS: Final = (None, None, 0.003, 0.02, 0.1, 1)
+_REPAIR_WAITS: Final = (_FOREVER, _FOREVER, _FOREVER, *_WAITS)
+_REPAIR_TIMEOUTS: Final = (*[None] * 10, *_TIMEOUTS)
 
 RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
-    "change": {"kind": _KINDS, "name": _NAMES, "size": _SIZES, "client": _CLIENTS, "source": ("bytes", *SOURCES)},
+    "change": {
+        "kind": _KINDS,
+        "name": _NAMES,
+        "size": _SIZES,
+        "client": _CLIENTS,
+        "source": ("bytes", "bytes", "bytes", *SOURCES),
+    },
     "start": {
         "client": _CLIENTS,
         "kind": (*_KINDS, "get"),
@@ -55,7 +63,7 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
         "size": _SIZES,
         "wait": _WAITS,
         "timeout": _TIMEOUTS,
-        "source": ("bytes", "bytes", "slow", "slow", "short"),
+        "source": ("bytes", "bytes", "slow", "slow", "short", "failing"),
     },
     "burst": {
         "client": _CLIENTS,
@@ -117,8 +125,14 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
     "status": {"client": _CLIENTS, "is_open": _EITHER},
     "status_between_puts": {"client": _CLIENTS},
     "command": {"client": _CLIENTS, "name": ("get", "fsck", "rescue"), "file": _NAMES, "node": _NODES},
-    "resync": {"client": _CLIENTS, "wait": (_FOREVER, _FOREVER, _FOREVER, *_WAITS)},
-    "replace": {"node": _NODES, "client": _CLIENTS, "wait": (_FOREVER, _FOREVER, _FOREVER, *_WAITS), "grows": _EITHER},
+    "resync": {"client": _CLIENTS, "wait": _REPAIR_WAITS, "timeout": _REPAIR_TIMEOUTS},
+    "replace": {
+        "node": _NODES,
+        "client": _CLIENTS,
+        "wait": _REPAIR_WAITS,
+        "grows": _EITHER,
+        "timeout": _REPAIR_TIMEOUTS,
+    },
     "delete_image": {"node": _NODES, "client": _CLIENTS, "writes": _EITHER},
     "recover": {},
     "heal": {},

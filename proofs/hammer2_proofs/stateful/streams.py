@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from hammer2_cluster.core import host
 
-SOURCES: Final = ("bytes", "pieces", "file", "short", "slow")
+SOURCES: Final = ("bytes", "pieces", "file", "short", "slow", "failing")
 _SHORT_BYTES: Final = 5001
 _SLOW_SECONDS: Final = 0.1
 
@@ -29,6 +29,20 @@ class _SlowFile(io.BytesIO):
         return super().read(size)
 
 
+class StreamError(OSError):
+    """The error of a program's own stream."""
+
+
+class _FailingFile(io.BytesIO):
+    """A file whose last byte cannot be read, so that a put fails after it has written blocks."""
+
+    def read(self, size: int | None = -1, /) -> bytes:
+        readable = len(self.getbuffer()) - 1 - self.tell()
+        if readable <= 0:
+            raise StreamError("the source has failed")
+        return super().read(readable if size is None or size < 0 else min(size, readable))
+
+
 def source_of(data: bytes, form: str) -> Any:  # noqa: ANN401 - anything that put takes
     """Return content in one of the forms in SOURCES."""
     match form:
@@ -44,6 +58,8 @@ def source_of(data: bytes, form: str) -> Any:  # noqa: ANN401 - anything that pu
             return _ShortReads(data)
         case "slow":
             return _SlowFile(data)
+        case "failing":
+            return _FailingFile(data)
     raise ValueError(f"a source is one of {', '.join(SOURCES)}, not {form!r}")
 
 

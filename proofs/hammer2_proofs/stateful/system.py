@@ -21,18 +21,20 @@ from hammer2_proofs.stateful.world import Call
 class System(Inspection, Traffic):
     """All rules. This class adds those that repair the store."""
 
-    def resync(self, client: int = 0, wait: float = math.inf) -> None:
+    def resync(self, client: int = 0, wait: float = math.inf, timeout: float | None = None) -> None:
         """Call resync. Every node that it calls in sync is sound and holds everything (C90)."""
-        self._repair(client, wait)
+        self._repair(client, wait, timeout)
 
-    def replace(self, node: int, client: int = 0, wait: float = math.inf, grows: bool = False) -> None:
+    def replace(
+        self, node: int, client: int = 0, wait: float = math.inf, grows: bool = False, timeout: float | None = None
+    ) -> None:
         """Call replace, perhaps to grow. It empties no other node, and destroys no last good copy that it can read."""
         world, history, n = self.world, self.history, self._node(node)
         if any(call.replaces is not None for call in world.calls):
             world.end_calls()
         began, lost, was_idle = world.now, {*history.lost}, not world.calls
         size = world.disk(n).image.size + SIZE if grows else None
-        reports = self._repair(client, wait, replaces=n, size=size)
+        reports = self._repair(client, wait, timeout, replaces=n, size=size)
         if was_idle and not (world.calls or history.since(began) or history.worn):
             if reports and reports[n].in_step:
                 require(size in (None, world.disk(n).image.size), f"the new image of node {n} has not {size} bytes")
@@ -65,7 +67,13 @@ class System(Inspection, Traffic):
         site.start_nodes()
 
     def _repair(
-        self, client: int, wait: float = math.inf, replaces: int | None = None, size: int | None = None
+        self,
+        client: int,
+        wait: float = math.inf,
+        timeout: float | None = None,
+        *,
+        replaces: int | None = None,
+        size: int | None = None,
     ) -> list[NodeReport]:
         """Start resync, or replace of a node. The list that is returned will hold its reports."""
         reports: list[NodeReport] = []
@@ -75,13 +83,13 @@ class System(Inspection, Traffic):
         def perform(call: Call, cluster: Cluster) -> None:
             call.replaces = replaces
             repair = cluster.resync if replaces is None else partial(cluster.replace, replaces, size=size)
-            outcome = self._attempt(call, cluster, repair)
+            outcome = self._attempt(call, cluster, partial(repair, timeout=timeout))
             if not isinstance(outcome, ClusterError):
                 reports.extend(outcome)
                 self.checks.reports.check_resync(call, outcome, had_to_succeed=self.checks.answers.must_succeed(call))
                 self.world.scheduler.check(self.checks.majorities.check)
 
-        self.world.call(self._client(client), perform, wait=wait)
+        self.world.call(self._client(client), perform, wait=wait, timeout=timeout)
         return reports
 
     # ---- the end of faults

@@ -35,6 +35,10 @@ class Interrupted(ClusterError):
     """Stands for the Ctrl-C that a rule has sent to a call."""
 
 
+class SourceFailed(ClusterError):
+    """Stands for the error of a put's source, which the store has passed on. The put must have no effect."""
+
+
 @dataclass(slots=True, eq=False)
 class Call:
     """A call of the API that is in progress."""

@@ -19,7 +19,7 @@ from hammer2_proofs.stateful.history import FaultHistory, Trouble
 from hammer2_proofs.stateful.images import CHUNK_BYTES
 from hammer2_proofs.stateful.model import READ, Change, require
 from hammer2_proofs.stateful.thresholds import MOST_VIEWS, QUEUE_BYTES
-from hammer2_proofs.stateful.world import Call, Interrupted, World
+from hammer2_proofs.stateful.world import Call, Interrupted, SourceFailed, World
 
 LONGEST_CALL_SECONDS: Final = 40
 """Beside a sound majority, a call that is alone ends within this time, whatever the other nodes do."""
@@ -117,7 +117,7 @@ class Answers:
         history, thresholds = self._history, self._world.thresholds
         others = [other for other in call.overlaps if other.client != call.client]
         match error:
-            case Interrupted():
+            case Interrupted() | SourceFailed():
                 return True
             case UnknownOutcomeError() if call.overlaps and history.has_had(call.began, Trouble.INTERRUPT):
                 return True  # it has shared the commit of the interrupted call
