@@ -192,7 +192,7 @@ class NodeSet:
                 queue.evict("it lags behind the other nodes")
         setup = engine.control.setup
         mounted = {n for n in range(setup.masters) if engine.failures.is_mounted(n)}
-        return self._locks.keep(mounted - self.failed(), majority(setup))
+        return self._locks.keep(mounted - self.failed(), majority(setup), patient=self.mode is Mode.PATIENT)
 
     # ---- mounting
 

@@ -100,7 +100,9 @@ class NodeLocks:
         self._oldest: Final[dict[int, tuple[Future[None], float]]] = {}
         """The oldest unanswered lock request of each node, and when it was sent."""
         self._ticket = LAST_TICKET
+        self._has_majority = False
         for n, node in self.remote.items():
+            node.has_majority = lambda: self._has_majority
             node.is_lock_wanted = partial(contains, self._asked, n)
             node.is_client_active = self._is_active
 
@@ -140,10 +142,11 @@ class NodeLocks:
     def _usable(self) -> list[int]:
         return [n for n, queue in self._queues.items() if isinstance(queue.problem, BusyError | None)]
 
-    def keep(self, voters: Collection[int], needed: int) -> bool:
+    def keep(self, voters: Collection[int], needed: int, *, patient: bool = False) -> bool:
         """Return whether enough voters are locked and unchanged since this client's last operation.
 
         Any other client's acknowledged write has changed one node of every majority, so the caches are then valid.
+        patient: wait for every node, and fail if another client has any of them.
         """
         self._draw_ticket()
         requests = {n: self._request(n, unchanged=True) for n, queue in self._queues.items() if queue.problem is None}
@@ -156,7 +159,11 @@ class NodeLocks:
 
         wait_for_queues(is_decided, self._queues.values())
         granted, busy, _ = _Requests.of(votes)
-        return not busy and locking.caches_are_valid(local + len(granted), needed)
+        self._has_majority = not busy and locking.caches_are_valid(local + len(granted), needed)
+        if self._has_majority and patient:
+            wait_for_queues(lambda: not _Requests.of(requests).pending, self._queues.values())
+            self._has_majority = not _Requests.of(requests).busy
+        return self._has_majority
 
     def _greet(self) -> None:
         """Find the nodes that do not answer, without holding the others' locks meanwhile."""
@@ -176,16 +183,18 @@ class NodeLocks:
         """
         if patient:
             self._greet()
+        self._has_majority = False
         began = short_at = host.now()
         requests: dict[int, Future[None]] = {}
         to_ask = self._usable()
         while True:
             granted, busy, pending = self._ask(to_ask, requests)
             now = host.now()
-            has_majority = 2 * (local + len(granted)) > nodes
-            if not has_majority:
+            self._has_majority = 2 * (local + len(granted)) > nodes
+            if not self._has_majority:
                 short_at = now
-            tally = Tally(has_majority, len(busy), len(pending), sum(self._was_silent(n, began) for n in pending))
+            silent = sum(self._was_silent(n, began) for n in pending)
+            tally = Tally(self._has_majority, len(busy), len(pending), silent)
             step = next_step(tally, now - began, now - short_at, patient)
             if step is Step.DONE:
                 return pending
@@ -217,6 +226,7 @@ class NodeLocks:
     def release(self) -> None:
         """Unlock each node after its queued writes."""
         self._ticket = LAST_TICKET
+        self._has_majority = False
         self._release([*self._asked])
 
     def _release(self, nodes: Collection[int]) -> None:

@@ -11,6 +11,8 @@ VERSION: Final = 1
 """The version that every node and client speaks."""
 NEWEST_VERSION: Final = 2
 """Adds ``Request.node``, ``Report``, ``Busy``, ``Note``, ``Freeze`` and ``Thaw``."""
+FIRST_TICKET: Final = 0
+"""The ticket of a client that has locked a majority. The clients in line wait for it, so it must not wait for them."""
 LAST_TICKET: Final = 2**63 - 2
 """The ticket of a client that knows no node's clock yet. It waits behind all others."""
 MAX_CAUSE_LENGTH: Final = 500

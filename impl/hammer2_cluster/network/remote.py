@@ -102,6 +102,8 @@ class RemoteNode:
         """Whether an operation is under way that has asked for the lock."""
         self.is_client_active: Callable[[], bool] = lambda: True
         """Whether to renew the lease."""
+        self.has_majority: Callable[[], bool] = lambda: False
+        """Whether the operation has locked a majority of the nodes, and so goes first at this one."""
         self.size = 0
         """In bytes; known after ``hello`` or ``lock``."""
         self.batch_bytes = _FIRST_BATCH_BYTES
@@ -211,7 +213,7 @@ class RemoteNode:
         state, began = None, host.now()
         while state is None:
             try:
-                state = self._use(m.Lock(ticket), m.State)
+                state = self._use(m.Lock(m.FIRST_TICKET if self.has_majority() else ticket), m.State)
             except BusyError:
                 if not unchanged or host.now() >= began + timing.HOLDER_SECONDS:
                     raise

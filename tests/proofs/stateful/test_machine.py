@@ -324,6 +324,22 @@ REGRESSIONS = {
             ("start", (0, "get", "aa", 0, 30, 0.02, "slow")),
         ),
     ),
+    "a healer takes the lock of one node between two turns of a replace": Program(
+        Setup(3, 1, 27878, "network", "equal"),
+        (
+            ("change", ("put", "aa", 70000, 0, "bytes")),
+            ("download", (0, "aa", 3, 0.3)),
+            ("download", (0, "aa", 3, 0.3)),
+            ("download", (0, "aa", 3, 0.3)),
+            ("change", ("put", "aa", 140000, 1, "bytes")),
+            ("change", ("put", "aa", 140000, 1, "bytes")),
+            ("change", ("put", "aa", 140000, 1, "bytes")),
+            ("resync", (0, 1000000000.0, None)),
+            ("idle", (13,)),
+            ("start", (1, "delete_snapshot", "aa", 70000, 0.0005, 0.003, "failing")),
+            ("delete_image", (1, 0, True)),
+        ),
+    ),
 }
 
 
