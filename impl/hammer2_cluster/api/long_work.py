@@ -66,10 +66,11 @@ def catch_up(turn: Turn, worked: Worked = lambda _: None) -> None:
     """Copy the last version to every node that lacks it. Raises UnavailableError.
 
     A new session ends the copy of any other client, and not all of a copy's work survives that. So a copy that another
-    has ended leaves the store to it, twice as long each time, until one of them has the time to finish.
+    has ended leaves the store to it, twice as long each time, until one of them has the time to finish. The healer
+    begins with a longer rest, so that it gives way to a resync that a user waits for.
     """
     connection = turn.connection
-    rest = timing.COPY_SLICE_SECONDS
+    rest = timing.LOOK_SECONDS if connection.nodes.mode is Mode.HEALING else timing.COPY_SLICE_SECONDS
     was_ended = False
     for _ in range(2):  # the first round mounts new media, which the second records and fills
         while True:
@@ -79,9 +80,9 @@ def catch_up(turn: Turn, worked: Worked = lambda _: None) -> None:
                 break
             was_ended = True
             if _is_rival_copy(own_tid, connection.confirmed_tid()):
-                rest = min(2 * rest, timing.REPAIR_PAUSE_SECONDS)
                 turn.leave()
                 pause(rest)
+                rest = min(2 * rest, timing.REPAIR_PAUSE_SECONDS)
                 turn.enter()
     connection.engine.run(0, connection.engine.clients[0].session.leave_receipts, FAIL)
 

@@ -35,7 +35,7 @@ def test_a_client_serves_no_cached_version_after_another_has_written():
 
 
 def test_cached_version_is_served_if_the_majority_check_is_disabled(monkeypatch):
-    monkeypatch.setattr(NodeLocks, "keep", lambda *_: True)
+    monkeypatch.setattr(NodeLocks, "keep", lambda *_, **__: True)
     assert read_after_another_clients_write() == b"old"
 
 
