@@ -13,6 +13,7 @@ from hammer2_proofs.stateful import situations
 from hammer2_proofs.stateful.programs import SITUATIONS_PER_PROGRAM, Program
 from hammer2_proofs.stateful.situations import Choose, Setup, Situation, Step, choose_setup, opening_steps, steps_of
 from hammer2_proofs.stateful.system import System
+from hammer2_proofs.support.cpu_timer import check_cpu_limit, restart_cpu_limit
 
 __all__ = ["ClusterMachine", "Program", "Setup"]  # the names in a printed failure
 
@@ -97,6 +98,8 @@ class ClusterMachine(RuleBasedStateMachine):
             self.counts["steps"] += 1
             with self._reported(self._system):
                 getattr(self._system, step[0])(*step[1])
+                check_cpu_limit()
+            restart_cpu_limit()  # many costly steps are no endless loop
 
     def teardown(self) -> None:
         """Check that the store recovers completely, unless Hypothesis has abandoned the run."""

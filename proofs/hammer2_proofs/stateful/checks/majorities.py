@@ -100,7 +100,7 @@ class Majorities:
                 versions = sorted((disk.prepared or disk.version for disk in majority.values()), key=attrgetter("tid"))
                 is_full = not all(version.has_room_for(versions[-1]) for version in versions)
                 require(is_full, f"the disks of masters {tuple(majority)} cannot be mounted: {error}")
-                return _rescued(versions)
+                self._yields[kinds] = _rescued(versions)
         return self._yields[kinds]
 
     def _may_be_damaged(self, disks: list[Disk], key: tuple[str, str], data: bytes) -> bool:
