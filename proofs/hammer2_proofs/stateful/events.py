@@ -35,6 +35,7 @@ class Rare(Enum):
     TIMEOUT = "a call times out"
     SHARED_COMMIT = "puts share a commit"
     TIMEOUT_IN_GROUP = "a put with a timeout shares a commit"
+    SPLIT_GROUP = "only some of the puts that began at once have room"
     ROLLBACK = "a prepared version is rolled back"
     TORN_HEADER = "a torn volume header"
     FAULT_WHILE_PREPARED = "a disk fails between the two copies of a header"

@@ -9,7 +9,14 @@ from typing import Final
 from hammer2_cluster.api.cluster import Cluster
 from hammer2_cluster.api.connection import Connection
 from hammer2_cluster.api.directory import Directory
-from hammer2_cluster.api.errors import ClusterError, DamagedError, ExistsError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.api.errors import (
+    ClusterError,
+    DamagedError,
+    ExistsError,
+    NoSpaceError,
+    NotFoundError,
+    UnknownOutcomeError,
+)
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.replication.failures import Cause
@@ -17,6 +24,7 @@ from hammer2_proofs.stateful.checks.groups import check_group
 from hammer2_proofs.stateful.clients import CLIENTS, Clients
 from hammer2_proofs.stateful.contents import data_of
 from hammer2_proofs.stateful.deployment import in_turn
+from hammer2_proofs.stateful.events import Rare
 from hammer2_proofs.stateful.history import Trouble
 from hammer2_proofs.stateful.model import READ, Change, require
 from hammer2_proofs.stateful.reads import Listed, Read
@@ -71,6 +79,8 @@ class Operations(Run):
             for change in changes
         ]
         has_ended = world.wait(wait, lambda: not world.calls)
+        if [None] in outcomes and any(isinstance(error, NoSpaceError) for outcome in outcomes for error in outcome):
+            world.events.met(Rare.SPLIT_GROUP)
         if has_ended and was_idle and all(outcome == [None] for outcome in outcomes):
             check_group(world, changes, has_timeout=timeout is not None, is_calm=not self.history.since(began))
 

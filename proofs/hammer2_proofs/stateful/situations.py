@@ -349,14 +349,17 @@ def lost_image(scene: Scene) -> None:
 
 def long_read(scene: Scene) -> None:
     """Slow downloads last while their file is changed many times, or the nodes restart or are repaired."""
-    scene.put(_LARGE_SIZES)
+    scene.put((140_000, 140_000, 140_000, 70_000, 200_000), source="bytes")
     for _ in range(scene.pick((1, 1, 3))):
         scene.add("download", pause=3, wait=0.3)
-    if scene.setup.layout != "local" and scene.pick(_EITHER):
-        scene.add("restart_nodes")  # the downloads lose their views, and must resume
-        scene.add("idle", seconds=scene.pick((4, 13)))
-    for _ in range(scene.pick((1, 3, 4))):
-        scene.put((140_000,), client=scene.other_client, source="bytes")
+    puts = scene.pick((1, 3, 4))
+    restarts_after = scene.pick((None, 0, 1, 1)) if scene.setup.layout != "local" else None
+    for done in range(puts + 1):
+        if done == restarts_after:
+            scene.add("restart_nodes")  # the downloads lose their views, and must resume or fail
+            scene.add("idle", seconds=scene.pick((4, 13)))
+        if done < puts:
+            scene.put((140_000,), client=scene.other_client, source="bytes")
     scene.add("idle", "resync", "replace", "change")
     scene.add("idle", seconds=13)
 
@@ -447,6 +450,8 @@ def filling(scene: Scene) -> None:
     scene.add("change", kind="snapshot", name="aa")
     scene.add("change", kind="remove", name="cc")
     for name in ("aa", "bb", "cc")[: scene.pick((2, 3))]:
+        if name != "aa" and scene.pick(_EITHER):
+            scene.add("burst", size=_BLOCK, wait=30, timeout=None)  # the disks may have room for only some of them
         scene.put([blocks * _BLOCK for blocks in (3, 2, 4)], name=name, source="bytes")
         scene.add("resync", "resync", "idle", wait=_FOREVER, seconds=5)
     scene.add("status")
@@ -487,8 +492,12 @@ _OPENINGS: Final = {"unequal": filling, "slow": backlog}
 
 
 def steps_of(situation: Situation, setup: Setup, choose: Choose) -> tuple[Step, ...]:
-    """Return the steps of a situation."""
+    """Return the steps of a situation. Now and then one is moved, to reach orders that no situation foresees."""
     situation(scene := Scene(setup, choose))
+    if scene.steps and scene.pick((False, False, False, True)):
+        places = range(len(scene.steps))
+        step = scene.steps.pop(scene.pick(places))
+        scene.steps.insert(scene.pick(places), step)
     return tuple(scene.steps)
 
 
