@@ -20,7 +20,7 @@ from hammer2_cluster.api.errors import (
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.replication.failures import Cause
-from hammer2_proofs.stateful.checks.groups import check_group
+from hammer2_proofs.stateful.checks.groups import check_group, have_room_for_group
 from hammer2_proofs.stateful.clients import CLIENTS, Clients
 from hammer2_proofs.stateful.contents import data_of
 from hammer2_proofs.stateful.deployment import in_turn
@@ -73,7 +73,7 @@ class Operations(Run):
     def burst(self, client: int, size: int, wait: float, timeout: float | None = None, last: str = "dd") -> None:
         """Let four threads of one client put at once, the second with a timeout, so that they share commits."""
         world, changes = self.world, [self._new_change("put", name, size) for name in ("cc", "aa", "bb", last)]
-        began, was_idle = world.now, not world.calls
+        began, was_idle, had_room = world.now, not world.calls, have_room_for_group(world, changes)
         outcomes = [
             self._request(client, change, wait=0, timeout=timeout if change is changes[1] else None)
             for change in changes
@@ -82,7 +82,8 @@ class Operations(Run):
         if [None] in outcomes and any(isinstance(error, NoSpaceError) for outcome in outcomes for error in outcome):
             world.events.met(Rare.SPLIT_GROUP)
         if has_ended and was_idle and all(outcome == [None] for outcome in outcomes):
-            check_group(world, changes, has_timeout=timeout is not None, is_calm=not self.history.since(began))
+            is_calm = had_room and not self.history.since(began)
+            check_group(world, changes, has_timeout=timeout is not None, is_calm=is_calm)
 
     def put_many(self, client: int, files: int, size: int, wait: float, timeout: float | None = None) -> None:
         """Put "aa", "bb" and so many small files in one commit, and go on after ``wait`` seconds."""

@@ -340,6 +340,14 @@ REGRESSIONS = {
             ("delete_image", (1, 0, True)),
         ),
     ),
+    "a group lacks room, and its puts then free space one by one": Program(
+        Setup(3, 1, 130, "local", "unequal"),
+        (
+            ("change", ("put", "cc", 393216, 0, "bytes")),
+            ("change", ("put", "aa", 196608, 0, "bytes")),
+            ("burst", (0, 65536, 30, None, "dd")),
+        ),
+    ),
 }
 
 

@@ -11,6 +11,12 @@ from hammer2_proofs.stateful.model import Change, require
 from hammer2_proofs.stateful.world import World
 
 
+def have_room_for_group(world: World, puts: Sequence[Change]) -> bool:
+    """Return whether all masters can take these puts at once. Otherwise the store may try them one by one."""
+    size = sum(put.size for put in puts)
+    return all(world.disk(n).version.has_room_for(world.newest_version(), size) for n in world.masters)
+
+
 def check_group(world: World, puts: Sequence[Change], *, has_timeout: bool, is_calm: bool) -> None:
     """Check the commits of puts that one client began at once, and that were all acknowledged."""
     version = world.newest_version()
@@ -18,5 +24,5 @@ def check_group(world: World, puts: Sequence[Change], *, has_timeout: bool, is_c
     inodes = [inode for label, inode in version.files() if not label and InodeData.read(inode.data).name in names]
     if len({inode.entry.mirror_tid for inode in inodes}) < len(names):
         world.events.met(Rare.TIMEOUT_IN_GROUP if has_timeout else Rare.SHARED_COMMIT)
-    elif is_calm and not has_timeout and version.has_room_for(version, sum(put.size for put in puts)):
+    elif is_calm and not has_timeout:
         require(len(names) < len(puts), f"no two of {len(puts)} small puts that began at once share a commit")
