@@ -250,10 +250,10 @@ class Repair:
             media.retire(n)
         return reports
 
-    def _need_for(self, node: int) -> str:
-        """Return why the other nodes cannot do without this one, or the empty string."""
+    def _need_for(self, node: int, repaired: Collection[int] = ()) -> str:
+        """Return why the other nodes cannot do without this one, or the empty string. See ``_quorum_without``."""
         connection = self._connection
-        if not (others := self._quorum_without(node)):
+        if not (others := self._quorum_without(node, repaired)):
             return "no quorum without it"
         tid = connection.view().tid
         flushed = volumes_on(connection.devices, connection.volumes(tid))
@@ -265,12 +265,21 @@ class Repair:
             if is_whole and not kept.get((label, name)):
                 return f"it has the only good copy of {shown(label + b'/' + name)}"
         masters = {n for n in others if n < connection.engine.control.setup.masters}
-        return "" if masters <= self._quorum_without(node) else "the other nodes did not stay in sync"
+        return "" if masters <= self._quorum_without(node, masters) else "the other nodes did not stay in sync"
 
-    def _quorum_without(self, node: int) -> set[int]:
-        """Return the other nodes that are in sync, or none if they are no majority of the masters."""
+    def _quorum_without(self, node: int, were_in_sync: Collection[int]) -> set[int]:
+        """Return the other nodes that are in sync, or none if they are no majority of the masters.
+
+        were_in_sync: nodes that other threads' writes may have left behind just now. They catch up within this turn.
+        """
         self._connection.open_session()
-        setup, others = self._connection.engine.control.setup, {*self._in_sync()} - {node}
+        engine = self._connection.engine
+        if {*were_in_sync} - {node, *self._in_sync()}:
+            for _ in engine.runner.rounds():
+                self._worked(engine)
+            self._connection.nodes.settle()
+            engine.failures.evict_failed_queues()
+        setup, others = engine.control.setup, {*self._in_sync()} - {node}
         return others if sum(n < setup.masters for n in others) >= majority(setup) else set()
 
     def _require_own_medium(self, node: int) -> None:
@@ -296,8 +305,7 @@ class Repair:
             if sum(n != node and connection.devices[n] is not None for n in range(setup.masters)) < majority(setup):
                 raise StoreError(f"node {node} cannot be replaced, the others need it: no quorum without it")
             if need := self._need_for(node):
-                self.resync()
-                need = self._need_for(node)
+                need = self._need_for(node, [report.node for report in self.resync() if report.in_step])
         except (DamagedError, NoQuorumError) as error:
             raise type(error)(f"node {node} cannot be replaced, the others need it: {error}") from None
         if need:

@@ -348,6 +348,14 @@ REGRESSIONS = {
             ("burst", (0, 65536, 30, None, "dd")),
         ),
     ),
+    "puts leave a node behind while replace checks that the others have everything": Program(
+        Setup(3, 0, 770, "local", "equal"),
+        (
+            ("change", ("put", "aa", 700, 0, "bytes")),
+            ("replace", (2, 0, 0.01, False, None)),
+            ("burst", (0, 700, 30, None, "dd")),
+        ),
+    ),
 }
 
 
