@@ -307,7 +307,14 @@ class QueuedDevice:
 
     def freeze(self) -> Future[Frozen]:
         """Return a view of the content after all that is queued. Only the worker may use it."""
-        return self.call(self._served.freeze if self._served else self._new_view)
+        if self._served is None:
+            return self.call(self._new_view)
+        if (problem := self.problem) is None:
+            return self.call(self._served.freeze)
+        # The node may not be locked. Its refusal would fail the queue, and drop the next operation's requests.
+        refused: Future[Frozen] = Answer()
+        refused.set_exception(DisconnectedError(str(problem)))
+        return refused
 
     def watch_last_sync(self) -> Future[None]:
         """Send the queue, and return its last sync. Waking the caller for every sync would slow the worker down."""

@@ -8,9 +8,12 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.device.device import BusyError
 from hammer2_cluster.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.network.locks import NodeLocks
 from hammer2_cluster.network.node import ServedNode
+from hammer2_cluster.network.remote import RemoteNode
+from hammer2_cluster.network.simulated import SimulatedLink
 from hammer2_oracle.history import History, check_history
 from tests.support.network_kit import Network, serving
 from tests.support.sim_kit import devices_with
@@ -223,3 +226,16 @@ def test_full_nodes_make_only_the_first_read_mount_again():
         assert cluster.get("a") == b"old"
         reads = network.devices[0].count.reads
         assert (cluster.get("a"), network.devices[0].count.reads) == (b"old", reads)
+
+
+def test_a_client_with_a_majority_does_not_wait_behind_one_that_waits_for_it():
+    network = Network(devices_with(3), speed=0)  # no place in a line runs out
+    links = [SimulatedLink(lambda: network.nodes[2], Random(0), 0) for _ in range(2)]
+    holder, rival = (RemoteNode(link, network.cluster_id) for link in links)
+    holder.lock(1, unchanged=False)
+    with pytest.raises(BusyError):
+        rival.lock(2, unchanged=False)
+    holder.unlock()
+    with network.client()[0] as client:
+        client.put("a", b"on every node")
+        assert not client.warnings
