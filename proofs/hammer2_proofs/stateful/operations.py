@@ -73,15 +73,16 @@ class Operations(Run):
     def burst(self, client: int, size: int, wait: float, timeout: float | None = None, last: str = "dd") -> None:
         """Let four threads of one client put at once, the second with a timeout, so that they share commits."""
         world, changes = self.world, [self._new_change("put", name, size) for name in ("cc", "aa", "bb", last)]
-        began, was_idle, had_room = world.now, not world.calls, have_room_for_group(world, changes)
+        began, had_room = world.now, have_room_for_group(world, changes)
         outcomes = [
             self._request(client, change, wait=0, timeout=timeout if change is changes[1] else None)
             for change in changes
         ]
+        began_together = world.now == began and len(world.calls) == len(changes)
         has_ended = world.wait(wait, lambda: not world.calls)
         if [None] in outcomes and any(isinstance(error, NoSpaceError) for outcome in outcomes for error in outcome):
             world.events.met(Rare.SPLIT_GROUP)
-        if has_ended and was_idle and all(outcome == [None] for outcome in outcomes):
+        if has_ended and began_together and all(outcome == [None] for outcome in outcomes):
             is_calm = had_room and not self.history.since(began)
             check_group(world, changes, has_timeout=timeout is not None, is_calm=is_calm)
 

@@ -389,6 +389,10 @@ REGRESSIONS = {
             ("read", (2,)),
         ),
     ),
+    "the model makes the puts of a burst wait for each other": Program(
+        Setup(3, 0, 0, "local", "equal"),
+        (("cut_power", (0, False, False)), ("burst", (0, 700, 30, None, "dd")), ("burst", (0, 700, 30, None, "dd"))),
+    ),
 }
 
 
