@@ -88,7 +88,7 @@ class FaultHistory:
         self.to_replace: Final[set[int]] = set()
         """The nodes whose replacement was asked for."""
         self.has_copied_files = False
-        """Whether damage, a rename or a rollback may have made a node store a file twice."""
+        """Whether damage, a read error, a rename or a rollback may have made a node store a file twice."""
         world.events.struck.listeners.append(self._struck)
         world.events.node_stopped.listeners.append(lambda n: self.begin(Trouble.ABSENCE, node=n))
         world.events.node_started.listeners.append(lambda n: self.end(Trouble.ABSENCE, node=n))
@@ -128,6 +128,7 @@ class FaultHistory:
             self.suspects.add(n)
             if trouble is Trouble.READS:
                 self.leaky.add(n)
+                self.has_copied_files = True
 
     def _prepared(self, n: int, version: Version) -> None:
         if version.missing_snapshots or version.damaged:  # a placeholder is damage too

@@ -393,6 +393,16 @@ REGRESSIONS = {
         Setup(3, 0, 0, "local", "equal"),
         (("cut_power", (0, False, False)), ("burst", (0, 700, 30, None, "dd")), ("burst", (0, 700, 30, None, "dd"))),
     ),
+    "a read error makes a resync copy a file that the node has": Program(
+        Setup(5, 0, 43732, "network", "equal"),
+        (
+            ("fail", (0, "gone", 0)),
+            ("change", ("delete_snapshot", "aa", 8, 0, "bytes")),
+            ("away", (0,)),
+            ("glitch", (0, "read", 12)),
+            ("change", ("snapshot", "aa", 8, 1, "pieces")),
+        ),
+    ),
 }
 
 
