@@ -403,6 +403,15 @@ REGRESSIONS = {
             ("change", ("snapshot", "aa", 8, 1, "pieces")),
         ),
     ),
+    "a majority has no room to mount, and one of its newest disks is damaged": Program(
+        Setup(4, 1, 53760, "local", "unequal"),
+        (
+            ("burst", (0, 65536, 30, None, "dd")),
+            ("change", ("put", "aa", 524296, 0, "bytes")),
+            ("rot", ("aa", 2, 2)),
+            ("heal", ()),
+        ),
+    ),
 }
 
 

@@ -28,11 +28,15 @@ def mount_cold(images: list[Image | None]) -> Seen:
 
 
 def _rescued(versions: list[Version]) -> Seen:
-    """Return the files of the last version, and the snapshots that it lacks from the earlier ones."""
-    newest = versions[-1]
-    files = {key: data for version in versions for key, data in version.seen.files.items()}
-    lent = {key: data for key, data in files.items() if key[0] in newest.missing_snapshots}
-    return Seen(newest.seen.files | lent, newest.seen.incomplete)
+    """Return the files of the last version, and the snapshots that it lacks from the earlier ones. Good copies win."""
+    newest = [version for version in versions if version.tid == versions[-1].tid]
+    missing = {label for version in newest for label in version.missing_snapshots}
+    files: dict[tuple[str, str], bytes | None] = {}
+    for version in versions:
+        for key, data in version.seen.files.items():
+            if (version in newest or key[0] in missing) and (data is not None or key not in files):
+                files[key] = data
+    return Seen(files, set.intersection(*(version.seen.incomplete for version in newest)))
 
 
 def _summary(disk: Disk) -> Hashable:
