@@ -168,8 +168,11 @@ class NodeLocks:
     def _greet(self) -> None:
         """Find the nodes that do not answer, without holding the others' locks meanwhile."""
         self.release()
+        usable = self._usable()
+        earlier = [self._queues[n].barrier() for n in usable]  # if these requests fail, the node may yet be back
+        wait_for_queues(lambda: all(barrier.done() for barrier in earlier), self._queues.values())
         greetings = []
-        for n in self._usable():
+        for n in usable:
             self._queues[n].resume()
             self._queues[n].call(self.remote[n].unlock)  # a failed queue may have dropped the last release
             greetings.append(self._queues[n].call(self.remote[n].hello))

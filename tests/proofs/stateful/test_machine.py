@@ -412,6 +412,15 @@ REGRESSIONS = {
             ("heal", ()),
         ),
     ),
+    "a request from before a node's power loss fails while a replace greets the node": Program(
+        Setup(3, 0, 20886, "mixed", "equal"),
+        (
+            ("start", (0, "snapshot", "aa", 700, 0.05, None, "bytes")),
+            ("crash", (0, "power", 3)),
+            ("look", (0, "get", "", "aa")),
+            ("replace", (2, 0, 1000000000.0, False, None)),
+        ),
+    ),
 }
 
 
