@@ -114,7 +114,7 @@ class ClusterMachine(RuleBasedStateMachine):
         try:
             yield
         except BaseException as error:
-            error.add_note(f"Reproduce with:\n{self.program}")
+            error.add_note(f"\n# This program repeats the failure.\n{self.program}\n")
             self._system = None
             system.close()
             raise

@@ -494,7 +494,8 @@ _OPENINGS: Final = {"unequal": filling, "slow": backlog}
 def steps_of(situation: Situation, setup: Setup, choose: Choose) -> tuple[Step, ...]:
     """Return the steps of a situation. Now and then one is moved, to reach orders that no situation foresees."""
     situation(scene := Scene(setup, choose))
-    if scene.steps and scene.pick((False, False, False, True)):
+    moves_a_step = scene.pick((False, False, False, True))
+    if moves_a_step and scene.steps:
         places = range(len(scene.steps))
         step = scene.steps.pop(scene.pick(places))
         scene.steps.insert(scene.pick(places), step)

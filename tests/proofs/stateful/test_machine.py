@@ -53,7 +53,7 @@ def test_failure_carries_a_program_that_reproduces_it():
     with without_the_last_sync():
         with pytest.raises(Violation) as caught:
             run_state_machine_as_test(ClusterMachine, settings=limits)
-        text = caught.value.__notes__[0].removeprefix("Reproduce with:\n")
+        text = caught.value.__notes__[0]
         assert str(program := find_injected_bugs.program_in(text)) == text
         assert isinstance(program.failure(), Violation)
     names = {}

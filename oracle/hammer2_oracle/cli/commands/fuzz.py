@@ -4,7 +4,7 @@ import os
 import secrets
 import signal
 import sys
-from contextlib import redirect_stdout
+from contextlib import redirect_stdout, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -58,7 +58,9 @@ def fuzz(
     tests to run instead of the machines.
     """
     if arguments and (paths.INSTALLED or names or scheduler):
-        raise click.UsageError(f"{arguments[0]!r}: pytest arguments need a checkout, and no --machine or --scheduler")
+        rule = "pytest arguments need a checkout, and no --machine or --scheduler"
+        hint = f"; did you mean --machine {arguments[0]}?" if arguments[0] in MACHINES else ""
+        raise click.UsageError(f"{arguments[0]!r}: {rule}{hint}")
     if replay is not None and (len(names) != 1 or as_json):
         raise click.UsageError("--replay needs exactly one --machine, and no --json")
     os.environ["ICONTRACT_SLOW"] = "1"  # icontract reads it when it is first imported
@@ -75,7 +77,8 @@ def fuzz(
         click.echo("fuzz: the example passes" if result == record.FIXED else f"fuzz: {result}")
         return ExitStatus.AGREE if result == record.FIXED else ExitStatus.UNDECIDED
     before = record.failing_before(kept)
-    kept.parent.mkdir(parents=True, exist_ok=True)
+    with suppress(FileExistsError):  # a file has the name, which the next line reports
+        kept.parent.mkdir(parents=True, exist_ok=True)
     require_writable(kept)
     this = record.Campaign(secrets.randbelow(2**32) if seed is None else seed, [*arguments], datetime.now(UTC))
     with connected(scheduler) as cluster, redirect_stdout(sys.stderr if as_json else sys.stdout):

@@ -80,10 +80,10 @@ def _run_round(names: Sequence[str], seed: int, campaign: Campaign, seconds: flo
 def _take_turn(turn: machines.Turn, campaign: Campaign, seconds: float) -> None:
     began = time.monotonic()
     try:
-        with progress_display(turn.name) as update:
+        with progress_display(turn.name):
             turn.generate(seconds)
             if turn.failure:
-                update(text=f"{turn.name}: shrinking a failure")
+                print(f"  {turn.name}: a run has failed; shrinking it, which can take a minute", flush=True)
                 turn.shrink()
     finally:
         campaign.passed += turn.passed
@@ -91,7 +91,7 @@ def _take_turn(turn: machines.Turn, campaign: Campaign, seconds: float) -> None:
         campaign.steps[turn.name] = campaign.steps.get(turn.name, 0) + turn.steps
         counts = {name: number for name, number in turn.counts.items() if name != "steps"}
         campaign.counts = dict(Counter(campaign.counts) + Counter(counts))
-        speed = f"{turn.steps / (time.monotonic() - began):,.0f} steps per second"
+        speed = f"{counted(round(turn.steps / (time.monotonic() - began)), 'step')} per second"
         print(f"  {turn.name}: {counted(turn.passed, 'run')} passed, {speed}", flush=True)
         if turn.failure:
             print(turn.failure.report, flush=True)
@@ -128,9 +128,12 @@ def _conclusion(campaign: Campaign) -> Iterator[str]:
     if campaign.outcome == "undecided":
         yield "fuzz: a round or the replay of a kept failure did not finish"
     totals = {calls: campaign.counts[calls] for calls in ("changes", "reads", "repairs") if calls in campaign.counts}
-    shares = [f"{campaign.counts.get(f'strict {calls}', 0) / n:.0%} of {n:,} {calls}" for calls, n in totals.items()]
+    shares = [
+        f"{campaign.counts.get(f'strict {calls}', 0) / total:.0%} of {counted(total, calls.removesuffix('s'))}"
+        for calls, total in totals.items()
+    ]
     if shares:
-        yield f"fuzz: no injected fault could have excused a failure of {', '.join(shares)}"
+        yield f"fuzz: calls that had to succeed, because no fault excused them: {', '.join(shares)}"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, whole rounds: {campaign.rounds}"
     if steps := sum(campaign.steps.values()):
         counts += f", steps per second: {steps / max(campaign.seconds, 0.1):,.0f}"

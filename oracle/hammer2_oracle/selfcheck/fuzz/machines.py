@@ -5,7 +5,7 @@ import sys
 import time
 import traceback
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pkgutil import resolve_name
 from typing import Any, Final, NamedTuple, cast
@@ -31,6 +31,8 @@ SHRINK_SECONDS: Final = 30
 RUN_CPU_SECONDS: Final = 60
 """A run that takes longer has an endless loop."""
 BLOB: Final = re.compile(r"\s*You can reproduce .*@reproduce_failure\('[^']*', b'([^']*)'\).*", re.DOTALL)
+OWN_PROGRAM: Final = "\n# "
+"""The start of a note in which a machine gives a plainer program than that of Hypothesis."""
 SETTINGS: Final = settings(
     settings.get_profile("default"),
     max_examples=10**9,  # the clock ends a turn
@@ -110,14 +112,17 @@ class Turn:
 
 def replay(name: str, blob: str) -> tuple[str, Failure | None]:
     """Repeat the run that a blob encodes. Return FAILS with the failure, FIXED or CHANGED."""
+    printed: list[str] = []
     try:
         # A run that failed in a step lacks the last choice, "stop here", which it needs once it passes.
         example = encode_failure([*decode_failure(blob.encode()), True])
-        _run(name, hypothesis.reproduce_failure(hypothesis.__version__, example), SETTINGS, lambda _: False, Counter())
+        source = hypothesis.reproduce_failure(hypothesis.__version__, example)
+        with with_reporter(printed.append):  # it would call the run a failing one before it has run
+            _run(name, source, SETTINGS, lambda _: False, Counter())
     except (DidNotReproduce, InvalidArgument) as error:
         return FIXED if "completed successfully" in str(error) else CHANGED, None
     except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
-        return FAILS, _failure(name, error, f"--replay={blob}")
+        return FAILS, _failure(name, error, f"--replay={blob}", printed)
     return FIXED, None
 
 
@@ -169,11 +174,14 @@ def _run(
         run_state_machine_as_test(source(make), settings=limits)
 
 
-def _failure(name: str, error: Exception, fallback: str) -> Failure:
-    notes = getattr(error, "__notes__", [])
-    option = next((f"--replay={it[1]}" for it in map(BLOB.fullmatch, notes) if it), fallback)
-    program = [note for note in notes if not BLOB.fullmatch(note)]
-    start = next((i for i, line in enumerate(program) if line.startswith("state = ")), len(program))
-    program.insert(start, "from {} import *".format(MACHINES[name].partition(":")[0]))
+def _failure(name: str, error: Exception, fallback: str, printed: Sequence[str] = ()) -> Failure:
+    """Describe an error. ``printed`` has the lines that Hypothesis has reported instead of adding them as notes."""
+    notes = [*getattr(error, "__notes__", []), *printed]
+    option = next((f"--replay={blob[1]}" for blob in map(BLOB.fullmatch, notes) if blob), fallback)
+    program = [note for note in notes if note.startswith(OWN_PROGRAM)]
+    if not program:
+        program = [note for note in notes if not BLOB.fullmatch(note)]
+        start = next((i for i, line in enumerate(program) if line.startswith("state = ")), len(program))
+        program.insert(start, "from {} import *".format(MACHINES[name].partition(":")[0]))
     error.__notes__ = program
     return Failure("".join(traceback.format_exception(error, limit=-6)), pasted("fuzz", f"--machine={name}", option))
