@@ -69,6 +69,7 @@ async def read_catalog(replicas: Replicas, live: Copies, roots: Mapping[int, Cop
     """Match the records of a live tree with the nodes' PFS roots. An unreadable record deletes nothing."""
     records, gaps = await replicas.children(live, *RECORDS)
     catalog = Catalog({}, {}, set(), set())
+    current = {n for n, root in live.items() if root.mirror_tid == leading(live).mirror_tid}
     for key in sorted({*roots, *(key | DIRHASH_VISIBLE for key in records)} - {leading(live).key}):
         hidden, held = key & ~DIRHASH_VISIBLE, roots.get(key, {})
         inodes = await _inodes(replicas, held)
@@ -81,8 +82,13 @@ async def read_catalog(replicas: Replicas, live: Copies, roots: Mapping[int, Cop
         elif hidden in records or any(first <= hidden <= last for first, last in gaps) or not inodes:
             unknown = InodeData(name=await replicas.name(records.get(hidden, held)), pfs_clid=b"unknown")
             deciding = next(iter(inodes.values()), unknown)
-            if not inodes and hidden not in records and not gaps and _needs_record(await _raw(replicas, held)):
-                deciding = InodeData()
+            if not inodes and hidden not in records and not gaps:
+                damaged_roots = await _raw(replicas, held)
+                if _needs_record(damaged_roots):
+                    deciding = InodeData()
+                elif not any(damaged_roots) and current - held.keys():  # its holders fail, and so count as absent
+                    catalog.uncataloged.add(key)
+                    continue
         else:
             deciding = old[0] if old else InodeData()
         if old or deciding.size == _CATALOGED or not inodes:

@@ -421,6 +421,29 @@ REGRESSIONS = {
             ("replace", (2, 0, 1000000000.0, False, None)),
         ),
     ),
+    "a lagging node with a deleted snapshot fails in the middle of a listing": Program(
+        Setup(3, 1, 40216, "network", "equal"),
+        (
+            ("change", ("put", "bgdollijchebbgen", 700, 1, "bytes")),
+            ("look", (1, "get", "", "bgdollijchebbgen")),
+            ("stall", (1, 0, 4)),
+            ("change", ("snapshot", "aa", 700, 0, "bytes")),
+            ("change", ("put", "bgdollijchebbgen", 700, 1, "bytes")),
+            ("look", (1, "get", "", "bgdollijchebbgen")),
+            ("start", (1, "delete_snapshot", "aa", 700, 0.3, None, "bytes")),
+            ("change", ("delete_snapshot", "aa", 700, 0, "bytes")),
+            ("idle", (4,)),
+            ("read", (0,)),
+            ("change", ("put", "bgdollijchebbgen", 700, 1, "bytes")),
+            ("look", (1, "get", "", "bgdollijchebbgen")),
+            ("stall", (1, 17, 4)),
+            ("start", (1, "remove", "bgdollijchebbgen", 700, 0.3, None, "bytes")),
+            ("change", ("remove", "bgdollijchebbgen", 700, 0, "bytes")),
+            ("idle", (4,)),
+            ("echo", (1,)),
+            ("read", (1,)),
+        ),
+    ),
 }
 
 
