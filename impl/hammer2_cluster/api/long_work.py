@@ -88,8 +88,11 @@ def catch_up(turn: Turn, worked: Worked = lambda _: None) -> None:
 
 
 def _is_rival_copy(own_tid: int, tid: int) -> bool:
-    """Return whether the last version is that of a later session which has written nothing, as a copy's has not."""
-    return tid > own_tid and tid % (1 << EPOCH_BITS) == 0
+    """Return whether the last version is that of a later session which has written no more than this copy's.
+
+    The session of a copy writes nothing, or only the record of a new medium.
+    """
+    return tid > own_tid and tid % (1 << EPOCH_BITS) <= own_tid % (1 << EPOCH_BITS)
 
 
 def copy_in_slices(turn: Turn, worked: Worked, *, must_save: bool = False) -> bool:

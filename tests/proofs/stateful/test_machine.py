@@ -444,6 +444,16 @@ REGRESSIONS = {
             ("read", (1,)),
         ),
     ),
+    "two copies to a new master each record it, and so end each other": Program(
+        Setup(3, 0, 40597, "network", "slow"),
+        (
+            ("put_many", (0, 70, 700, 30, 0.2)),
+            ("look", (0, "get", "", "aa")),
+            ("change", ("put", "aa")),
+            ("read", (1,)),
+            ("delete_image", (0, 0, False)),
+        ),
+    ),
 }
 
 
