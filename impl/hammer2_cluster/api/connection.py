@@ -7,7 +7,7 @@ from typing import Final, TypeVar
 
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.diagnosis import Diagnosis, agreed_version
-from hammer2_cluster.api.errors import DamagedError, NoQuorumError, TimedOutError, UnknownOutcomeError
+from hammer2_cluster.api.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
 from hammer2_cluster.api.media import Media
 from hammer2_cluster.api.nodes import Mode, NodeSet
 from hammer2_cluster.core.deadline import always, check_deadline
@@ -210,7 +210,7 @@ class Connection:
                     check_deadline()  # a timeout is not a lost quorum
                     refusal = self.diagnosis.refusal(str(error))
                 self.diagnosis.take_notes()
-                may_be_damage = isinstance(refusal, DamagedError) or self.nodes.engine is None
+                may_be_damage = self.nodes.engine is None or self.diagnosis.damaged_volumes()
                 if _Remedy.WAIT_FOR_ALL in untried and self.nodes.readmit_all():
                     untried.remove(_Remedy.WAIT_FOR_ALL)
                     self.nodes.set_mode(Mode.PATIENT)

@@ -6,6 +6,7 @@ from typing import Final
 from hammer2_cluster.api import notes
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError
 from hammer2_cluster.api.nodes import NodeSet
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.device.device import (
     BusyError,
     DeviceError,
@@ -22,6 +23,7 @@ from hammer2_cluster.replication.failures import DisabledError
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.volume import Volume
 from hammer2_spec.protocol.reading import quorum_answers
+from hammer2_spec.protocol.state import majority
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -91,10 +93,22 @@ class Diagnosis:
         """Return ``left_out`` in one line."""
         return "; ".join(f"node {n}: {why}" for n, why in self.left_out().items())
 
+    def damaged_volumes(self) -> list[Volume]:
+        """Return the volumes on which the engine has met a wrong check code."""
+        volumes = self._nodes.engine.chains.volumes if self._nodes.engine else ()
+        return [volume for volume in volumes if volume is not None and volume.has_bad_check_code]
+
+    def _are_too_many_full(self) -> bool:
+        """Return whether the masters that have not refused a write for lack of space are no majority."""
+        engine = deref(self._nodes.engine)
+        setup = engine.control.setup
+        full = sum(bool(volume and volume.refused) for volume in engine.chains.volumes[: setup.masters])
+        return setup.masters - full < majority(setup)
+
     def refusal(self, otherwise: str = "") -> DamagedError | NoQuorumError:
         """Return the error that explains a lost quorum."""
-        volumes = filter(None, self._nodes.engine.chains.volumes if self._nodes.engine else ())
-        if damage := [with_name(volume.name, volume.unreadable) for volume in volumes if volume.has_bad_check_code]:
+        if (damaged := self.damaged_volumes()) and not self._are_too_many_full():
+            damage = (with_name(volume.name, volume.unreadable or "a check code is wrong") for volume in damaged)
             return DamagedError(f"too few masters can read the directory: {'; '.join(damage)}; run resync")
         return NoQuorumError(f"no quorum: {self.causes() or otherwise}")
 

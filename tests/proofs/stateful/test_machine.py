@@ -454,6 +454,22 @@ REGRESSIONS = {
             ("delete_image", (0, 0, False)),
         ),
     ),
+    "two masters have no room to catch up, and one of them has a damaged block": Program(
+        Setup(3, 1, 28583, "mixed", "unequal"),
+        (
+            ("change", ("put", "cc", 589824, 0, "bytes")),
+            ("resync", (0, 1000000000.0, 0.1)),
+            ("change", ("snapshot", "aa", 512, 0, "pieces")),
+            ("change", ("remove", "cc", 65537, 0, "pieces")),
+            ("change", ("put", "aa", 196608, 0, "bytes")),
+            ("resync", (0, 1000000000.0, None)),
+            ("burst", (0, 65536, 30, None, "dd")),
+            ("change", ("put", "bb", 131072, 0, "bytes")),
+            ("resync", (0, 1000000000.0, 0.1)),
+            ("rot", ("aa", 31, 2)),
+            ("read", (1,)),
+        ),
+    ),
 }
 
 
