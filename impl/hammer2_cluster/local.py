@@ -143,15 +143,18 @@ class Store:
         """Exclude any medium that a present node records as replaced (P11)."""
         successors = Successors()
         volumes = [volume for volume in self.volumes if volume is not None]
+        new = []  # a medium has no root until it is recorded, so the record may still name its predecessor
         for volume in volumes:
             with suppress(DeviceError, UnavailableError):
                 root = self.run(find_root(self.on, self.chains, volume, LABEL))
-                if root is not None:
+                if root is None:
+                    new.append(volume)
+                else:
                     self._roots[volume.hmp] = root
                     chain = at_once(root_chain(self.chains, volume, root, Pfs(0, [0] * MAXCLUSTER, 0)))
                     successors.learn(root.mirror_tid, at_once(recorded(chain)))
                     self.chains.drop(chain)  # the mount reloads it as part of its cluster
-        for n in (volume.hmp for volume in volumes if successors.has_replaced(volume)):
+        for n in (volume.hmp for volume in volumes if volume not in new and successors.has_replaced(volume)):
             self.volumes[n] = self.chains.volumes[n] = None
             self.trouble[n] = OLD_MEDIUM
             self._roots.pop(n, None)

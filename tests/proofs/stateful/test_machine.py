@@ -470,6 +470,22 @@ REGRESSIONS = {
             ("read", (1,)),
         ),
     ),
+    "a node is replaced for the second time, and its new medium is not yet recorded": Program(
+        Setup(3, 0, 42446, "local", "equal"),
+        (
+            ("start", (1, "put", "aa", 700, 0, None, "failing")),
+            ("delete_image", (2, 0, False)),
+            ("read", (1,)),
+            ("heal", ()),
+            ("change", ("put", "aa", 200000, 0, "bytes")),
+            ("idle", (0.1,)),
+            ("rot_block", (0, "header", 27)),
+            ("rot_block", (0, "header", 8)),
+            ("fail", (0, "write", 26)),
+            ("replace", (2, 0, 1000000000.0, False, None)),
+            ("heal", ()),
+        ),
+    ),
 }
 
 
