@@ -117,7 +117,8 @@ def replay(name: str, blob: str) -> tuple[str, Failure | None]:
         # A run that failed in a step lacks the last choice, "stop here", which it needs once it passes.
         example = encode_failure([*decode_failure(blob.encode()), True])
         source = hypothesis.reproduce_failure(hypothesis.__version__, example)
-        with with_reporter(printed.append):  # it would call the run a failing one before it has run
+        # Hypothesis would call the run a failing one before it has run.
+        with with_reporter(lambda line: printed.append(str(line))):
             _run(name, source, SETTINGS, lambda _: False, Counter())
     except (DidNotReproduce, InvalidArgument) as error:
         return FIXED if "completed successfully" in str(error) else CHANGED, None
