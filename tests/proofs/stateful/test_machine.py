@@ -486,6 +486,19 @@ REGRESSIONS = {
             ("heal", ()),
         ),
     ),
+    "a resync that begins during a put pins space": Program(
+        Setup(3, 1, 45247, "local", "unequal"),
+        (
+            ("change", ("put", "cc", 393216, 0, "bytes")),
+            ("change", ("snapshot", "aa", 8, 0, "pieces")),
+            ("change", ("remove", "cc", 700, 0, "short")),
+            ("change", ("put", "aa", 131072, 0, "bytes")),
+            ("resync", (0, 1000000000.0, 1)),
+            ("change", ("put", "bb", 131072, 0, "bytes")),
+            ("resync", (0, 1000000000.0, 0.1)),
+            ("burst", (0, 65536, 30, None, "aa")),
+        ),
+    ),
 }
 
 

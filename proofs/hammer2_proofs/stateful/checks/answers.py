@@ -155,10 +155,13 @@ class Answers:
 
     def _may_pin_space(self, call: Call) -> bool:
         """Return whether a resync may be under way. The version that it copies keeps its blocks on all nodes."""
-        newest = newest_on(call.disks)
-        present = [call.disks[n] for n in {*self._world.nodes} - self._history.absent_nodes(call.began)]
-        lagging = [disk for disk in present if (disk.prepared or disk.version).tid < newest.tid]
-        return any(disk.version.has_room_for(newest) for disk in lagging)
+        present = {*self._world.nodes} - self._history.absent_nodes(call.began)
+        for disks in (call.disks, self._world.disks()):
+            newest = newest_on(disks)
+            lagging = (disks[n] for n in present if (disks[n].prepared or disks[n].version).tid < newest.tid)
+            if any(disk.version.has_room_for(newest) for disk in lagging):
+                return True
+        return False
 
     def _may_lack_a_sound_node(self, call: Call) -> bool:
         """A call goes on without a node that lags by a short queue, or that a failed client has locked."""
