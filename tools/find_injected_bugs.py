@@ -17,6 +17,7 @@ import time
 from collections.abc import Sequence
 from functools import partial
 from itertools import count
+from typing import Any
 
 import click
 
@@ -34,9 +35,15 @@ def program_in(report: str) -> Program:
     """Return the program that a failure of the machine prints."""
     lines = report.splitlines()
     start = next(at for at, line in enumerate(lines) if line.startswith("system = System("))
-    calls = (line.removeprefix("system.").partition("(") for line in lines[start : lines.index("system.finish()")])
-    (_, setup), *steps = ((name, tuple(ast.literal_eval(f"[{rest[:-1]}]"))) for name, _, rest in calls)
-    return Program(Setup(*setup), tuple(steps))
+    opening, *calls = lines[start : lines.index("system.finish()")]
+    steps = ((call.removeprefix("system.").partition("(")[0], _arguments_in(call)) for call in calls)
+    return Program(Setup(*_arguments_in(opening)), tuple(steps))
+
+
+def _arguments_in(line: str) -> tuple[Any, ...]:
+    """Return the values of the named arguments of a printed call."""
+    named = (node for node in ast.walk(ast.parse(line)) if isinstance(node, ast.keyword))
+    return tuple(ast.literal_eval(argument.value) for argument in named)
 
 
 def search(bug: str, seed: int, cpu_seconds: int) -> Exposure | None:

@@ -1,7 +1,8 @@
 """Sequences of rules: how to enumerate, draw, run, shrink and print them."""
 
+import inspect
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from itertools import product
 from random import Random
@@ -57,8 +58,8 @@ class Program(NamedTuple):
     steps: tuple[Step, ...]
 
     def __str__(self) -> str:
-        calls = [f"system.{rule}({', '.join(map(repr, arguments))})" for rule, arguments in self.steps]
-        start = [f"from {System.__module__} import System", f"system = System{tuple(self.setup)}"]
+        start = [f"from {System.__module__} import System", f"system = System({_named(System, self.setup)})"]
+        calls = [f"system.{rule}({_named(getattr(System, rule), arguments)})" for rule, arguments in self.steps]
         return "\n".join([*start, *calls, "system.finish()"])
 
     def outcome(self, most_steps: int | None = None, counts: Counter[str] | None = None) -> Outcome:
@@ -92,6 +93,12 @@ class Program(NamedTuple):
                     best = shorter
             length = length // 3 if length > 2 else length - 1
         return best
+
+
+def _named(function: Callable[..., object], arguments: Iterable[object]) -> str:
+    """Return the first arguments of a function or method as source text, each with its name."""
+    names = (name for name in inspect.signature(function).parameters if name != "self")
+    return ", ".join(f"{name}={value!r}" for name, value in zip(names, arguments, strict=False))
 
 
 def _kind_of(error: Exception | None) -> tuple[type, list[str]]:

@@ -55,6 +55,7 @@ def test_failure_carries_a_program_that_reproduces_it():
             run_state_machine_as_test(ClusterMachine, settings=limits)
         text = caught.value.__notes__[0]
         assert str(program := find_injected_bugs.program_in(text)) == text
+        assert "system = System(masters=" in text
         assert isinstance(program.failure(), Violation)
     names = {}
     exec(text, names)  # noqa: S102 - the program passes without the bug

@@ -70,6 +70,8 @@ def fuzz(
     from hammer2_oracle.selfcheck.fuzz import campaign, machines, record
 
     if replay is not None:
+        if not machines.is_example(replay):
+            raise click.UsageError("--replay: this is not an example; copy the whole last line of the failure's report")
         result, failure = machines.replay(names[0], replay)
         if failure:
             click.echo(f"{failure.report}\n{record.REPRODUCE}{failure.command}")

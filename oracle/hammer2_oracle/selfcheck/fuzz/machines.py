@@ -110,6 +110,15 @@ class Turn:
             self.failure = _failure(self.name, error, f"--seed={self.seed}")
 
 
+def is_example(blob: str) -> bool:
+    """Return whether a text encodes the choices of a run."""
+    try:
+        decode_failure(blob.encode())
+    except (InvalidArgument, UnicodeError):
+        return False
+    return True
+
+
 def replay(name: str, blob: str) -> tuple[str, Failure | None]:
     """Repeat the run that a blob encodes. Return FAILS with the failure, FIXED or CHANGED."""
     printed: list[str] = []

@@ -91,6 +91,12 @@ def test_an_endless_loop_is_a_failure(monkeypatch, fault):
     assert (result.exit_code, "a loop without an end" in result.stdout) == (1, True)
 
 
+@pytest.mark.parametrize("text", ["garbage", "", "AXicc2RgZAAA", "\udcff"])
+def test_a_mistyped_example_is_a_usage_error(text):
+    result = CliRunner().invoke(main, ["fuzz", "--machine=resolve", f"--replay={text}"])
+    assert (result.exit_code, "this is not an example" in result.output) == (2, True)
+
+
 def test_an_example_that_no_longer_fits_is_not_called_fixed():
     assert machines.replay("resolve", "AAAA") == (record.CHANGED, None)
 
