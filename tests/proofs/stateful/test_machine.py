@@ -54,7 +54,8 @@ def test_failure_carries_a_program_that_reproduces_it():
         with pytest.raises(Violation) as caught:
             run_state_machine_as_test(ClusterMachine, settings=limits)
         text = caught.value.__notes__[0]
-        assert str(program := find_injected_bugs.program_in(text)) == text
+        program = find_injected_bugs.program_in(text)
+        assert text.strip() == f"# This program repeats the failure.\n{program}"
         assert "system = System(masters=" in text
         assert isinstance(program.failure(), Violation)
     names = {}
