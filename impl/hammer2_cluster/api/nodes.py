@@ -18,6 +18,7 @@ from hammer2_cluster.device.device import BusyError, Device
 from hammer2_cluster.device.node_state import NodeState
 from hammer2_cluster.device.queued import QueuedDevice
 from hammer2_cluster.network.locks import NodeLocks
+from hammer2_cluster.network.remote import LockLostError
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.members import Members
@@ -176,9 +177,12 @@ class NodeSet:
         """Probe a failed node in the background, and return whether it has answered."""
         queue = self.queues[n]
         if (probe := self._probes.get(n)) is None:
-            if queue.may_resume():
-                remote = self._locks.remote.get(n)
-                self._probes[n] = queue.call(remote.hello if remote else lambda: at_once(queue.below.sync()))
+            if not queue.may_resume():
+                return False
+            if isinstance(queue.problem, LockLostError):  # its refusal was an answer
+                return True
+            remote = self._locks.remote.get(n)
+            self._probes[n] = queue.call(remote.hello if remote else lambda: at_once(queue.below.sync()))
             return False
         return probe.done() and self._probes.pop(n).exception() is None and queue.problem is not None
 

@@ -26,9 +26,15 @@ from hammer2_spec import locking
 
 Expected = TypeVar("Expected", m.State, m.Data)
 
+
+class LockLostError(DisconnectedError):
+    """The node has answered, but no longer takes orders under this client's lock. That is no fault of the node."""
+
+
 _FIRST_BATCH_BYTES: Final = 1 << 16
 _ERRORS: Final[dict[m.Reason, type[DeviceError]]] = {
     "busy": BusyError,
+    "fenced": LockLostError,
     "read": ReadError,
     "write": WriteError,
     "full": FullError,

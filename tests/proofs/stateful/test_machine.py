@@ -501,6 +501,21 @@ REGRESSIONS = {
             ("burst", (0, 65536, 30, None, "aa")),
         ),
     ),
+    "a node refuses the queued write of a client that was paused": Program(
+        Setup(3, 0, 7521, "network", "equal"),
+        (
+            ("start", (1, "remove", "aa", 700, 0.3, None, "bytes")),
+            ("change", ("remove", "aa", 700, 0, "bytes")),
+            ("idle", (4,)),
+            ("change", ("put", "aa", 700, 1, "bytes")),
+            ("stall", (1, 13, 4)),
+            ("start", (1, "remove", "aa", 700, 0.3, None, "bytes")),
+            ("change", ("remove", "aa", 700, 0, "bytes")),
+            ("idle", (4,)),
+            ("glitch", (1, "write", 1)),
+            ("change", ("put", "aa", 65536, 1, "bytes")),
+        ),
+    ),
 }
 
 
