@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
+from typing import Final
 
 from hammer2_cluster.api.nodes import Mode
 from hammer2_cluster.api.operation import Turn
@@ -13,10 +14,13 @@ from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.device.device import Device
 from hammer2_cluster.device.frozen_queue import FrozenDevice
 from hammer2_cluster.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.network.remote import LockLostError
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.promises import EPOCH_BITS
 from hammer2_cluster.store.volume import Volume
+
+VIEW_DROPPED: Final = "it could not be checked, because it has restarted or has dropped the view that was being read"
 
 Worked = Callable[[Engine[Inline]], None]
 """Called after each round of the resync workers."""
@@ -25,6 +29,12 @@ Worked = Callable[[Engine[Inline]], None]
 def is_lost(device: Device | None) -> bool:
     """Return whether a frozen view has ended early. Its read errors are then no sign of damage."""
     return isinstance(device, FrozenDevice) and device.lost is not None
+
+
+def dropped_views(devices: Sequence[Device | None]) -> list[int]:
+    """Return the served nodes that answer, but no longer keep their frozen view. A new view may last."""
+    views = {n: device for n, device in enumerate(devices) if isinstance(device, FrozenDevice)}
+    return [n for n, view in views.items() if isinstance(view.lost, LockLostError)]
 
 
 def volumes_on(devices: Sequence[Device | None], volumes: Mapping[int, Volume]) -> dict[int, Volume]:

@@ -10,7 +10,15 @@ from hammer2_cluster.api import notes
 from hammer2_cluster.api.connection import Connection, peek
 from hammer2_cluster.api.errors import DamagedError, NoQuorumError, StoreError
 from hammer2_cluster.api.health import missing_snapshots
-from hammer2_cluster.api.long_work import catch_up, copy_in_slices, frozen, is_lost, volumes_on
+from hammer2_cluster.api.long_work import (
+    VIEW_DROPPED,
+    catch_up,
+    copy_in_slices,
+    dropped_views,
+    frozen,
+    is_lost,
+    volumes_on,
+)
 from hammer2_cluster.api.nodes import Mode
 from hammer2_cluster.api.operation import Turn
 from hammer2_cluster.core.deadline import check_deadline
@@ -33,6 +41,8 @@ from hammer2_cluster.store.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.making import open_volume
 from hammer2_cluster.store.volume_header import BadVolumeError, generations
 from hammer2_spec.protocol.state import majority
+
+_MOST_FURTHER_AUDITS: Final = 4
 
 
 class NodeReport(NamedTuple):
@@ -183,7 +193,19 @@ class Repair:
         }
 
     def _audit(self) -> dict[int, str]:
-        """Read every block of the nodes present, and return a problem for each faulty one."""
+        """Read every block of the nodes present, and return a problem for each faulty one.
+
+        It begins again if a node drops its view. The healer does not, because it would take the view of another client.
+        """
+        problems = self._audit_once()
+        for _ in range(0 if self._is_healing else _MOST_FURTHER_AUDITS):
+            if not (unchecked := [n for n, problem in problems.items() if problem == VIEW_DROPPED]):
+                break
+            problems = self._audit_once()
+            problems = {n: VIEW_DROPPED for n in unchecked if n not in self._audited} | problems
+        return problems
+
+    def _audit_once(self) -> dict[int, str]:
         connection = self._connection
         confirmed, files = connection.confirmed_tid(), {}
         volumes = connection.volumes(confirmed)
@@ -203,6 +225,7 @@ class Repair:
                 except (BadVolumeError, DeviceError) as error:
                     problems[n] = str(error)
             self._audited = {n: volume_id for n, volume_id in ids.items() if not is_lost(devices[n])}
+            problems |= dict.fromkeys(dropped_views(devices), VIEW_DROPPED)
         for found in differences(files):
             problems |= {n: f"{shown(found.name)} differs between nodes" for group in found.groups[1:] for n in group}
         return problems
@@ -261,6 +284,10 @@ class Repair:
             volumes = volumes_on(devices, flushed)
             kept = View({n: volume for n, volume in volumes.items() if n in others}, tid, check_deadline).readable()
             readable = View(volumes, tid, check_deadline).readable()
+        if dropped := dropped_views(devices):
+            return f"it may have the only good copy of a file; node {dropped[0]}: {VIEW_DROPPED}"
+        if is_lost(devices[node]) and not repaired:  # one more chance: a disk that always hangs must be replaceable
+            return "it did not answer"
         for (label, name), is_whole in readable.items():
             if is_whole and not kept.get((label, name)):
                 return f"it has the only good copy of {shown(label + b'/' + name)}"

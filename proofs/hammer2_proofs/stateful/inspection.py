@@ -9,6 +9,7 @@ import hammer2_cluster
 from hammer2_cluster.api.directory import Directory
 from hammer2_cluster.api.errors import ClusterError, NoSpaceError, StoreError
 from hammer2_cluster.api.health import Status
+from hammer2_cluster.api.long_work import dropped_views
 from hammer2_cluster.api.opening import inspected
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.filesystem.fsck import problems_of
@@ -17,6 +18,7 @@ from hammer2_proofs.stateful.history import Trouble
 from hammer2_proofs.stateful.model import require
 from hammer2_proofs.stateful.reads import Read
 from hammer2_proofs.stateful.tampering import Tampering
+from hammer2_proofs.stateful.thresholds import MOST_VIEWS
 from hammer2_proofs.stateful.world import Call
 
 _COMMAND_TIMEOUT: Final = 3.0
@@ -100,6 +102,9 @@ class Inspection(Tampering):
                         if device and is_read
                         else members.trouble[n:][:1]
                     )
+                if MOST_VIEWS in self.world.thresholds:  # other clients may have taken them
+                    for n in dropped_views(members.devices):
+                        del problems[n]
         except ClusterError as error:
             require(self.history.since(call.began), f"fsck has failed without a fault: {error}")
         else:

@@ -8,11 +8,16 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.api.directory import Directory
+from hammer2_cluster.api.long_work import VIEW_DROPPED
 from hammer2_cluster.api.opening import inspected
 from hammer2_cluster.core import host
+from hammer2_cluster.device.device import DisconnectedError
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.filesystem.fsck import problems_of
+from hammer2_cluster.network.remote import RemoteNode
+from hammer2_cluster.network.views import Views
 from hammer2_cluster.store.chains import at_once
+from hammer2_oracle.cli.store.fsck import check_nodes
 from hammer2_proofs.stateful.contents import first_images
 from hammer2_proofs.stateful.deployment import Deployment
 
@@ -363,6 +368,57 @@ def test_more_downloads_than_views_all_succeed(store, monkeypatch, clients):
     store.put(0, "large", LARGE[:200_000])
     downloads = [slowly(store, client, "large", 2) for client in clients]
     assert [download() == LARGE[:200_000] for download in downloads] == [True] * len(clients)
+
+
+def drop_views(monkeypatch, node, times):
+    """Make a node drop so many new views at once."""
+    add, left = Views.add, [times]
+
+    def add_and_drop(views, token, device):
+        add(views, token, device)
+        if left[0] and device.path.name == f"{node}.img":
+            left[0] -= 1
+            views.drop(token)
+
+    monkeypatch.setattr(Views, "add", add_and_drop)
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
+@pytest.mark.parametrize(("times", "why"), [(3, ""), (100, VIEW_DROPPED)], ids=["for a while", "always"])
+def test_a_resync_does_not_blame_the_disk_for_a_dropped_view(store, monkeypatch, times, why):
+    drop_views(monkeypatch, 1, times)
+    assert [report.why for report in store.call(0, lambda it: it.resync())] == ["", why, ""]
+    assert store.status().healthy
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
+def test_fsck_does_not_blame_the_disk_for_a_dropped_view(store, monkeypatch):
+    drop_views(monkeypatch, 1, 1)
+    nodes, _ = store.site.perform(lambda: check_nodes(store.site.directory(0)))
+    assert [(node.problems, node.damaged_headers) for node in nodes] == [([], []), ([VIEW_DROPPED], []), ([], [])]
+
+
+@pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
+@pytest.mark.parametrize("cause", ["dropped", "no answer"])
+def test_a_lost_view_does_not_hide_the_last_good_copy_from_replace(store, monkeypatch, cause):
+    content = store.call(0, lambda it: it.get("aa"))
+    for node in (0, 2):
+        store.site.drive(node).tamper(lambda image: image.replace(b"<000000>", b"#000000>"))
+    freeze, failures = RemoteNode.freeze, [DisconnectedError("it did not answer")]
+
+    def fail(*_):
+        raise failures.pop()
+
+    def freeze_and_fail_once(remote):
+        view = freeze(remote)
+        return view._replace(fetch=fail) if failures and remote.name.endswith("1") else view
+
+    if cause == "dropped":
+        drop_views(monkeypatch, 1, 1)
+    else:
+        monkeypatch.setattr(RemoteNode, "freeze", freeze_and_fail_once)
+    assert [report.in_step for report in store.call(0, lambda it: it.replace(1))] == [True] * 3
+    assert store.call(1, lambda it: it.get("aa")) == content
 
 
 @pytest.mark.parametrize("delay", [0, 2.1])

@@ -516,6 +516,26 @@ REGRESSIONS = {
             ("change", ("put", "aa", 65536, 1, "bytes")),
         ),
     ),
+    "other repairs take the views of a resync": Program(
+        Setup(3, 0, 22558, "network", "slow"),
+        (
+            ("change", ("put", "bgdollijchebbgen", 700, 0, "bytes")),
+            ("put_many", (0, 70, 700, 30, 0.3)),
+            ("look", (0, "get", "", "aa")),
+            ("read", (0,)),
+            ("partition", (1,)),
+            ("restart_nodes", (True,)),
+            ("look", (0, "get", "", "aa")),
+            ("change", ("snapshot", "aa", 700, 0, "pieces")),
+            ("heal", ()),
+            ("change", ("put", "aa", 70000, 0, "bytes")),
+            ("idle", (0.1,)),
+            ("rot", ("aa", 30, 0)),
+            ("read", (0,)),
+            ("resync", (0, 0, None)),
+            ("recover", ()),
+        ),
+    ),
 }
 
 

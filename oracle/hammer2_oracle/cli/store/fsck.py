@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.api import notes
-from hammer2_cluster.api.long_work import is_lost
+from hammer2_cluster.api.long_work import VIEW_DROPPED, dropped_views, is_lost
 from hammer2_cluster.api.opening import inspected
 from hammer2_cluster.device.device import Device, ReadError
 from hammer2_cluster.filesystem.directory import shown
@@ -54,7 +54,8 @@ def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
                 continue
             with byte_progress(f"fsck of node {node}", at_once(used_bytes(device, confirmed))) as counter:
                 checked, unreadable = at_once(_check(node, device, confirmed, counter))
-            nodes.append(checked)
+            is_dropped = node in dropped_views(members.devices)
+            nodes.append(Checked(node, checked.blocks, [VIEW_DROPPED], []) if is_dropped else checked)
             if unreadable and not is_lost(device):
                 media.note(notes.UNREADABLE, {node: unreadable[0]})
             with suppress(BadVolumeError, ReadError):  # reported above
