@@ -226,13 +226,15 @@ class Engine(Generic[Scheduler]):
         """Return whether a majority of the masters is in sync and keeps up without this node.
 
         A majority behind the node does not count: it may include an image that was restored from a backup.
+        Nor does a node that has the version but takes no writes, because its damaged blocks are being copied again.
         """
         nodes, clients, setup = self.control.state.nodes, self.control.state.clients, self.control.setup
         lagging = {n for n, queue in self.queues.items() if queue.problem or queue.backlog > queue.limit // 2} | {node}
         others = [nodes[n] for n in range(setup.masters) if n not in lagging]
         # A recovery restamps the nodes in turn, so one that is waiting for its turn is as good as one that is done.
         restamped = {client.prior_tid: client.tid for client in clients if client.phase is Phase.RECOVER}
-        held = [other.durable_tid for other in others if other.connected and not other.blank]
+        writable = [other for other in others if other.eligible or other.durable_tid in restamped]
+        held = [other.durable_tid for other in writable if other.connected and not other.blank]
         tids = [restamped.get(tid, tid) for tid in held]
         return any(tid >= nodes[node].durable_tid and tids.count(tid) >= majority(setup) for tid in tids)
 

@@ -536,6 +536,15 @@ REGRESSIONS = {
             ("recover", ()),
         ),
     ),
+    "a put meets the healer's second copy of a damaged node": Program(
+        Setup(3, 0, 59080, "local", "slow"),
+        (
+            ("change", ("snapshot", "aa", 700, 0, "bytes")),
+            ("rot", ("aa", 31, 0)),
+            ("recover", ()),
+            ("change", ("put", "aa", 70000, 0, "pieces")),
+        ),
+    ),
 }
 
 
