@@ -212,6 +212,8 @@ class Repair:
         wasteful = [n for n, volume in volumes.items() if at_once(checkpoint.is_outdated(volume, dirhash(LABEL)))]
         problems = dict.fromkeys(wasteful, "it keeps the checkpoint of an earlier resync")
         problems |= missing_snapshots(View(volumes))
+        # Neither is damage on a node that lags. A note of it would outlast the copy that ends the lag.
+        problems = {n: problem for n, problem in problems.items() if self._reports[n].in_step}
         ids = self._volume_ids()
         with frozen(self._turn) as devices:
             for n, device in enumerate(devices):

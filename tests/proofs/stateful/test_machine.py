@@ -545,6 +545,24 @@ REGRESSIONS = {
             ("change", ("put", "aa", 70000, 0, "pieces")),
         ),
     ),
+    "a node that lacked a snapshot for want of room catches up": Program(
+        Setup(3, 1, 8535, "local", "unequal"),
+        (
+            ("change", ("put", "cc", 393216, 0, "bytes")),
+            ("resync", (0, 1000000000.0, 0.003)),
+            ("change", ("snapshot", "aa", 700, 0, "bytes")),
+            ("change", ("remove", "cc", 700, 0, "bytes")),
+            ("change", ("put", "aa", 196608, 0, "bytes")),
+            ("change", ("put", "bb", 196608, 0, "bytes")),
+            ("resync", (0, 1000000000.0, None)),
+            ("change", ("delete_snapshot", "aa", 700, 0, "bytes")),
+            ("change", ("remove", "bb", 70000, 0, "file")),
+            ("glitch", (0, "full", 24)),
+            ("blocks", (0, 12, True, 30)),
+            ("blocks", (1, 12, False, 30)),
+            ("heal", ()),
+        ),
+    ),
 }
 
 
