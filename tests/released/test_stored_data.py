@@ -32,7 +32,7 @@ def contents(store, *options):
 
 
 @pytest.mark.parametrize("modified", [False, True], ids=["as written", "after resync and a write"])
-@pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325"])
+@pytest.mark.parametrize("release", ["07c0c7e", "cda4b16", "4852325", "169133c"])
 def test_the_store_opens_whole(tmp_path, release, modified):
     unpack("store", tmp_path, release)
     store, slash = tmp_path / "s", tmp_path / "slash"
