@@ -28,4 +28,6 @@ RENAMED = {
     "network.node": "+core.timing",
     "network.remote": "+core.timing",
     "network.turns": "+core.timing",
+    "replication.control": "+replication.numbering +replication.writer_queue",
+    "replication.sessions": "+replication.session_context +replication.turn_taking",
 }

@@ -505,7 +505,7 @@ def test_failed_reclaim_lets_the_next_node_proceed(monkeypatch: pytest.MonkeyPat
         async def make_room(resync: Resync) -> None:
             for _ in range(2):  # as the synchronization thread does
                 with suppress(UnavailableError):
-                    await resync._make_room()  # noqa: SLF001 - otherwise only a full node reaches it
+                    await resync.reclaimer.free_space()
             ended.append(resync.target)
 
         threads = []

@@ -149,7 +149,7 @@ BUGS = {
         "spec/hammer2_spec/protocol/state.py", "m.masters // 2 + 1", "m.masters // 2", first_run(3), "broken"
     ),
     "schedules": Bug(
-        "impl/hammer2_cluster/replication/control.py",
+        "impl/hammer2_cluster/replication/numbering.py",
         "tids[client.prior_tid] + 1",
         "tids[client.prior_tid]",
         narrowed(

@@ -17,7 +17,8 @@ from hammer2_cluster.replication.control import Control
 from hammer2_cluster.replication.failures import Failures, Point
 from hammer2_cluster.replication.resync import CHECKPOINT_EVERY, Resync
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
-from hammer2_cluster.replication.sessions import RECOVERIES, Session
+from hammer2_cluster.replication.session_context import RECOVERIES
+from hammer2_cluster.replication.sessions import Session
 from hammer2_cluster.replication.tree_diff import elements_at
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT

@@ -11,12 +11,13 @@ from hammer2_cluster.api.errors import NoQuorumError, TimedOutError, UnknownOutc
 from hammer2_cluster.api.media import Media
 from hammer2_cluster.api.nodes import Mode, NodeSet
 from hammer2_cluster.core.deadline import always, check_deadline
+from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.device.device import Device, DeviceError
 from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.filesystem.view import View
-from hammer2_cluster.replication.engine import Engine, QuorumLostError
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.scrub import Verified, scrub
 from hammer2_cluster.replication.sessions import Unwritten
 from hammer2_cluster.runners.inline import Inline
@@ -122,10 +123,9 @@ class Connection:
 
     def view(self) -> View:
         """Return the last committed version. Raises UnavailableError."""
-        version = self._with_quorum(self._agree_on_version)
-        state, _, tids = self.engine.control.now
-        tid = tids[version]
-        self._holders = {n for n, node in enumerate(state.nodes) if node.connected and tids[node.durable_tid] == tid}
+        tid = self._with_quorum(self._agree_on_version)
+        nodes = self.engine.control.now.nodes()
+        self._holders = {n for n, node in enumerate(nodes) if node.connected and node.durable_tid == tid}
         return View(self.volumes(tid), tid, check_deadline)
 
     def _agree_on_version(self) -> int:
@@ -166,8 +166,7 @@ class Connection:
 
     def base(self) -> int:
         """During a change: return the tid of the version that it builds on."""
-        state, _, tids = self.engine.control.now
-        return tids[state.clients[0].prior_tid]
+        return self.engine.control.now.client(0).prior_tid
 
     def write(self, change: Change) -> None:
         """Commit a change. It may be run twice, and takes effect once. Raises ClusterError."""

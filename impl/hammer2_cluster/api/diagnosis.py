@@ -22,16 +22,14 @@ from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failures import DisabledError
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.volume import Volume
-from hammer2_spec.protocol.reading import quorum_answers
 from hammer2_spec.protocol.state import majority
 
 _LOG: Final = logging.getLogger(__name__)
 
 
 def agreed_version(engine: Engine[Inline]) -> int | None:
-    """Return the control state's number for the version that a quorum holds, if any."""
-    setup, state = engine.control.setup, engine.control.state
-    return next((node.durable_tid for n, node in enumerate(state.nodes) if quorum_answers(setup, state, n)), None)
+    """Return the tid of the version that a quorum holds, if any."""
+    return engine.control.now.agreed_tid(engine.control.setup)
 
 
 def _first_error(volume: Volume) -> DeviceError | None:
@@ -73,11 +71,11 @@ class Diagnosis:
         """Return the nodes that are absent or have failed, and the masters at another version, with the reason."""
         if (engine := self._nodes.engine) is None:
             return {}
-        state, _, tids = engine.control.now
+        nodes = engine.control.now.nodes()
         if (current := agreed_version(engine)) is None:
-            current = max(node.durable_tid for node in state.nodes)
+            current = max(node.durable_tid for node in nodes)
         reasons = {}
-        for n, (node, volume) in enumerate(zip(state.nodes, engine.chains.volumes, strict=True)):
+        for n, (node, volume) in enumerate(zip(nodes, engine.chains.volumes, strict=True)):
             if volume is None or engine.trouble[n]:
                 reasons[n] = about(f"node {n}", engine.why(n))
             elif n in engine.queues and (problem := engine.queues[n].problem):
@@ -86,7 +84,7 @@ class Diagnosis:
                 reasons[n] = about(volume.name, volume.refused or volume.unreadable or volume.failed)
             elif n < engine.control.setup.masters and node.durable_tid != current:
                 why = ": no majority has its version" if node.durable_tid > current else ""
-                reasons[n] = f"at tid {tids[node.durable_tid]}, not {tids[current]}{why}"
+                reasons[n] = f"at tid {node.durable_tid}, not {current}{why}"
         return reasons
 
     def causes(self) -> str:

@@ -2,7 +2,7 @@
 
 
 class FilesystemError(Exception):
-    """An operation failed without changing anything. The message gives the cause."""
+    """An operation failed, and the message gives the cause. Nothing was changed, unless the outcome is unknown."""
 
 
 class NotFoundError(FilesystemError):
@@ -19,6 +19,10 @@ class NoSpaceError(FilesystemError):
 
 class UnavailableError(FilesystemError):
     """There is no quorum or no readable copy. The message names the nodes and blocks."""
+
+
+class QuorumLostError(UnavailableError):
+    """Too few masters took part in a step. The owner of the engine may know a remedy, and try again."""
 
 
 class NoQuorumError(UnavailableError):

@@ -7,6 +7,7 @@ from hammer2_cluster.core.errors import FilesystemError as FilesystemError  # no
 from hammer2_cluster.core.errors import NoQuorumError as NoQuorumError  # noqa: PLC0414 - released from here
 from hammer2_cluster.core.errors import NoSpaceError as NoSpaceError  # noqa: PLC0414 - released from here
 from hammer2_cluster.core.errors import NotFoundError as NotFoundError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.errors import TimedOutError as TimedOutError  # noqa: PLC0414 - released from here
 from hammer2_cluster.core.errors import UnavailableError as UnavailableError  # noqa: PLC0414 - released from here
 from hammer2_cluster.core.objects import Cluster, Pfs
@@ -62,7 +63,7 @@ def with_name(node: str, why: object) -> str:
 def trusted(cluster: Cluster) -> Cluster:
     """Return the cluster if it has a readable focus. Otherwise raise UnavailableError."""
     if cluster.focus is None or cluster.focus.error:
-        raise UnavailableError(wrong_with(cluster))
+        raise QuorumLostError(wrong_with(cluster))
     return cluster
 
 
@@ -77,7 +78,7 @@ def check(error: int | None, cluster: Cluster) -> None:
     if error == NO_SPACE:
         raise NoSpaceError("no room on too many nodes")
     if error:
-        raise UnavailableError(wrong_with(cluster))
+        raise QuorumLostError(wrong_with(cluster))
 
 
 def inode_of(cluster: Cluster) -> InodeData:
@@ -89,7 +90,7 @@ async def lock_again(on: Runner, cluster: Cluster, flags: int) -> Cluster:
     """Return a second locked cluster of the same chains. Raises UnavailableError."""
     again = await lookup_init(on, cluster, flags)
     if again is None:
-        raise UnavailableError(wrong_with(cluster))
+        raise QuorumLostError(wrong_with(cluster))
     return trusted(again)
 
 
@@ -117,7 +118,7 @@ async def find(on: Runner, cparent: Cluster, name: bytes) -> tuple[Cluster | Non
 def must_have_answered(cparent: Cluster) -> None:
     """Raise UnavailableError unless a quorum agreed that a lookup found nothing."""
     if cparent.error or all(chain.error for _, chain in cparent.members()):
-        raise UnavailableError(wrong_with(cparent))
+        raise QuorumLostError(wrong_with(cparent))
 
 
 async def stand_at(on: Runner, cparent: Cluster, key: int) -> None:

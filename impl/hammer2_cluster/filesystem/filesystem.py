@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterable
 from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.objects import Cluster, Pfs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.runner import Runner
@@ -19,7 +20,6 @@ from hammer2_cluster.filesystem.directory import (
     FilesystemError,
     NoSpaceError,
     NotFoundError,
-    UnavailableError,
     about,
     check,
     check_name,
@@ -122,7 +122,7 @@ class Filesystem:
             inode = inode_of(cluster)
             yield Listed(inode.name, inode.size)
             if not any(cluster.members()):  # all nodes disconnected while the caller held the entry
-                raise UnavailableError(wrong_with(cluster))
+                raise QuorumLostError(wrong_with(cluster))
             cluster, _ = await next(self._on, cparent, cluster, 0, DIRHASH_VISIBLE, KEY_MAX, Lookup.ALWAYS)
         must_have_answered(cparent)
         await lookup_done(self._on, cparent)
@@ -167,7 +167,7 @@ class Filesystem:
 
         slots = [i for i in range(self._root.nchains) if self.pmp.pfs_types[i] in WRITABLE_TYPES]
         if not self._are_enough([i async for i, is_done in self._on.ask(self._root, at_node, slots=slots) if is_done]):
-            raise UnavailableError("too few masters could drop the directory block")
+            raise QuorumLostError("too few masters could drop the directory block")
 
     async def rename(self, old: bytes, new: bytes) -> None:
         """Rename a file. Raises NotFoundError, ExistsError, NoSpaceError or UnavailableError."""
@@ -344,7 +344,7 @@ class Filesystem:
         failed = "; ".join(with_name(volume.name, volume.failed) for volume in volumes.values() if volume.failed)
         for volume in volumes.values():
             volume.fail(WriteError("too few nodes could be written"))
-        raise UnavailableError(f"{what}: {failed}")
+        raise QuorumLostError(f"{what}: {failed}")
 
     # ---- snapshots
 
@@ -403,10 +403,10 @@ class Filesystem:
         roots = await replicas.roots({i: top for i, (top, _) in sorted(answers.items())})
         live = sorted(roots.get(dirhash(self.label), {}).items(), key=lambda item: -item[1].mirror_tid)
         if not live:
-            raise UnavailableError(wrong_with(root))
+            raise QuorumLostError(wrong_with(root))
         known = await catalog.read_catalog(replicas, dict(live), roots)
         if any(root.array[i].chain is None for i in answers):
-            raise UnavailableError("a node went away while the snapshots were listed")
+            raise QuorumLostError("a node went away while the snapshots were listed")
         return known
 
     async def _set_snapshot(self, known: catalog.Catalog, key: int, label: bytes, *, exists: bool) -> None:
@@ -434,7 +434,7 @@ class Filesystem:
             if clid is not None:
                 done[i] = clid  # noqa: PERF403 - `until` watches it grow
         if not self._are_enough(done):
-            raise UnavailableError(f"too few masters could change the snapshot {shown(label)}")
+            raise QuorumLostError(f"too few masters could change the snapshot {shown(label)}")
         await self.replace_entry(key & ~DIRHASH_VISIBLE, known.record(key, label, done[min(done)]))
 
     async def unmount(self) -> None:

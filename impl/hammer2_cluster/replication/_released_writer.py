@@ -13,6 +13,7 @@ from hammer2_cluster.filesystem.directory import UnavailableError, with_name
 from hammer2_cluster.replication.control import Control
 from hammer2_cluster.replication.engine import GRACE_TICKS
 from hammer2_cluster.replication.failures import Failures
+from hammer2_cluster.replication.opening import Opener
 from hammer2_cluster.replication.sessions import Session, Unwritten
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store import flush
@@ -29,14 +30,18 @@ class _PerhapsWritten(Unwritten, UnavailableError):
     """An unknown outcome, which callers of ``Filesystem.flush`` may also catch as UnavailableError."""
 
 
-class _BufferedSession(Session):
-    """A session that opens after its first write was made in memory, and stamps the version underneath it."""
+class _BufferedOpener(Opener):
+    """Opens a session after its first write was made in memory, and stamps the version underneath it."""
 
-    def _has_leftovers(self, chain: StoredChain) -> bool:  # noqa: ARG002 - all dirty state is this session's write
+    def _has_unfinished_write(self, chain: StoredChain) -> bool:  # noqa: ARG002 - all dirty state is this session's write
         return False
 
     async def _stamp(self, chain: StoredChain, tid: int) -> None:
         await flush.restamp(chain, tid)
+
+
+class _BufferedSession(Session):
+    _opener_type = _BufferedOpener
 
 
 class BufferedWriter:

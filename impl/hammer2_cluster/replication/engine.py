@@ -9,6 +9,7 @@ from typing import Any, Final, Generic, NamedTuple, TypeVar, cast
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.chain_layer import ChainLayer
 from hammer2_cluster.core.deadline import never
+from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.objects import Chain, Cluster, Pfs
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.device.device import Device, DeviceError, WriteError
@@ -31,7 +32,8 @@ from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors, rec
 from hammer2_cluster.replication.restores import Evidence, History, examine
 from hammer2_cluster.replication.resync import Resync, is_out_of_sync
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
-from hammer2_cluster.replication.sessions import LOST, RECOVERIES, Session
+from hammer2_cluster.replication.session_context import RECOVERIES
+from hammer2_cluster.replication.sessions import LOST, Session
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.node import Node
@@ -56,21 +58,6 @@ Scheduler = TypeVar("Scheduler", bound=Threads | Inline)
 GRACE_TICKS: Final = 200
 """How long a node may take to answer before it is evicted."""
 DIVERGED: Final = "it is a soft master with writes of its own"
-
-
-class QuorumLostError(UnavailableError):
-    """Too few masters took part in an operation. The owner of the engine may know a remedy."""
-
-
-@contextmanager
-def _naming_a_lost_quorum() -> Iterator[None]:
-    """The lower layers raise a plain UnavailableError for a lost quorum, and its subclasses for other causes."""
-    try:
-        yield
-    except UnavailableError as error:
-        if type(error) is UnavailableError:
-            raise QuorumLostError(*error.args) from error
-        raise
 
 
 class _Opened(NamedTuple):
@@ -164,8 +151,7 @@ class Engine(Generic[Scheduler]):
         self._successors: Final = Successors()
         self._label: Final = label
         try:
-            with _naming_a_lost_quorum():
-                self._begin(clients)
+            self._begin(clients)
         except BaseException:
             self.close()
             raise
@@ -243,7 +229,7 @@ class Engine(Generic[Scheduler]):
         there = [n for n, device in enumerate(self.devices) if device is not None]
         found = await self._at_nodes(on, there, lambda n: generations(self._device(n)))
         confirmed = confirmed_tid(found.values())
-        straight = Sequential(self.chains, REPAIRED_2)
+        sequential = Sequential(self.chains, REPAIRED_2)
 
         async def open_node(n: int) -> _Opened:
             volume = await open_volume(
@@ -252,16 +238,16 @@ class Engine(Generic[Scheduler]):
             if not volume.is_settled:
                 volume.fail(WriteError(volume.unreadable or "it is read-only"))
             self.chains.volumes[n] = volume
-            root = await find_root(straight, self.chains, volume, self._label)
+            root = await find_root(sequential, self.chains, volume, self._label)
             promised = max(await read_promise(self._device(n)), volume.highest_tid >> EPOCH_BITS)
             return _Opened(volume, promised, root, await read_receipt(volume) if self._label == LABEL else None)
 
         opened = await self._at_nodes(on, found, open_node)
         if not opened:
-            raise UnavailableError(in_one_line(self.trouble))
+            raise QuorumLostError(in_one_line(self.trouble))
         roots = {n: one.root for n, one in opened.items() if one.root is not None}
         if not roots and any(self.trouble) and self._label == LABEL:
-            raise UnavailableError(in_one_line([why or Cause.REPLACED.value for why in self.trouble]))
+            raise QuorumLostError(in_one_line([why or Cause.REPLACED.value for why in self.trouble]))
         if not roots:
             raise NotFoundError(f"no node has a PFS {shown(self._label)}")
         inode = max(roots.values(), key=lambda root: root.mirror_tid).inode
@@ -300,7 +286,7 @@ class Engine(Generic[Scheduler]):
             if n >= nmasters and root.inode.pfs_type in (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
                 self.soft_types[n] = root.inode.pfs_type
             elif root.inode.pfs_type != types[n]:
-                raise UnavailableError(f"node {n} has the wrong type for its number: masters must come first")
+                raise QuorumLostError(f"node {n} has the wrong type for its number: masters must come first")
         return Pfs(0, types + [PfsType.NONE] * (MAXCLUSTER - len(types)), nmasters)
 
     def _device(self, n: int) -> FaultyDevice:
@@ -376,8 +362,7 @@ class Engine(Generic[Scheduler]):
         began = on.clock()
         self.failures.evict_failed_queues()
         try:
-            with _naming_a_lost_quorum():
-                return self.runner.run(c, on.perform(operation, lost, how))
+            return self.runner.run(c, on.perform(operation, lost, how))
         except QuorumLostError as error:
             if how.ticks and on.clock() - began >= how.ticks and self.has_quorum():
                 raise TimedOutError(f"timed out after {how.ticks * TICK_SECONDS:g} s; allow more time") from error
@@ -437,7 +422,7 @@ class Engine(Generic[Scheduler]):
 
         view = self.run(c, narrow)
         if view is None:
-            raise UnavailableError("no node is in sync")
+            raise QuorumLostError("no node is in sync")
         try:
             yield Served(client.on, self.chains, self._label, view, [])
         finally:

@@ -19,6 +19,7 @@ from hammer2_cluster.device.queued import queue_of
 from hammer2_cluster.filesystem.directory import UnavailableError, shown
 from hammer2_cluster.filesystem.pfs import Root, find_root, make_root, root_chain, roots_of
 from hammer2_cluster.replication import replacements
+from hammer2_cluster.replication.actions import Action
 from hammer2_cluster.replication.control import Control
 from hammer2_cluster.replication.replacements import OLD_MEDIUM, Successors
 from hammer2_cluster.replication.restores import Evidence
@@ -163,8 +164,8 @@ class Failures:
     def write_failed(self, c: int, n: int) -> None:
         """Disable a node that has not performed all of a client's write (L1395-1401)."""
         cause = self._why_not_written(n)
-        action = "NoSpace" if cause is Cause.FULL else "WriteFail"
-        if self._control.attempt(action, c, n) or self._control.attempt("Disconnect", n):
+        action = Action.NO_SPACE if cause is Cause.FULL else Action.WRITE_FAIL
+        if self._control.attempt(action, c, n) or self._control.attempt(Action.DISCONNECT, n):
             self._disable(n, cause)
 
     def _why_not_written(self, n: int) -> Cause:
@@ -173,12 +174,12 @@ class Failures:
 
     def left_behind(self, c: int, n: int) -> None:
         """Queue a slave for resync. Clients never write to it directly."""
-        if self._control.attempt("WriteFail", c, n):
+        if self._control.attempt(Action.WRITE_FAIL, c, n):
             self._enqueue(n, Cause.BEHIND, ROOT)
 
     def flush_failed(self, n: int) -> None:
         """Disable a node whose flush has failed (L1409-1414)."""
-        if self._control.attempt("FlushFail", n):
+        if self._control.attempt(Action.FLUSH_FAIL, n):
             self._disable(n, self._why_not_written(n))
 
     def disconnected(self, n: int, cause: Cause = Cause.DISCONNECT, when: Callable[[], bool] = lambda: True) -> bool:
@@ -188,7 +189,7 @@ class Failures:
         """
         if cause is Cause.DISCONNECT:
             self.away.add(n)
-        if not self._control.attempt("Disconnect", n, when=when):
+        if not self._control.attempt(Action.DISCONNECT, n, when=when):
             return False
         self._disable(n, cause)
         return True
@@ -227,7 +228,9 @@ class Failures:
         A flush that completed after the node's eviction is undone. A new medium gets an empty root in memory, which
         becomes durable with the copy (P10). Raises BadVolumeError, DeviceError, UnavailableError.
         """
-        device, node, was_away = self.devices[n], self._shared.nodes[n], n in self.away
+        device = self.devices[n]
+        node = self._shared.nodes[n]
+        was_away = n in self.away
         if device is None or n in self.excluded:
             raise UnavailableError(f"node {n} is not there")
         while node.is_busy:
@@ -242,9 +245,10 @@ class Failures:
             queue.resume()
         elif queue is not None:
             queue.drop_cache()
-        is_known, (state, _, on_media) = control.knows(n), control.now
-        tids = [on_media[it.durable_tid] for it in state.nodes]
-        is_certain = is_known and not state.nodes[n].blank  # a blank medium may have been replaced again
+        is_known = control.knows(n)
+        states = control.now.nodes()
+        tids = [state.durable_tid for state in states]
+        is_certain = is_known and not states[n].blank  # a blank medium may have been replaced again
         volume = await open_volume(
             device,
             n,
@@ -252,11 +256,11 @@ class Failures:
             confirmed_tid=tids[n] if is_certain else max(tids),
             latest_tid=max(tids[n], deref(self._chains.volumes[n]).opened_tid) if is_certain else ANY_TID,
         )
-        straight = Sequential(self._chains, REPAIRED_2)
-        root = await find_root(straight, self._chains, volume, self._label)
+        sequential = Sequential(self._chains, REPAIRED_2)
+        root = await find_root(sequential, self._chains, volume, self._label)
         is_new = root is None
         if root is None:
-            root = await self._new_root(straight, n, volume)
+            root = await self._new_root(sequential, n, volume)
         chain = await root_chain(self._chains, volume, root, self._pmp)
         self.successors.learn(root.mirror_tid, await replacements.recorded(chain))
         if not is_new and self.successors.has_replaced(volume):
@@ -274,7 +278,7 @@ class Failures:
             self._lose_media(n, volume)
         self._chains.volumes[n] = volume
         self._roots[n] = chain
-        control.attempt("Reconnect", n)
+        control.attempt(Action.RECONNECT, n)
         self._shared.reconnect(n)
         if not control.state.nodes[n].connected:  # another thread has just evicted it
             self._shared.disconnect(n)
@@ -310,7 +314,7 @@ class Failures:
             before = self._chains.volumes[n]
             is_another = before is None or before.header.volume_id != new.header.volume_id
             is_lost = is_another or not self._control.state.nodes[n].blank
-            if is_lost and not self._control.attempt("LoseMedia", n):
+            if is_lost and not self._control.attempt(Action.LOSE_MEDIA, n):
                 raise UnavailableError(f"node {n}: too many media were replaced")
         elif self._control.state.nodes[n].durable_tid:
             raise UnavailableError(f"node {n}: its medium was replaced while it was in use")

@@ -11,8 +11,10 @@ from typing import Final
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.device.device import DeviceError
 from hammer2_cluster.filesystem.directory import UnavailableError
+from hammer2_cluster.replication.actions import Action
 from hammer2_cluster.replication.failures import Cause, overlap
-from hammer2_cluster.replication.resync import Progress, Resync, is_out_of_sync, sessions_by_epoch
+from hammer2_cluster.replication.resync import Resync, is_out_of_sync, sessions_by_epoch
+from hammer2_cluster.replication.tree_copy import Progress
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.store.volume_header import BadVolumeError
 from hammer2_spec.protocol.state import Phase, majority, syncing
@@ -50,12 +52,12 @@ class SynchronizationThread:
 
     def ask_for_checkpoint(self, is_wanted: bool) -> None:
         """Let the copy save its progress soon, so that another client can continue it."""
-        self._resync.owes_checkpoint = is_wanted
+        self._resync.checkpoints.is_requested = is_wanted
 
     @property
     def has_unsaved_work(self) -> bool:
         """Whether it is at work, and has not yet written the checkpoint that was asked for."""
-        return self.is_at_work and self._resync.owes_checkpoint
+        return self.is_at_work and self._resync.checkpoints.is_requested
 
     @property
     def progress(self) -> Progress:
@@ -96,7 +98,7 @@ class SynchronizationThread:
     def _activity(self) -> tuple[object, ...]:
         """Return a value that changes with each write, session, and request to retry."""
         control = self._control
-        return control.taken["Acknowledge"], control.taken["Ready"], self._failures.chances
+        return control.taken[Action.ACKNOWLEDGE], control.taken[Action.READY], self._failures.chances
 
     def _is_news(self, before: tuple[object, ...]) -> bool:
         return self._activity() != before

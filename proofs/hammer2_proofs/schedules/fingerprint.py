@@ -30,8 +30,13 @@ from hammer2_cluster.filesystem.filesystem import Filesystem
 from hammer2_cluster.replication.control import Control
 from hammer2_cluster.replication.engine import Served
 from hammer2_cluster.replication.failures import Failures
-from hammer2_cluster.replication.resync import Progress, Resync
+from hammer2_cluster.replication.node_steps import NodeSteps
+from hammer2_cluster.replication.resync import Resync
+from hammer2_cluster.replication.session_context import SessionContext
 from hammer2_cluster.replication.sessions import Session
+from hammer2_cluster.replication.tree_copy import Progress
+from hammer2_cluster.replication.writer_queue import WriterQueue
+from hammer2_cluster.replication.writing import Writer
 from hammer2_cluster.runners.front_end import FrontEnd, _Question
 from hammer2_cluster.runners.node import Errand, Node, Suspended, _Ending
 from hammer2_cluster.runners.nodes import Nodes
@@ -59,7 +64,7 @@ ITERATORS: Final = frozenset(map(type, _EXAMPLES)) | {enumerate, zip, map, filte
 FIXED: Final = frozenset(
     {
         World, Simulation, Nodes, StoredChains, Control, Recorded, Failures, Judge, Client, Filesystem, FaultyDevice,
-        Served, nullcontext, types.ModuleType,
+        Served, WriterQueue, nullcontext, types.ModuleType,
     }
 )  # fmt: skip
 """Objects that exist once per world, node or client. ``form_of`` visits their mutable parts."""
@@ -67,9 +72,12 @@ LEFT_OUT: Final = {
     StoredChain: {"id"},  # only for messages
     Cluster: {"id"},  # only for messages
     Volume: {"_next_id", "waiting", "device", "name", "unreadable", "has_bad_check_code"},  # for messages, or constant
-    Resync: {"progress", "on", "_pmp", "_chains", "control", "failures"},  # statistics, or constant
+    Resync: {"progress", "on", "control", "failures"},  # statistics, or constant
+    NodeSteps: {"on", "pmp", "chains", "control", "failures"},  # constant
     Watcher: {"trouble", "_resync", "_on", "_control", "_failures", "is_within_bounds"},  # for messages, or constant
-    Session: {"_on", "_journal", "_control", "_failures"},  # constant
+    Session: {"_on", "_control"},  # constant
+    SessionContext: {"on", "control", "failures"},  # constant
+    Writer: {"_journal"},  # constant
     FrontEnd: {"chains", "_nodes", "_known", "semantics", "_question"},  # constant, or visited elsewhere
     Journal: {"_below", "may_change", "kmalloc"},  # constant
 }
@@ -336,8 +344,8 @@ def form_of(world: World, canon: Canon | None = None) -> dict[str, Form]:
     said = (
         _state_form(control.state),
         control.is_half_done,
-        canon(control.writers),
-        canon(control.cut_off),
+        canon(control.queue.turns),
+        canon(control.queue.preemptions),
         canon(control.now.epochs),
         canon(control.now.tids),
     )

@@ -7,11 +7,14 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.filesystem.filesystem import Filesystem
-from hammer2_cluster.replication.control import Control
+from hammer2_cluster.replication import flushing, numbering, reading
 from hammer2_cluster.replication.failures import Failures
 from hammer2_cluster.replication.resync import Resync
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
 from hammer2_cluster.replication.sessions import Session
+from hammer2_cluster.replication.sources import Sources
+from hammer2_cluster.replication.tree_copy import TreeCopy
+from hammer2_cluster.replication.writing import Writer
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store import flush, promises
 from hammer2_proofs.mutation.injection import rewritten, with_source
@@ -72,25 +75,25 @@ HALVES: Final = {
     "check_predecessor": (
         InjectedBug(
             "a node joins a write regardless of its version",
-            Session,
-            "_begin",
-            (("state.nodes[i].eligible and tids[state.nodes[i].volatile_tid] == prior", "state.nodes[i].eligible"),),
+            Writer,
+            "_begin_at",
+            (("state.volatile_tid == prior_tid", "True"),),
             TWO_WRITES,
         ),
         InjectedBug(
             "a node counts for a write regardless of its digest",
-            Session,
-            "_commit",
-            (("decided is None or self._journal.digest(i) != decided", "decided is None"),),
+            Writer,
+            "_deliver_at",
+            (("decided is None or self._journal.digest(node) != decided", "decided is None"),),
             TWO_WRITES,
         ),
     ),
     "refuse_lower_epochs": (
         InjectedBug(
             "a write continues on a node that a later session has stamped",
-            Session,
+            Writer,
             "_takes_part",
-            (("node.eligible and epoch_of(node.volatile_tid) <= state.clients[self._c].epoch", "node.eligible"),),
+            (("state.volatile_tid >> EPOCH_BITS <= now.client(self._context.number).epoch", "True"),),
             TWO_WRITES,
         ),
     ),
@@ -110,9 +113,9 @@ def without_halves(repair: str) -> Iterator[None]:
 PLANTS: Final[dict[str, InjectedBug]] = {
     "dirty-read": InjectedBug(
         "a read returns an abandoned, unflushed write",
-        Session,
-        "_is_safe",
-        (("self._control.is_half_done", "False"),),
+        reading,
+        "is_safe",
+        (("context.control.is_half_done", "False"),),
         Scenario("read", (("write",), ("read",)), faults=1, kinds=("cancel",), masters=2, pausing=True),
         "the data on nodes 0, 1 lacks write 0, which was acknowledged or read",
     ),
@@ -129,16 +132,16 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         Session,
         "_commit",
         (
-            ("self._may('Acknowledge')", "len"),
-            ('if not await self._take_durably("Acknowledge"):', "if False:"),
+            ("self._may_acknowledge", "len"),
+            ("await self._context.take_durably(Action.ACKNOWLEDGE)", "True"),
         ),
         ONE_WRITE,
         "the data on nodes 1, 2 lacks write 0, which was acknowledged or read",
     ),
     "reused-tid": InjectedBug(
         "a write reuses the previous tid",
-        Control,
-        "_assign_media_numbers",
+        numbering,
+        "advanced",
         (("tids[client.prior_tid] + 1", "tids[client.prior_tid]"),),
         ONE_WRITE,
         "tid 1.0 is write 0, and on node 1 it is no write",
@@ -146,16 +149,16 @@ PLANTS: Final[dict[str, InjectedBug]] = {
     "vote-before-resynchronization": InjectedBug(
         "a returning node votes as soon as its resync begins",
         Resync,
-        "_snapshot",
+        "_begin",
         (("return root.entry()", 'self.control.attempt("SyncFinish", self.target); return root.entry()'),),
         COMES_BACK,
         "on its medium, but the control state says",
     ),
     "copies-nothing": InjectedBug(
         "a resync copies nothing",
-        Resync,
-        "_copy_below",
-        (("theirs.values()", "[]"),),
+        TreeCopy,
+        "copy_below",
+        (("wanted.values()", "[]"),),
         COMES_BACK,
         "tid 1.1 is no write, and on node 1 it is write 0",
     ),
@@ -169,9 +172,9 @@ PLANTS: Final[dict[str, InjectedBug]] = {
     ),
     "copies-without-blocks": InjectedBug(
         "a resync copies an inode without its blocks",
-        Resync,
+        TreeCopy,
         "_update",
-        (("if one.type == BrefType.INODE:", "if False:"),),
+        (("if entry.type == BrefType.INODE:", "if False:"),),
         EVERY["a-replaced-file-is-copied"],
         "tid 1.1 is no write, and corrupt bytes, and on node 1 it is write 0",
     ),
@@ -190,13 +193,13 @@ PLANTS: Final[dict[str, InjectedBug]] = {
     ),
     "flush-on-a-write-disabled-node": InjectedBug(
         "a node writes its header after being disabled",
-        Session,
-        "_sync",
+        flushing,
+        "write_headers",
         (
             (
-                "self._failures.flush_failed(i)",
+                "context.failures.flush_failed(node)",
                 (
-                    "self._failures.flush_failed(i); "
+                    "context.failures.flush_failed(node); "
                     "await volume.device.write(volume.header.offsets()[0], volume.header.pack())"
                 ),
             ),
@@ -208,23 +211,23 @@ PLANTS: Final[dict[str, InjectedBug]] = {
         "a failed flush counts as a success",
         Failures,
         "flush_failed",
-        (('if self._control.attempt("FlushFail", n):', 'if self._control.attempt("Flush", n):'),),
+        (("Action.FLUSH_FAIL", "Action.FLUSH"),),
         FLUSH_FAILS,
         "node 2 is write-disabled but eligible in the control state",
     ),
     "half-a-flush-counts": InjectedBug(
         "a failed flush counts once it has built its header",
-        Session,
-        "_sync",
+        flushing,
+        "write_headers",
         (("volume.failed is not None", "volume.failed is not None and volume.header.mirror_tid < tid"),),
         EVERY["every-call-fails"],
         "on its medium, but the control state says",
     ),
     "locked-from-below": InjectedBug(
         "a flush locks the root before its parent",
-        Session,
-        "_write_out",
-        (("to_be_flushed(chain)", "chain.volume.locked(chain), chain.volume.locked(deref(chain.volume.super_root))"),),
+        flushing,
+        "write_version",
+        (("to_be_flushed(chain)", "chain.volume.locked(chain), chain.volume.locked(chain.volume.super_root)"),),
         ONE_WRITE,
         "OutOfOrder: client 0 holds node 0: inode",
     ),
@@ -238,16 +241,16 @@ PLANTS: Final[dict[str, InjectedBug]] = {
     ),
     "keeps-a-snapshot": InjectedBug(
         "a resync never releases its snapshot",
-        Resync,
-        "_pass",
-        (("volume.pins.pop(self, None)", "pass"),),
+        Sources,
+        "release",
+        (("volume.pins.pop(self._steps, None)", "pass"),),
         COMES_BACK,
         "keeps a pinned snapshot without an owner",
     ),
     "flush-without-a-sync": InjectedBug(
         "a flush counts without writing anything",
-        Session,
-        "_sync",
+        flushing,
+        "write_headers",
         (("await flush.sync(volume, tid)", "pass"),),
         ONE_WRITE,
         "node 0 has tid 0.1 with no write on its medium, but the control state says 1.0 with no write",
@@ -271,21 +274,22 @@ PLANTS: Final[dict[str, InjectedBug]] = {
     "believes-in-its-write": InjectedBug(
         "a lost write is acknowledged when the quorum returns",
         Session,
-        "writing",
-        (("if found == tid:", "if found <= tid:"),),
+        "_learn_outcome",
+        (("pending.recovered_tid == performed.tid", "True"),),
         EVERY["a-write-is-made-again"],
         "the data on nodes 0, 1 lacks write 0, which was acknowledged or read",
     ),
     "another-writer": InjectedBug(
         "a session changes the control state directly",
-        Session,
-        "_begin",
+        Writer,
+        "begin",
         (
             (
-                "client = state.clients[self._c]",
+                "client = context.client",
                 (
-                    "self._control._now = self._control.now._replace(state=state._replace(begun=1)); "
-                    "client = state.clients[self._c]"
+                    "now = context.control.now; "
+                    "context.control._now = now._replace(state=now.state._replace(begun=1)); "
+                    "client = context.client"
                 ),
             ),
         ),

@@ -20,7 +20,8 @@ from hammer2_cluster.replication.engine import Served
 from hammer2_cluster.replication.failures import Cause, Failures
 from hammer2_cluster.replication.resync import CHECKPOINT_EVERY, Resync
 from hammer2_cluster.replication.resync_worker import SynchronizationThread
-from hammer2_cluster.replication.sessions import LOST, RECOVERIES, Session, Unwritten
+from hammer2_cluster.replication.session_context import RECOVERIES
+from hammer2_cluster.replication.sessions import LOST, Session, Unwritten
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.runners.sequential import Sequential

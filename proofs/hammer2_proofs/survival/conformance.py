@@ -91,7 +91,7 @@ def _store_drops(images: list[bytes], state: snapshots.State) -> bool:
             at_once(reclaim.remove_snapshot(engine.chains, volume, root))
         on, pmp = engine.runner.client("full node", engine.chains), deref(engine.clients[0].root.pmp)
         resync = Resync(on, state.turn, pmp, engine.chains, engine.control, engine.failures, engine.grace)
-        engine.runner.run("full node", resync._give_up_snapshot(volumes[state.turn]))  # noqa: SLF001 - as a full node does
+        engine.runner.run("full node", resync.reclaimer.drop_oldest_snapshot(volumes[state.turn]))
         return bool(resync.removed_snapshots)
     finally:
         engine.close()

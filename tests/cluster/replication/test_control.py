@@ -2,7 +2,8 @@
 
 import pytest
 
-from hammer2_cluster.replication.control import Control, Refused
+from hammer2_cluster.replication.actions import Action
+from hammer2_cluster.replication.control import STEPS, Control, Refused
 from hammer2_spec.protocol.state import Phase
 
 
@@ -130,3 +131,7 @@ def test_control_state_is_read_only() -> None:
     with pytest.raises(AttributeError):
         control.state.nodes[0].eligible = True  # type: ignore[misc]  # what must fail
     assert control.state.clients[0].phase is Phase.IDLE
+
+
+def test_every_action_of_the_store_has_a_name():
+    assert set(Action) == set(STEPS)

@@ -46,7 +46,7 @@ def test_pass_is_interrupted_if_its_session_ends_after_choosing_a_source(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     at_each_look = [lambda: None, cluster.sessions[0].end]
-    just_before(monkeypatch, Resync, "_sources", lambda: at_each_look.pop(0)())  # noqa: PLW0108 - pops another one on each call
+    just_before(monkeypatch, Resync, "_candidates", lambda: at_each_look.pop(0)())  # noqa: PLW0108 - pops another one on each call
     with pytest.raises(Interrupted, match="there is no node to copy from"):
         cluster.sim.run(TASK, cluster.resync(2).run())
 

@@ -13,7 +13,7 @@ from hammer2_cluster.core.retry import WAIT, Cancelled, fail_after
 from hammer2_cluster.device.faults import Fault, Kind
 from hammer2_cluster.filesystem.directory import NoSpaceError, NotFoundError, UnavailableError
 from hammer2_cluster.local import Store
-from hammer2_cluster.replication import sessions
+from hammer2_cluster.replication import turn_taking
 from hammer2_cluster.replication.failures import ROOT, Cause, common
 from hammer2_cluster.replication.resync import is_out_of_sync
 from hammer2_cluster.replication.sessions import LOST, OPENING, RECOVERIES, Unwritten
@@ -641,7 +641,7 @@ def test_grace_period_doubles_after_each_preemption_up_to_a_limit(
             cluster.sim.result(0)
         return cluster.sim.now - begun
 
-    monkeypatch.setattr(sessions, "DOUBLINGS", 3)
+    monkeypatch.setattr(turn_taking, "DOUBLINGS", 3)
     assert [measure_grace_period() for _ in range(5)] == [GRACE, 2 * GRACE, 4 * GRACE, 8 * GRACE, 8 * GRACE]
     cluster.sim.run(0, cluster.put(0, b"c", BIG))
     assert measure_grace_period() == GRACE

@@ -2,7 +2,7 @@
 
 from click.testing import CliRunner
 
-from hammer2_cluster.replication import resync
+from hammer2_cluster.replication import reclaim
 from hammer2_cluster.store import making
 from hammer2_proofs.survival import __main__ as step
 from hammer2_proofs.survival import ablations
@@ -42,5 +42,5 @@ def test_store_that_votes_with_an_unsettled_choice_is_refuted(monkeypatch):
 
 
 def test_store_that_counts_slaves_is_refuted(monkeypatch):
-    monkeypatch.setattr(resync, "counts_as_holder", lambda n, full_node, _masters: n != full_node)
+    monkeypatch.setattr(reclaim, "counts_as_holder", lambda n, full_node, _masters: n != full_node)
     assert "drops its copy, which the model keeps" in refutation("snapshots")
